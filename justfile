@@ -82,6 +82,11 @@ advisories:
 lab *program:
     .ci/kubernetes/lab {{ program }}
 
+# Kills and pauses daemons whose containers have volumes, such as `just chaos 1000 --seed 2` (wants Docker and root)
+chaos faults="100" *args:
+    cargo build
+    .ci/chaos target/debug/tombolo {{ faults }} {{ args }}
+
 # The manifests of both kinds of nodes, from their chart (wants Go and Debian)
 manifest:
     .ci/kubernetes/chart manifests

@@ -1,5 +1,7 @@
 //! The managers of a node, by name and by number.
 
+use std::collections::BTreeSet;
+
 use kernel::{Manager as _, Rng, Wake};
 use rear_proto::{RecordError, Table, local::NodeIdentity};
 
@@ -30,6 +32,16 @@ pub struct Managers {
 }
 
 impl Managers {
+    /// Returns the name of a workload that may lose the data of its volumes if this node is drained: its contract keeps none, or
+    /// kept data would take more storage than it may.
+    pub fn endangered_by_drain(&self) -> Option<String> {
+        let mut ending = BTreeSet::new();
+        let mut with_data = self.vfabric.with_data();
+        let first =
+            with_data.find(|instance| ending.insert(instance.allocation) && !self.rear.has_room_to_keep(&ending));
+        first.map(|instance| instance.workload)
+    }
+
     /// Creates all managers with empty state.
     pub(crate) fn new(mut config: Config, identity: NodeIdentity, mut rng: Rng) -> Self {
         let me = identity.signer.id();

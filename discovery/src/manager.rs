@@ -202,6 +202,10 @@ impl Manager {
             OfferQuery::Matching(selector) => {
                 self.matching(selector, k, |offer| fresh(offer) && self.may_be_reachable(offer))
             }
+            OfferQuery::Origin(origin, selector) => {
+                let is_path = |offer: &Offer| offer.flavour.origin == *origin && fresh(offer);
+                self.matching(selector, k, |offer| is_path(offer) && self.may_be_reachable(offer))
+            }
             // The caller named this flavour, so it may try it even if its provider seems unreachable.
             OfferQuery::Flavour(id, provider) => self
                 .index

@@ -116,6 +116,8 @@ bugs! {
     LeaveLost = "leave-lost",
     /// A replica starts empty elsewhere while the provider with its data is silent.
     MoveData = "move-data",
+    /// A job that may run only once begins again while its provider is silent.
+    RunAgain = "run-again",
     /// The virtual router outlives its contract.
     KeepRouter = "keep-router",
     /// Workloads are reported gone while they are still stopping.

@@ -130,6 +130,7 @@ impl IntentState {
             exit: None,
             silence: None,
             data: None,
+            result_retries: 0,
         };
         let replicas = intent.replicas().map(replica).collect();
         let scheduled = intent.schedules.iter().map(|schedule| (schedule.name.clone(), arrived)).collect();
@@ -193,6 +194,7 @@ impl IntentState {
     /// expects it.
     pub(crate) fn resume(&mut self, context: &mut Context<'_>) {
         let is_late = self.target == TargetState::Live && self.is_out_of_time(context.now);
+        self.note_earlier_data(context);
         let keeps: Vec<_> = (0..self.replicas.len()).map(|index| self.keep(index)).collect();
         for release in &mut self.releases {
             let Some(on) = release.on else { continue };
@@ -275,6 +277,7 @@ impl IntentState {
         self.stop_replaced(context, |_| true);
         (0..self.replicas.len()).for_each(|index| self.note_custody(context.now, index));
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(context, index));
+        self.plan_data_end(context);
         (self.is_dirty, self.changed) = (true, true);
     }
 

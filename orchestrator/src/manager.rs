@@ -201,9 +201,14 @@ impl Manager {
     fn update(&mut self, now: Time, id: IntentId, intent: Intent, out: &mut Vec<Effect>) -> Result<(), Refusal> {
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}")));
+        let is_same = self.is_submitted(&id, &intent);
         self.with(now, id, out, |state, context| {
-            let is_same = *state.intent() == intent && state.failure().is_none();
-            result = if is_same { Ok(()) } else { state.update(context, intent) };
+            result = if is_same {
+                state.learn_images(&intent);
+                Ok(())
+            } else {
+                state.update(context, intent)
+            };
         });
         if result.is_ok() {
             self.delete_runs(now, id, out);
@@ -232,9 +237,10 @@ impl Manager {
         }
     }
 
-    /// Removes the oldest ended intent to make space for a new one; returns `false` if none has ended.
+    /// Removes the oldest ended intent to make space for a new one; returns `false` if there is none. Those with data at providers
+    /// stay, since only they lead to it.
     fn forget_oldest_ended(&mut self, now: Time, out: &mut Vec<Effect>) -> bool {
-        let ended = self.intents.iter().filter(|(_, state)| state.has_ended());
+        let ended = self.intents.iter().filter(|(_, state)| state.has_ended() && !state.has_data_elsewhere());
         let Some((_, id)) = ended.map(|(id, state)| (state.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
         out.push(Effect::Changed { intent: id });
@@ -296,11 +302,11 @@ impl Manager {
             ToOrchestrator::Failed { request, refusal } => {
                 self.with_replica(now, request, out, |state, context, index| state.failed(context, index, &refusal));
             }
-            ToOrchestrator::Ended { request, reason: _, text } => {
+            ToOrchestrator::Ended { request, reason, text } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 self.with(now, owner.intent, out, |state, context| {
                     if state.is_current(owner.replica, request) {
-                        state.ended(context, owner.replica, text);
+                        state.ended(context, owner.replica, reason, text);
                     } else {
                         state.stopped(context, request, false);
                     }

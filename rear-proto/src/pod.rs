@@ -196,7 +196,7 @@ pub enum VolumeSource {
         /// The files.
         files: Vec<File>,
     },
-    /// A folder that survives restarts of the pod and of the node, and ends with the contract.
+    /// A folder that survives restarts of the pod and of the node, and stays for a while after the contract.
     Kept {
         /// Its size limit in bytes.
         size: u64,

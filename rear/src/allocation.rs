@@ -37,7 +37,7 @@ pub struct Allocation {
 pub struct KeptData {
     /// Since when nobody uses it.
     pub since: Time,
-    /// How long it stays. Only the time in which this node runs counts.
+    /// How long it stays; zero once it is being removed. Only the time in which this node runs counts.
     pub left: Span,
     /// Its bytes, as far as they are known.
     pub bytes: u64,

@@ -36,7 +36,7 @@ mod tests;
 pub use allocation::{Allocation, KeptData, Role, Status};
 pub use capacity::{Account, configured_offers};
 pub use config::{Config, Weights};
-pub use manager::Manager;
+pub use manager::{EarlyRemoval, Manager};
 pub use messages::{Effect, Input};
 pub use rank::{Ranked, Why};
 pub use rating::Rating;

@@ -16,8 +16,8 @@ mod virtual_node;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, ClockCorrection, ContractId, DomainKey, FlavourId, Key, NodeId, Rebase as _, RequestId, Ticket, Time,
-    Wake,
+    AllocationId, ClockCorrection, ContractId, DomainKey, FlavourId, Key, NodeId, Rebase as _, RequestId, Span, Ticket,
+    Time, Wake,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -28,6 +28,7 @@ use rear_proto::{
     record,
 };
 
+pub use self::custody::EarlyRemoval;
 use crate::{
     allocation::{Allocation, Role, Status},
     capacity::{Account, Capacity, Consumer},
@@ -68,12 +69,12 @@ pub struct Manager {
     pub(crate) evicting: BTreeMap<AllocationId, Vec<Ticket>>,
     /// After a start: virtual nodes and relayed allocations that no contract has confirmed yet.
     pub(crate) unconfirmed: BTreeSet<AllocationId>,
-    /// When the time of the kept data is counted next.
-    pub(crate) custody_due: Option<Time>,
+    /// When the time of the kept data was last counted; `None` without such data.
+    pub(crate) custody_counted: Option<Time>,
     /// Whether the disk is nearly full, so that kept data has to go.
     pub(crate) is_disk_full: bool,
-    /// When kept data was last removed before its time.
-    pub(crate) removed_early: Option<Time>,
+    /// The latest removal of kept data before its time.
+    pub(crate) removed_early: Option<EarlyRemoval>,
     /// After a start: when to give back unclaimed allocations.
     pub(crate) settles_at: Option<Time>,
     /// Recently removed nodes, oldest first; candidates of them that were found earlier are not ordered.
@@ -102,7 +103,7 @@ impl Manager {
             releasing: BTreeMap::new(),
             evicting: BTreeMap::new(),
             unconfirmed: BTreeSet::new(),
-            custody_due: None,
+            custody_counted: None,
             is_disk_full: false,
             removed_early: None,
             settles_at: None,
@@ -154,8 +155,7 @@ impl Manager {
         for allocation in stored {
             match (&allocation.role, allocation.status) {
                 (Role::Node { .. } | Role::Local { .. }, Status::Released) if self.keeps_data(&allocation) => {
-                    // Data without a contract was being removed.
-                    let is_removed = allocation.kept.is_some() && allocation.contract.is_none();
+                    let is_removed = allocation.kept.is_some_and(|kept| kept.left == Span::ZERO);
                     let keep = if is_removed { Keep::Nothing } else { Keep::All };
                     out.push(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep }));
                 }
@@ -171,7 +171,7 @@ impl Manager {
                 (Role::Node { .. } | Role::Local { .. }, Status::Kept) if planted::is(Bug::ForgetKept) => {
                     self.freed(allocation.id, out);
                 }
-                (_, Status::Kept) => self.custody_due = Some(now + self.step()),
+                (_, Status::Kept) => self.custody_counted = Some(now),
                 (Role::VirtualNode { .. } | Role::Forwarding { .. }, _) => {
                     self.unconfirmed.insert(allocation.id);
                     self.capacity.set_status(&allocation.id, Status::Inactive);
@@ -272,7 +272,7 @@ impl Manager {
                 self.reserve(allocation, flavour, partition, consumer, trace, out);
             }
             ToRear::Bind { allocation, contract } => self.bind(now, allocation, contract, out),
-            ToRear::Close { allocation, reason } => self.close(allocation, reason, out),
+            ToRear::Close { allocation, reason: _ } => self.close(allocation, out),
 
             ToRear::Forward { allocation, buyer, seller, resources } => {
                 self.forward(allocation, buyer, seller, resources, out);
@@ -333,7 +333,8 @@ impl kernel::Manager for Manager {
         self.requests.rebase(set);
         self.operator_orders.rebase(set);
         self.settles_at.rebase(set);
-        self.custody_due.rebase(set);
+        self.custody_counted.rebase(set);
+        self.removed_early.rebase(set);
         self.capacity.rebase_times(set, out);
         self.ratings.rebase_times(set, out);
     }
@@ -341,13 +342,13 @@ impl kernel::Manager for Manager {
     fn next_wake(&self) -> Option<Wake> {
         let settles = self.settles_at.map(|at| (at, "unclaimed allocations after a start"));
         let rating = self.ratings.next_wake().map(|at| (at, "rating to store"));
-        let custody = self.custody_due.map(|at| (at, "kept data"));
+        let custody = self.custody_due().map(|at| (at, "kept data"));
         settles.into_iter().chain(custody).chain(rating).min()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
         self.ratings.wake(now, out);
-        if self.custody_due.is_some_and(|at| at <= now) {
+        if self.custody_due().is_some_and(|at| at <= now) {
             self.count_custody(now, out);
         }
         if self.settles_at.is_some_and(|at| at <= now) {

@@ -18,7 +18,7 @@ use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Quantity, Resourc
 use rear_proto::{
     Code, Epoch, Mode, Refusal, Selector, Trace,
     flavour::Party,
-    local::{Candidate, DataPlace, RemoteData},
+    local::{Candidate, DataPlace, OfferQuery, RemoteData},
     price::Rate,
     story::Action,
 };
@@ -241,6 +241,14 @@ impl Search {
             silent: 0,
             current: None,
             refusals: Vec::new(),
+        }
+    }
+
+    /// Returns the query for its candidates.
+    pub(crate) fn query(&self) -> OfferQuery {
+        match self.data {
+            Some(data) => OfferQuery::Origin(data.origin, self.selector.clone()),
+            None => OfferQuery::Matching(self.selector.clone()),
         }
     }
 

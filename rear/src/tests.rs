@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod consume;
+mod custody;
 mod operator_orders;
 mod paths;
 mod provide;
@@ -258,7 +259,7 @@ pub(super) fn describe(out: &[Effect]) -> String {
             Effect::Contract(ToContract::Denied { refusal, .. }) => format!("Denied({})", refusal.code()),
             Effect::Contract(ToContract::Evict { .. }) => "Evict".to_owned(),
             Effect::Contract(ToContract::Freed { .. }) => "Freed".to_owned(),
-            Effect::Vfabric(ToVfabric::Peer { .. }) => "Peer".to_owned(),
+            Effect::Vfabric(ToVfabric::Peer { .. } | ToVfabric::PeerAgain { .. }) => "Peer".to_owned(),
             Effect::Vfabric(ToVfabric::Activated { .. }) => "Activated".to_owned(),
             Effect::Vfabric(ToVfabric::Clear { .. }) => "Clear".to_owned(),
             Effect::Orchestrator(ToOrchestrator::LookedUp { local, .. }) => {

@@ -63,6 +63,7 @@ const HUNTS: &[BugSearch] = &[
     hunt(Bug::SellKept, "sleepers", 4),
     hunt(Bug::ForgetKept, "sleepers", 4),
     hunt(Bug::MoveData, "sleepers", 4),
+    hunt(Bug::RunAgain, "sleepers", 4),
     hunt(Bug::EndlessAway, "sleepers", 4),
     hunt(Bug::OutlastAway, "sleepers", 4),
 ];

@@ -163,6 +163,9 @@ impl Manager {
             ToVfabric::Peer { allocation, contract, provider, trace } => {
                 self.peer(now, allocation, contract, provider, trace, out);
             }
+            ToVfabric::PeerAgain { allocation, contract, provider } => {
+                self.peer_again(now, allocation, contract, provider, out);
+            }
             ToVfabric::Activated { allocation, kept_for, trace: _ } => self.activated(allocation, kept_for, out),
             ToVfabric::Clear { allocation, keep } => self.stop_and_report(now, allocation, keep, out),
             ToVfabric::LookedUp { inquiry, found, trace: _ } => self.looked_up(inquiry, found, out),

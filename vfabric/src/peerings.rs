@@ -50,6 +50,8 @@ kernel::rebase!(Silence: since);
 pub(crate) enum Phase {
     /// The peering is requested until this time.
     Opening(Time),
+    /// It was open before this node restarted, and is requested again; counts the refusals.
+    Resuming(u32),
     /// The provider has made an offer.
     Open,
     /// It was open, and is requested again; counts the refusals.
@@ -62,7 +64,7 @@ impl Rebase for Phase {
     fn rebase(&mut self, set: &ClockCorrection) {
         match self {
             Self::Opening(until) => until.rebase(set),
-            Self::Open | Self::Reopening(_) | Self::Lost => {}
+            Self::Resuming(_) | Self::Open | Self::Reopening(_) | Self::Lost => {}
         }
     }
 }
@@ -79,18 +81,18 @@ pub(crate) enum OfferEffect {
 }
 
 impl Peering {
-    /// Makes a peering that must open before `until`; `latest_version` came from the provider under an earlier one.
+    /// Makes a peering that is not open yet; `latest_version` came from the provider under an earlier one.
     pub(crate) fn new(
         allocation: AllocationId,
         provider: NodeId,
-        until: Time,
+        phase: Phase,
         latest_version: Option<Epoch>,
         trace: Trace,
     ) -> Self {
         Self {
             allocation,
             provider,
-            phase: Phase::Opening(until),
+            phase,
             latest_version,
             start_count: None,
             remembers_ends: false,
@@ -107,7 +109,7 @@ impl Peering {
     pub(crate) fn next_request(&self, now: Time, answer_within: Span) -> Option<(Trace, Span)> {
         match self.phase {
             Phase::Opening(until) => Some((self.trace, answer_within.min(now.until(until)))),
-            Phase::Open | Phase::Reopening(_) => Some((Trace::None, answer_within)),
+            Phase::Resuming(_) | Phase::Open | Phase::Reopening(_) => Some((Trace::None, answer_within)),
             Phase::Lost => None,
         }
     }
@@ -116,7 +118,7 @@ impl Peering {
     pub(crate) fn handle_offer(&mut self, start_count: Option<u32>) -> OfferEffect {
         self.attempt.succeeded();
         let offer = match self.phase {
-            Phase::Opening(_) => OfferEffect::First,
+            Phase::Opening(_) | Phase::Resuming(_) => OfferEffect::First,
             Phase::Open if start_count.is_some() && self.start_count == start_count => OfferEffect::Unchanged,
             Phase::Open | Phase::Reopening(_) | Phase::Lost => OfferEffect::AfterRestart,
         };
@@ -134,7 +136,7 @@ impl Peering {
             // Perhaps only the connection is broken for a moment, so the peering stays open.
             Phase::Open => false,
             Phase::Opening(until) => now + retry >= *until,
-            Phase::Reopening(refused) => {
+            Phase::Resuming(refused) | Phase::Reopening(refused) => {
                 *refused = if unknown { *refused + 1 } else { 0 };
                 *refused >= REFUSALS
             }
@@ -151,7 +153,7 @@ impl Peering {
                 true
             }
             // A pending request is left alone: it soon gets a response, or counts as lost.
-            Phase::Opening(_) | Phase::Reopening(_) => self.attempt.pending.is_none(),
+            Phase::Opening(_) | Phase::Resuming(_) | Phase::Reopening(_) => self.attempt.pending.is_none(),
             Phase::Lost => false,
         }
     }
@@ -183,7 +185,7 @@ mod tests {
     use super::*;
 
     fn peering() -> Peering {
-        Peering::new(AllocationId([1; 16]), NodeId([2; 32]), Time(10_000), None, Trace::None)
+        Peering::new(AllocationId([1; 16]), NodeId([2; 32]), Phase::Opening(Time(10_000)), None, Trace::None)
     }
 
     #[test]

@@ -71,7 +71,7 @@ impl Manager {
             peer: peering.provider,
             side: Side::Consumer,
             state: match peering.phase {
-                Phase::Opening(_) => PeeringState::Opening,
+                Phase::Opening(_) | Phase::Resuming(_) => PeeringState::Opening,
                 Phase::Open => PeeringState::Open,
                 Phase::Reopening(_) => PeeringState::Reopening,
                 Phase::Lost => PeeringState::Lost,
@@ -148,11 +148,12 @@ impl Manager {
         kept.map(|(instance, _)| &*instance.workload)
     }
 
-    /// Returns the names of the workloads on this node whose volumes have data that ends with their contract.
-    pub fn with_data(&self) -> impl Iterator<Item = String> {
-        let hosted = self.hosted_allocations.values().filter(|hosted| !hosted.returns());
-        let hosted = hosted.flat_map(|hosted| hosted.workloads.values());
-        hosted.filter(|hosted| hosted.workload.image.keeps_data()).map(|hosted| hosted.workload.name.clone())
+    /// Returns the instances on this node that have persistent volumes.
+    pub fn with_data(&self) -> impl Iterator<Item = Instance> {
+        self.hosted_allocations.iter().flat_map(|(&allocation, hosted)| {
+            let with_data = hosted.workloads.values().filter(|hosted| hosted.workload.image.keeps_data());
+            with_data.map(move |hosted| Instance { allocation, workload: hosted.workload.name.clone() })
+        })
     }
 
     /// Returns the request of this node's replica with this name in a place.

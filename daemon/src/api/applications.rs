@@ -52,12 +52,10 @@ pub(super) async fn run(state: &State, mut intent: Intent, names: Option<Vec<Str
             state.0.bundles.reuse(&bundles, &mut intent);
             let new = intent.clone();
             let is_same = move |managers: &Managers, _| managers.orchestrator.is_submitted(&id, &new);
-            if state.0.agent.read(is_same).await? {
-                (id, "unchanged")
-            } else {
-                state.0.agent.command(Command::Update { id, intent: intent.clone() }).await?;
-                (id, "changed")
-            }
+            let outcome = if state.0.agent.read(is_same).await? { "unchanged" } else { "changed" };
+            // An unchanged intent may know more of its images.
+            state.0.agent.command(Command::Update { id, intent: intent.clone() }).await?;
+            (id, outcome)
         }
     };
     Ok(Applied { id, name: intent.name, outcome: outcome.into() })

@@ -406,11 +406,11 @@ pub(crate) async fn release(Extract(state): Extract<State>, Json(body): Json<Rel
 
 pub(crate) async fn drain(Extract(state): Extract<State>, Json(body): Json<DrainBody>) -> Answer<Deal> {
     if body.on && !body.delete_data {
-        let with_data: Vec<_> = state.0.agent.read(|managers, _| managers.vfabric.with_data().collect()).await?;
-        if let Some(name) = with_data.first() {
+        let endangered = state.0.agent.read(|managers, _| managers.endangered_by_drain()).await?;
+        if let Some(name) = endangered {
             let text = format!(
-                "workload '{name}' would lose the data of its volumes, which ends with the contract: copy the data, then add \
-                 --delete-data"
+                "workload '{name}' would lose the data of its volumes, since its contract keeps none, or rear.keep-data and \
+                 rear.kept-storage don't allow it: copy the data, then add --delete-data"
             );
             return Err(Refusal::new(Code::Unavailable, text).into());
         }

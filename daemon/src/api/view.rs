@@ -66,6 +66,8 @@ pub(crate) fn status(managers: &Managers, now: Time, host: &Host) -> Render<[sch
         catalogued: managers.discovery.catalogued(),
         contracts: managers.contract.contracts().filter(|contract| contract.state.is_live()).count(),
         intents: managers.orchestrator.count(),
+        kept: managers.rear.kept().count(),
+        kept_bytes: managers.rear.kept().filter_map(|it| it.kept).fold(0, |sum, it| it.bytes.saturating_add(sum)),
         starts: host.starts,
         refused_requests: host.refused_requests,
         turned_away: host.refused_requests,

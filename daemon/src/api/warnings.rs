@@ -28,14 +28,18 @@ pub(crate) fn warnings(managers: &Managers, now: Time, membership: impl Iterator
         let text = "a contract has reached the limit of open connections (`tombolo routers`)";
         Warning::new("connections", text, "raise network.streams-per-contract, at both ends")
     };
-    let data = |_| {
-        let text = "this node has removed data of ended contracts before its time, for lack of room";
+    let data = |rear::EarlyRemoval { allocation, customer, count, .. }| {
+        let customer = managers.federation.name(&customer).map_or_else(|| customer.to_string(), str::to_owned);
+        let others = if count > 1 { format!(", and that of {} others", count - 1) } else { String::new() };
+        let text = format!(
+            "for lack of room, this node has removed the data of allocation {allocation} of {customer} before its time{others}"
+        );
         Warning::new("data", text, "offer more storage, or raise rear.kept-storage")
     };
     let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
-    let warnings = warnings.chain(managers.rear.removed_early().filter(|at| now.since(*at) < DAY).map(data));
+    let warnings = warnings.chain(managers.rear.removed_early().filter(|it| now.since(it.at) < DAY).map(data));
     let warnings = warnings.chain(supernode(managers, now)).chain(partners(managers, now));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
     warnings.chain(of_intents).collect()

@@ -48,7 +48,7 @@ pub(crate) struct SubmitArgs {
     /// Change the live intent of the same name, if there is one
     #[arg(long, conflicts_with = "contract")]
     replace: bool,
-    /// Change the live intent of the same name, and let workloads that wait for their data start empty; deletes that data
+    /// Change the live intent of the same name, and let workloads that wait for their data start empty; that data is lost
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
     /// Only print the workloads, and the fields that are left out

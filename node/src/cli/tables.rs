@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
-    cells::{Cell, connected_count, federation_names, limits, short_id, short_node_id, size, users},
+    cells::{Cell, connected_count, count, federation_names, limits, short_id, short_node_id, size, users},
     client::Client,
     empty::{EmptyTable, EntriesAt},
     intents, names,
@@ -40,11 +40,14 @@ pub(crate) struct Table<T: 'static> {
     elastic: &'static [ShrinkableColumn],
     /// Returns a row's warning, if it has one; warnings are printed below the table.
     warning: fn(&T) -> Option<&str>,
+    /// Returns a line about a row that has no column, since it seldom applies.
+    note: fn(&T) -> Option<String>,
 }
 
 impl<T: 'static> Table<T> {
     /// Defaults for the fields that most tables share.
-    const PLAIN: Self = Self { path: "", empty: NOTHING, columns: &[], elastic: &[], warning: |_| None };
+    const PLAIN: Self =
+        Self { path: "", empty: NOTHING, columns: &[], elastic: &[], warning: |_| None, note: |_| None };
 }
 
 const NOTHING: EmptyTable = EmptyTable { text: "", remedy: None, kept: EntriesAt::Everywhere };
@@ -66,6 +69,11 @@ pub(crate) const STATUS: Table<Status> = Table {
         ("VERSION", |it| it.version.cell()),
     ],
     warning: |it| it.warning.as_deref(),
+    note: |it| {
+        let size = if it.kept_bytes > 0 { format!(", {}", size(it.kept_bytes)) } else { String::new() };
+        let kept = count(it.kept, "ended allocation");
+        (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: `tombolo allocations --state kept`"))
+    },
     ..Table::PLAIN
 };
 pub(crate) const PEERS: Table<Peer> = Table {
@@ -491,6 +499,7 @@ pub(crate) fn print<T: 'static>(table: &Table<T>, rows: &[T]) -> anyhow::Result<
     let headings: Vec<_> = table.columns.iter().map(|(heading, _)| *heading).collect();
     let cells = |row| table.columns.iter().map(|(_, cell)| cell(row)).collect();
     terminal::table(&headings, &rows.iter().map(cells).collect::<Vec<_>>(), table.elastic, terminal::width())?;
+    rows.iter().filter_map(table.note).try_for_each(|note| terminal::print_line(&note))?;
     let warnings = rows.iter().filter_map(table.warning).map(terminal::escape_controls);
     warnings.into_iter().try_for_each(|warning| Ok(terminal::print_line(&format!("warning: {warning}"))?))
 }

@@ -11,12 +11,13 @@
 //! ```
 
 use kernel::{
-    NodeId, RequestId, Span, Time,
+    FlavourId, Key, NodeId, RequestId, Span, Time,
     planted::{self, Bug},
 };
 use rear_proto::{
     Code, Refusal,
-    local::{DataPlace, DataTerms, Keep, Placement, ToVfabric},
+    local::{DataPlace, DataTerms, Keep, Placement, RemoteData, ToVfabric},
+    story::StepNode,
     workload::{Cause, Reason, Restart, Status},
 };
 
@@ -33,6 +34,8 @@ use crate::{
 
 /// Pause between two searches for data that was not where it should be.
 const SEARCH_PAUSE: Span = Span::secs(600);
+/// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
+pub(super) const RESULT_RETRIES: u8 = 8;
 /// Tells how to give up the data of a replica that waits.
 const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
 
@@ -123,6 +126,36 @@ impl IntentState {
         replica.data = Some(ReplicaData::new(place, node, kept_for));
     }
 
+    /// Notes the data of replicas that an earlier version has placed, which stored nothing about it.
+    pub(super) fn note_earlier_data(&mut self, context: &Context<'_>) {
+        if self.intent.within.is_some() || self.contract.is_some() || !self.has_run {
+            return;
+        }
+        for (index, replica) in self.replicas.iter_mut().enumerate() {
+            let Some(on) = replica.on().filter(|_| replica.data.is_none() && replica.workload.image.keeps_data())
+            else {
+                continue;
+            };
+            let data = match on {
+                Placement::Local(allocation) => {
+                    ReplicaData::new(DataPlace::Local(allocation), context.me, context.config.keep_data)
+                }
+                // It ends with its contract, so no order will name it.
+                Placement::Remote(_) => {
+                    let mut steps = self.steps.recorded_steps().iter().rev();
+                    let provider = steps.find_map(|step| match step.node {
+                        StepNode::Node(node) if usize::from(step.replica) == index && node != context.me => Some(node),
+                        StepNode::Node(_) | StepNode::Behind(_) => None,
+                    });
+                    let nowhere = RemoteData { origin: FlavourId([0; 16]), channel: Key([0; 16]) };
+                    ReplicaData::new(DataPlace::Remote(nowhere), provider.unwrap_or(context.me), Span::ZERO)
+                }
+            };
+            replica.data = Some(ReplicaData { is_written: true, ..data });
+            self.is_dirty = true;
+        }
+    }
+
     /// Leaves a place that was bought for the data of a replica and does not have it; returns whether that is so. A job may begin
     /// again there.
     pub(super) fn left_without_data(
@@ -201,16 +234,23 @@ impl IntentState {
     pub(super) fn refused_at_data(&mut self, context: &mut Context<'_>, index: usize, refusal: &Refusal) -> bool {
         let Some(&data) = self.replicas[index].needed_data() else { return false };
         let ReplicaData { place, node, until, .. } = data;
-        if !self.replicas[index].has_own_data(&data) && !self.replicas[index].runs_once() {
-            // The result of a job is worth a single try.
-            self.replicas[index].data = None;
-            return false;
+        let replica = &mut self.replicas[index];
+        let has_own_data = replica.has_own_data(&data);
+        if !has_own_data && !replica.runs_once() {
+            let Some(left) = replica.result_retries.checked_sub(1) else {
+                replica.data = None;
+                return false;
+            };
+            replica.result_retries = left;
         }
         if let Some(request) = self.replicas[index].request() {
             context.requests.close(request);
             self.replicas[index].state = State::Empty;
         }
-        if matches!(place, DataPlace::Local(_)) && refusal.code() == Code::NotFound {
+        // A provider that was off still has the data after its time, which is worth the wait. A result alone is not.
+        let is_over =
+            self.replicas[index].runs_once() && !has_own_data && until.is_some_and(|until| until <= context.now);
+        if is_over || matches!(place, DataPlace::Local(_)) && refusal.code() == Code::NotFound {
             self.lose_data(context, index);
             return true;
         }
@@ -220,7 +260,11 @@ impl IntentState {
             Code::Timeout => "the node does not respond".to_owned(),
             _ => refusal.to_string(),
         };
-        let why = format!("waits for its data on node {node}{left}: {obstacle}. {EMPTY_START}");
+        let why = if has_own_data {
+            format!("waits for its data on node {node}{left}: {obstacle}. {EMPTY_START}")
+        } else {
+            format!("waits for its result on node {node}{left}: {obstacle}")
+        };
         self.reason = Some(self.about(index, &why));
         let losses = &mut self.replicas[index].losses;
         *losses = losses.saturating_add(1);
@@ -242,7 +286,12 @@ impl IntentState {
 
     /// Returns whether a deleted intent still has data at providers.
     pub(super) fn has_kept_data(&self) -> bool {
-        matches!(self.target, TargetState::Deleting { .. }) && self.replicas.iter().any(|it| it.kept_data().is_some())
+        self.is_deleting() && self.has_data_elsewhere()
+    }
+
+    /// Returns whether a deleted or failed intent has data at providers.
+    pub(crate) fn has_data_elsewhere(&self) -> bool {
+        self.target != TargetState::Live && self.replicas.iter().any(|it| it.kept_data().is_some())
     }
 
     /// Returns the data that stays at providers, with the names of its replicas.
@@ -286,14 +335,14 @@ impl IntentState {
         (self.is_dirty, self.changed) = (true, true);
     }
 
-    /// Gives up the data of replicas that don't run, at the owner's command. Those of a live intent start empty; the provider
-    /// removes the data of a deleted one as soon as it responds.
+    /// Gives up the data of replicas that don't run, or whose provider is silent, at the owner's command. Those of a live intent
+    /// start empty; the provider removes the data of a deleted one as soon as it responds.
     ///
     /// # Errors
     /// If there is no such data.
     pub(crate) fn delete_data(&mut self, context: &mut Context<'_>) -> Result<(), Refusal> {
         let has_data = |replica: &Replica| replica.needed_data().is_some_and(|data| replica.has_own_data(data));
-        let is_idle = |replica: &Replica| has_data(replica) && replica.on().is_none();
+        let is_idle = |replica: &Replica| has_data(replica) && (replica.on().is_none() || replica.silence.is_some());
         let idle: Vec<_> = (0..self.replicas.len()).filter(|index| is_idle(&self.replicas[*index])).collect();
         if idle.is_empty() {
             let text = format!("intent '{}' has no data that waits at a provider", self.intent.name);
@@ -303,8 +352,8 @@ impl IntentState {
         for index in idle {
             self.stop_and_release(context, index);
             if self.target == TargetState::Live {
-                self.replicas[index].data = None;
-                self.replicas[index].losses = 0;
+                let replica = &mut self.replicas[index];
+                (replica.data, replica.silence, replica.losses) = (None, None, 0);
                 self.start_attempt(context, index);
             } else {
                 self.order_deletion(context, index);

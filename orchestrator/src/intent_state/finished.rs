@@ -5,7 +5,7 @@
 //! running. A workload that fails for good fails the whole intent; only pods run on without each other, as in a cluster,
 //! since their volumes would be lost.
 
-use kernel::IntentId;
+use kernel::{IntentId, Span};
 use rear_proto::{
     RecordError, Row, Table,
     local::ToVfabric,
@@ -77,8 +77,12 @@ impl IntentState {
             | State::Buying { .. }
             | State::Placed { .. } => false,
         };
-        let may_have_result = replica.needed_data().is_some();
         let runs_once = replica.workload.restart == Restart::Never;
+        // It may have started after the last contact.
+        if may_have_run && runs_once && replica.data.is_some_and(|data| data.kept_for > Span::ZERO) {
+            self.note_written(index);
+        }
+        let may_have_result = self.replicas[index].needed_data().is_some();
         if may_have_run && self.target == TargetState::Live && runs_once && !may_have_result {
             let text = format!("it lost its place while it ran, and 'restart: never' allows no second run: {why}");
             let reason = Reason::new(Cause::Lost, text);

@@ -102,10 +102,12 @@ impl IntentState {
             on: it.on.into(),
         };
         // After a restart, a replica claims the place whose provider is silent, and REAR gives back the newer one.
-        let left = |index| self.replaced.iter().find(|it| it.by == index && it.left.is_some()).map(|it| it.on);
+        let left = |index| self.replaced.iter().filter(|it| it.by == index).find_map(|it| it.left.as_ref());
+        let data =
+            |(index, replica): (usize, &Replica)| left(index).map_or(replica.data, |left| left.data).map(Into::into);
         let replica = |(index, replica): (usize, &Replica)| ReplicaRecord {
             round: replica.attempt,
-            on: left(index).or_else(|| replica.on()).map(Into::into),
+            on: left(index).map(|left| left.place.on).or_else(|| replica.on()).map(Into::into),
         };
         let changed = self.replaced.iter().filter(|it| it.left.is_none());
         let (intent, added, names, unready, scheduled, uses) = self.intent.to_stored();
@@ -129,7 +131,7 @@ impl IntentState {
             scheduled: Scheduled { latest: self.scheduled.clone(), ..scheduled },
             contact: Contact {
                 away: self.intent.away,
-                data: self.replicas.iter().map(|replica| replica.data.map(Into::into)).collect(),
+                data: self.replicas.iter().enumerate().map(data).collect(),
                 deletes_data: self.deletes_data,
             },
             programs: Programs::of(&self.intent),

@@ -16,6 +16,7 @@ use rear_proto::{
 use super::{
     IntentState, PendingRelease, TargetState,
     replica::{Assignment, PhaseTimes, Replica, Run, Stage, State},
+    silence::is_job,
 };
 use crate::{
     config::Config,
@@ -192,6 +193,7 @@ impl IntentState {
             self.cancel_wait_timer(context);
         }
         let buys_capacity = self.buys_capacity();
+        let first_run = self.times.running.map(|after| self.arrived + after);
         let accounts = self.accounts();
         if let Some(accounts) = &accounts {
             self.renew_accounts(context, accounts);
@@ -216,7 +218,9 @@ impl IntentState {
                     on: place.on,
                     workload: Box::new(replica.workload.clone()),
                 }));
-                replica.state = State::Deployed { request, place, run: Run::starting() };
+                // A job from before a restart has run since then at most, which decides how long it waits for its provider.
+                let since = first_run.filter(|_| !*fresh && is_job(&replica.workload));
+                replica.state = State::Deployed { request, place, run: Run { since, ..Run::starting() } };
                 self.changed = true;
             }
         }

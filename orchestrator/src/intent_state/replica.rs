@@ -40,6 +40,8 @@ pub(crate) struct Replica {
     pub(crate) silence: Option<Silence>,
     /// Its data, once it has a place.
     pub(crate) data: Option<ReplicaData>,
+    /// How often it still asks its provider in vain for the result of a job, before it runs again elsewhere.
+    pub(crate) result_retries: u8,
 }
 
 kernel::rebase!(Replica: state, silence, data);

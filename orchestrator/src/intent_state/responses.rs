@@ -4,11 +4,14 @@ use kernel::{AllocationId, RequestId};
 use rear_proto::{
     Action, Refusal,
     local::{DataPlace, DataTerms, Placement, ToRear},
+    message::EndReason,
     workload::{Cause, Status},
 };
 
 use super::{
-    IntentState, TargetState, here,
+    IntentState, TargetState,
+    data::RESULT_RETRIES,
+    here,
     replica::{Assignment, State},
 };
 use crate::{
@@ -103,7 +106,9 @@ impl IntentState {
         }
     }
 
-    pub(crate) fn ended(&mut self, context: &mut Context<'_>, index: usize, text: String) {
+    pub(crate) fn ended(&mut self, context: &mut Context<'_>, index: usize, reason: EndReason, text: String) {
+        // A provider that has ended the contract on purpose won't sell another one soon.
+        self.replicas[index].result_retries = if reason == EndReason::Released { 0 } else { RESULT_RETRIES };
         self.handle_loss(context, index, text);
     }
 

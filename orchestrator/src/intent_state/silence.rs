@@ -13,7 +13,10 @@
 //!
 //! Only the time in which this node was awake counts.
 
-use kernel::{RequestId, Span, Time};
+use kernel::{
+    RequestId, Span, Time,
+    planted::{self, Bug},
+};
 use rear_proto::{
     local::ToVfabric,
     workload::{Restart, Workload},
@@ -22,7 +25,7 @@ use rear_proto::{
 use super::{
     IntentState, TargetState,
     replica::{Replica, State},
-    update::Replaced,
+    update::{Replaced, SilentPlace},
 };
 use crate::{context::Context, messages::Effect, view::Silence};
 
@@ -66,9 +69,10 @@ impl IntentState {
     fn patience(&self, context: &Context<'_>, index: usize, lasts: Span) -> Patience {
         let (replica, lease) = (&self.replicas[index], context.config.lease);
         let workload = &replica.workload;
+        let ends_with_contract = replica.needed_data().is_some_and(|data| data.kept_for == Span::ZERO);
         if self.buys_capacity() {
             Patience::Moves(lease.times(CAPACITY_LEASES))
-        } else if workload.restart == Restart::Never {
+        } else if workload.restart == Restart::Never && !planted::is(Bug::RunAgain) || ends_with_contract {
             Patience::Stays
         } else {
             let has_data = replica.has_data_to_find();
@@ -111,10 +115,6 @@ impl IntentState {
             return self.lose_capacity(index, why);
         }
         let replica = &mut self.replicas[index];
-        if is_job(&replica.workload) && !replica.workload.image.keeps_data() {
-            // It begins again, so the result of this run no longer matters.
-            replica.data = None;
-        }
         match std::mem::replace(&mut replica.state, State::Empty) {
             State::Deployed { request, place, run } if !run.status.is_final() => {
                 self.replaced.push(Replaced::silent(request, place, run, replica, index));
@@ -123,6 +123,10 @@ impl IntentState {
                 replica.state = other;
                 return;
             }
+        }
+        if is_job(&replica.workload) && !replica.workload.image.keeps_data() {
+            // It begins again, so the result of this run no longer matters.
+            replica.data = None;
         }
         self.lost_replicas += 1;
         self.note_interruption(context.now);
@@ -142,7 +146,7 @@ impl IntentState {
             return;
         };
         let Replaced { by, workload, left, .. } = self.replaced.remove(at);
-        let Some((place, run)) = left else { return };
+        let Some(SilentPlace { place, run, data }) = left else { return };
         self.stop_and_release(context, by);
         self.stop_replaced(context, |replaced| replaced.by == by);
         let replica = &mut self.replicas[by];
@@ -151,9 +155,7 @@ impl IntentState {
         let again = ToVfabric::Deploy { request, on: place.on, workload: Box::new(replica.workload.clone()) };
         replica.state = State::Deployed { request, place, run };
         (replica.silence, replica.losses) = (None, 0);
-        if let Some(data) = &mut replica.data {
-            (data.until, data.is_gone) = (None, false);
-        }
+        replica.data = data;
         context.emit(Effect::Vfabric(again));
         self.reason = None;
         (self.is_dirty, self.changed) = (true, true);

@@ -12,6 +12,7 @@ use rear_proto::{
 
 use super::{
     IntentState, PendingRelease, TargetState,
+    data::ReplicaData,
     finished::key,
     replica::{Assignment, Replica, Run, State},
     waiting::Search,
@@ -41,8 +42,16 @@ pub(super) struct Replaced {
     /// Its ports, by service and port of the service.
     targets: BTreeMap<(String, u16), u16>,
     endpoints: Vec<Endpoint>,
-    /// If its provider is silent: its place and state, in case the provider responds first.
-    pub(super) left: Option<(Assignment, Run)>,
+    /// Set if its provider is silent.
+    pub(super) left: Option<SilentPlace>,
+}
+
+/// The state to which a replica returns if its silent provider responds before another copy runs.
+#[derive(Debug)]
+pub(super) struct SilentPlace {
+    pub(super) place: Assignment,
+    pub(super) run: Run,
+    pub(super) data: Option<ReplicaData>,
 }
 
 impl Replaced {
@@ -56,7 +65,7 @@ impl Replaced {
             by: index,
             targets: BTreeMap::new(),
             endpoints: run.endpoints.clone(),
-            left: Some((place, run)),
+            left: Some(SilentPlace { place, run, data: replica.data }),
         }
     }
 }
@@ -113,6 +122,9 @@ impl IntentState {
                 kept.push((before, index));
             } else {
                 replacement.last_ports.clone_from(&old.last_ports);
+                if old.failure().is_some() && old.has_data_to_find() && replacement.workload.image.keeps_data() {
+                    replacement.data = old.data.filter(|_| old.workload.name == replacement.workload.name);
+                }
                 self.replace_by(before, index);
             }
         }
@@ -173,6 +185,16 @@ impl IntentState {
         Ok(())
     }
 
+    /// Notes the ids of images that were not on this machine before, so that their next change is noticed.
+    pub(crate) fn learn_images(&mut self, same: &Intent) {
+        for workload in self.intent.workloads.iter_mut().map(|component| &mut component.workload) {
+            if let (None, Some(images)) = (workload.images, same.images(&workload.name)) {
+                workload.images = Some(images);
+                self.is_dirty = true;
+            }
+        }
+    }
+
     /// Returns the replicas of a changed intent that take the places of the present ones, by index.
     fn successors(&self, new: &Self) -> BTreeMap<usize, usize> {
         let mut numbers = BTreeMap::<&str, usize>::new();
@@ -189,10 +211,14 @@ impl IntentState {
         successors
     }
 
-    /// Checks that no workload loses data that survives its restarts: it ends with the contract.
+    /// Checks that no workload starts without the data of its volumes, or of its accounts.
     fn check_data(&self, new: &Self) -> Result<(), Refusal> {
         let has_data = |workload: &Workload| matches!(&workload.image, Image::Pod(pod) if pod.keeps_data());
         let is_moved = self.intent.place != new.intent.place;
+        let has_succeeded = |replica: &Replica| replica.exit.is_some() && replica.failure().is_none();
+        if let Some(bound) = self.replicas.iter().find(|it| is_moved && it.has_data_to_find() && !has_succeeded(it)) {
+            return Err(without_data(&bound.component));
+        }
         let runs = |name: &str| self.replicas.iter().any(|replica| replica.component == name && replica.exit.is_none());
         for component in self.intent.workloads.iter().filter(|component| has_data(&component.workload)) {
             let name = &component.workload.name;
@@ -206,11 +232,7 @@ impl IntentState {
                 comparable(changed) == comparable(component) && changed.replicas == component.replicas
             };
             if is_moved || !changed.is_some_and(is_same) {
-                let text = format!(
-                    "workload '{name}' would start without the data in its volume: leave it as it is, or delete the intent \
-                     first, whose data stays at the provider for a time"
-                );
-                return Err(Refusal::new(Code::Malformed, text));
+                return Err(without_data(name));
             }
         }
         Ok(())
@@ -302,8 +324,11 @@ impl IntentState {
             let stopping = left.is_none();
             context.emit(if stopping {
                 Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep: Keep::Data })
-            } else {
+            } else if self.replicas.get(by).is_some_and(|it| matches!(it.on(), Some(Placement::Remote(_)))) {
+                // Another node has responded, so the silence was not that of this node's network.
                 Effect::Rear(ToRear::GiveUp { request })
+            } else {
+                Effect::Rear(ToRear::Release { request })
             });
             self.releases.push(PendingRelease {
                 request,
@@ -344,4 +369,13 @@ impl IntentState {
         self.wait(context, index, context.config.longest_retry);
         (self.is_dirty, self.changed) = (true, true);
     }
+}
+
+/// Returns the refusal of a change that would take a workload or a used service away from its data.
+fn without_data(name: &str) -> Refusal {
+    let text = format!(
+        "'{name}' would start without its data: leave it as it is. To stop it for a while, use `tombolo delete`, which keeps the \
+         data, and then `tombolo intents restore`"
+    );
+    Refusal::new(Code::Malformed, text)
 }

@@ -141,9 +141,15 @@ impl IntentState {
     pub(super) fn end_services(&mut self, context: &mut Context<'_>) {
         let is_left = |replica: &Replica| !replica.is_service() && replica.exit.is_none();
         // A stopped application keeps its accounts.
-        let workloads = &self.intent.workloads;
-        let is_stopped = !workloads.is_empty() && workloads.iter().all(|component| component.replicas == 0);
+        let is_stopped = self.intent.workloads.iter().any(|component| component.replicas == 0);
         if self.target != TargetState::Live || is_stopped || self.replicas.iter().any(is_left) {
+            return;
+        }
+        // Accounts go only with a success. Those of a failed intent stay at their sellers, like all its data.
+        if let Some(why) = self.failure().filter(|_| self.used_services().next().is_some()) {
+            if self.intent.schedules.is_empty() {
+                self.fail(context, why);
+            }
             return;
         }
         for index in 0..self.replicas.len() {

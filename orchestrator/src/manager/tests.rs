@@ -5,6 +5,7 @@
 mod all_or_nothing;
 mod applications;
 mod capacity_intents;
+mod data;
 mod deletion;
 mod jobs;
 mod restart;
@@ -195,6 +196,7 @@ fn short(effect: &Effect) -> Option<String> {
         Effect::Rear(ToRear::Purchase { request }) => format!("purchase {}", request.0),
         Effect::Rear(ToRear::Avoid { request }) => format!("avoid {}", request.0),
         Effect::Rear(ToRear::Release { request }) => format!("release {}", request.0),
+        Effect::Rear(ToRear::GiveUp { request }) => format!("give up {}", request.0),
         Effect::Vfabric(ToVfabric::Deploy { request, on, workload }) => {
             format!("deploy {} {} {}", request.0, workload.name, place(on))
         }

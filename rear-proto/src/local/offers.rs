@@ -15,6 +15,8 @@ pub enum OfferQuery {
     Matching(Selector),
     /// This flavour, from any provider or from a given one.
     Flavour(FlavourId, Option<NodeId>),
+    /// The offers with this origin that match a selector: all paths to one offer.
+    Origin(FlavourId, Selector),
 }
 
 /// An offer of another node, from the index.

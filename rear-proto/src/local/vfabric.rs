@@ -29,6 +29,15 @@ pub enum ToVfabric {
         /// The story that this belongs to.
         trace: Trace,
     },
+    /// As a consumer after a restart: open the peering again, and keep trying for as long as the contract lives.
+    PeerAgain {
+        /// The allocation of type VirtualNode.
+        allocation: AllocationId,
+        /// The contract.
+        contract: ContractId,
+        /// The provider.
+        provider: NodeId,
+    },
     /// As a provider: REAR has set the allocation to active.
     Activated {
         /// The allocation.

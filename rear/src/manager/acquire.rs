@@ -6,6 +6,7 @@ use kernel::{
 };
 use rear_proto::{
     Code, Mode, Refusal, Selector, Trace,
+    door::MAX_LIST,
     flavour::{Flavour, Partitionable},
     local::{Candidate, OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator},
     partition,
@@ -127,9 +128,9 @@ impl Manager {
             // Its provider has reserved the storage, and may have none left for others.
             selector.filters.retain(|filter| !matches!(filter, Filter::Amount(Resource::Storage, _)));
         }
-        out.push(self.find(id, OfferQuery::Matching(selector.clone()), 0));
         let mut search = Search::new(selector, mode, term, away, ceiling);
         (search.data, search.storage) = (data, storage);
+        out.push(self.find(id, search.query(), 0));
         request.search = Some(search);
         self.requests.insert(id, request);
     }
@@ -158,11 +159,9 @@ impl Manager {
         let Some(request) = self.requests.get(&id).filter(finding) else { return };
         let (Some(search), origin) = (request.search.as_ref(), request.origin) else { return };
         let (data, storage) = (search.data, search.storage);
-        let is_meant = |ranked: &Ranked| data.is_none_or(|data| data.origin == ranked.candidate.flavour.origin);
         let attempts: Vec<_> = self
             .ranked(&search.selector, candidates)
             .into_iter()
-            .filter(is_meant)
             .filter_map(|ranked| if data.is_some() { with_storage(ranked, storage) } else { Some(ranked) })
             .map(|Ranked { candidate, fit, .. }| {
                 let direct = self.capacity.is_direct(&candidate.flavour);
@@ -196,7 +195,7 @@ impl Manager {
         let Some(search) = &mut request.search else { return };
         search.silent = silent;
         request.stage = Stage::Finding;
-        let (pick, tried) = (OfferQuery::Matching(search.selector.clone()), search.tried.len());
+        let (pick, tried) = (search.query(), search.tried.len());
         out.push(self.find(id, pick, tried));
     }
 
@@ -240,13 +239,15 @@ impl Manager {
             search.rounds += 1;
             search.has_tried = false;
             let (selector, ceiling, exclude) = (search.selector.clone(), search.ceiling, search.excluded());
+            // No query names an origin, so the offer with the data may be the last one.
+            let k = if search.data.is_some() { MAX_LIST as usize } else { self.config.candidates };
             request.stage = Stage::Discovering;
             request.report_once(Action::SelectorBuilt, out);
-            let (k, trace) = (self.config.candidates, request.trace);
+            let trace = request.trace;
             out.push(Effect::Discovery(ToDiscovery::Discover { request: id, selector, ceiling, k, exclude, trace }));
         } else if request.origin.is_some_and(|origin| self.avoided.remove(&origin).is_some()) {
             // There is no other offer, so those that have failed before get another chance.
-            let (pick, tried) = (OfferQuery::Matching(search.selector.clone()), search.tried.len());
+            let (pick, tried) = (search.query(), search.tried.len());
             request.stage = Stage::Finding;
             out.push(self.find(id, pick, tried));
         } else {

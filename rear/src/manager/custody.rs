@@ -7,7 +7,7 @@
 //! ```
 //! Only the time in which this node runs counts: it is subtracted in steps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Ticket, Time};
 use rear_proto::{Code, Refusal, Selector, Trace, local::Keep};
@@ -28,6 +28,21 @@ const FULL_DISK_PAUSE: Span = Span::secs(30);
 /// Maximum number of kept allocations; results of jobs take no storage.
 const MAX_KEPT: usize = 4096;
 
+/// A removal of kept data before its time, for lack of room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EarlyRemoval {
+    /// Its time.
+    pub at: Time,
+    /// The allocation that had the data.
+    pub allocation: AllocationId,
+    /// The buyer, or this node for its own intents.
+    pub customer: NodeId,
+    /// Number of such removals since the start of this node.
+    pub count: u32,
+}
+
+kernel::rebase!(EarlyRemoval: at);
+
 impl Manager {
     /// Returns whether the data of an allocation stays after its end.
     pub(crate) fn keeps_data(&self, allocation: &Allocation) -> bool {
@@ -44,9 +59,21 @@ impl Manager {
         if shares_data { Span::ZERO } else { self.config.keep_data }
     }
 
-    pub(crate) const fn step(&self) -> Span {
-        let step = self.config.keep_data.divided(STEPS);
-        if step.0 < SHORTEST_STEP.0 { SHORTEST_STEP } else { step }
+    /// Returns whether the data of all these allocations would stay, besides the kept data, if they ended now.
+    pub fn has_room_to_keep(&self, ending: &BTreeSet<AllocationId>) -> bool {
+        let mut allocations = ending.iter().filter_map(|id| self.capacity.allocation(id));
+        let is_kept = |it: &Allocation| it.status == Status::Kept || ending.contains(&it.id);
+        allocations.all(|it| self.keeps_data(it) && it.role.flavour().is_none_or(|of| !self.exceeds_share(of, is_kept)))
+    }
+
+    /// Returns when the time of the kept data is counted next.
+    pub(crate) fn custody_due(&self) -> Option<Time> {
+        let pause = if self.is_disk_full { self.step().min(FULL_DISK_PAUSE) } else { self.step() };
+        self.custody_counted.map(|counted| counted + pause)
+    }
+
+    fn step(&self) -> Span {
+        self.config.keep_data.divided(STEPS).max(SHORTEST_STEP)
     }
 
     /// Keeps the data of an allocation whose workloads are gone, and frees the rest.
@@ -55,7 +82,7 @@ impl Manager {
         // If nobody has used it since, its time goes on.
         let kept = kept.unwrap_or(KeptData { since: now, left: self.config.keep_data, bytes });
         self.capacity.keep(&id, kept, out);
-        self.custody_due.get_or_insert(now + self.step());
+        self.custody_counted.get_or_insert(now);
         match role {
             Role::Local { .. } => self.local_freed(id, out),
             Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } => self.report_freed(id, out),
@@ -94,13 +121,13 @@ impl Manager {
         taken.map(drop).map_err(|refusal| Refusal::new(Code::Unavailable, refusal.text()))
     }
 
-    /// Subtracts a step from the time of all kept data, and removes the data whose time is over.
+    /// Subtracts the time since the last count from that of all kept data, and removes the data whose time is over.
     pub(crate) fn count_custody(&mut self, now: Time, out: &mut Vec<Effect>) {
-        let step = self.step();
+        // A machine that has slept counts a single step.
+        let step = self.step().min(now.since(self.custody_counted.unwrap_or(now)));
         let kept: Vec<Allocation> = self.kept().cloned().collect();
         for allocation in kept {
             let Some(data) = allocation.kept else { continue };
-            // A node that was off has counted less than a step.
             let left = data.left.minus(step.min(now.since(data.since)));
             if left == Span::ZERO {
                 self.remove_data(allocation.id, out);
@@ -109,68 +136,77 @@ impl Manager {
             }
         }
         if self.is_disk_full {
-            self.remove_first(now, None, out);
+            self.remove_first(now, takes_storage, out);
         }
-        let pause = if self.is_disk_full { step.min(FULL_DISK_PAUSE) } else { step };
         let is_any = self.kept().next().is_some();
-        self.custody_due = is_any.then(|| now + pause);
+        self.custody_counted = is_any.then_some(now);
     }
 
     /// Removes kept data while the disk is nearly full.
     pub(crate) fn disk_changed(&mut self, now: Time, is_full: bool, out: &mut Vec<Effect>) {
         self.is_disk_full = is_full;
-        if is_full && self.remove_first(now, None, out) {
-            self.custody_due = self.custody_due.map(|due| due.min(now + FULL_DISK_PAUSE));
+        if is_full {
+            self.count_custody(now, out);
         }
     }
 
-    /// Returns when this node last removed data before its time, because there was no room.
-    pub const fn removed_early(&self) -> Option<Time> {
+    /// Returns the latest removal of data before its time.
+    pub const fn removed_early(&self) -> Option<EarlyRemoval> {
         self.removed_early
     }
 
-    fn kept(&self) -> impl Iterator<Item = &Allocation> {
+    /// Returns the allocations of which only data is left.
+    pub fn kept(&self) -> impl Iterator<Item = &Allocation> {
         self.capacity.live_allocations().filter(|allocation| allocation.status == Status::Kept)
     }
 
-    /// Removes kept data beyond the part of each offer that it may take. A single customer's may take more.
+    /// Removes kept data beyond the part of each offer that it may take.
     fn limit_kept(&mut self, now: Time, out: &mut Vec<Effect>) {
-        while self.kept().count() > MAX_KEPT && self.remove_first(now, None, out) {}
-        let flavours: Vec<_> = self.capacity.books().map(|book| (book.flavour, book.base.storage)).collect();
-        for (flavour, storage) in flavours {
-            let most = storage.nanos() * u128::from(self.config.kept_storage.min(100)) / 100;
-            let taken = |manager: &Self| {
-                let of_flavour = manager.kept().filter(|allocation| allocation.role.flavour() == Some(flavour));
-                of_flavour.map(|allocation| allocation.resources.storage.nanos()).sum::<u128>()
-            };
-            let is_several = |manager: &Self| {
-                manager.kept().filter(|allocation| allocation.role.flavour() == Some(flavour)).nth(1).is_some()
-            };
-            while taken(self) > most && is_several(self) && self.remove_first(now, Some(flavour), out) {}
+        while self.kept().count() > MAX_KEPT && self.remove_first(now, |_| true, out) {}
+        for flavour in self.capacity.books().map(|book| book.flavour).collect::<Vec<_>>() {
+            let is_meant = |it: &Allocation| it.role.flavour() == Some(flavour) && takes_storage(it);
+            while self.exceeds_share(flavour, |it| it.status == Status::Kept) && self.remove_first(now, is_meant, out) {
+            }
         }
     }
 
+    /// Returns whether the allocations of an offer that `is_kept` selects take more storage than kept data may. A single one may
+    /// take all.
+    fn exceeds_share(&self, flavour: FlavourId, is_kept: impl Fn(&Allocation) -> bool) -> bool {
+        let Some(own) = self.capacity.own(&flavour).filter(|own| !own.withdrawn) else { return false };
+        let most = own.offer.base.storage.nanos() * u128::from(self.config.kept_storage.min(100)) / 100;
+        let is_meant = |it: &&Allocation| it.role.flavour() == Some(flavour) && takes_storage(it) && is_kept(it);
+        let sizes: Vec<_> = self.living().filter(is_meant).map(|it| it.resources.storage.nanos()).collect();
+        sizes.len() > 1 && sizes.iter().sum::<u128>() > most
+    }
+
     /// Removes the oldest data of the customer that keeps the most, so that no customer can push out that of the others; returns
-    /// whether there was any.
-    fn remove_first(&mut self, now: Time, flavour: Option<FlavourId>, out: &mut Vec<Effect>) -> bool {
-        let is_meant = |allocation: &&Allocation| flavour.is_none() || allocation.role.flavour() == flavour;
+    /// whether `is_meant` has selected any.
+    fn remove_first(&mut self, now: Time, is_meant: impl Fn(&Allocation) -> bool, out: &mut Vec<Effect>) -> bool {
         let mut all: BTreeMap<NodeId, (Quantity, Vec<(Time, AllocationId)>)> = BTreeMap::new();
-        for allocation in self.kept().filter(is_meant) {
+        for allocation in self.kept().filter(|allocation| is_meant(allocation)) {
             let customer = allocation.role.buyer().unwrap_or(self.me);
             let (storage, ids) = all.entry(customer).or_default();
             let total = Resources { storage: *storage, ..Resources::default() }.saturating_add(&allocation.resources);
             *storage = total.storage;
             ids.extend(allocation.kept.map(|kept| (kept.since, allocation.id)));
         }
-        let most = all.into_values().max_by_key(|(storage, ids)| (*storage, ids.len()));
-        let Some((_, id)) = most.and_then(|(_, ids)| ids.into_iter().min()) else { return false };
-        self.removed_early = Some(now);
-        self.remove_data(id, out);
+        let most = all.into_iter().max_by_key(|(_, (storage, ids))| (*storage, ids.len()));
+        let oldest = most.and_then(|(customer, (_, ids))| Some((customer, ids.into_iter().min()?.1)));
+        let Some((customer, allocation)) = oldest else { return false };
+        let count = self.removed_early.map_or(0, |before| before.count).saturating_add(1);
+        self.removed_early = Some(EarlyRemoval { at: now, allocation, customer, count });
+        self.remove_data(allocation, out);
         true
     }
 
     /// Removes kept data; its storage is free once it is gone.
     fn remove_data(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
+        if let Some(allocation) = self.capacity.allocation(&id).cloned() {
+            // After a restart, this tells a removal from the end of a contract.
+            let kept = allocation.kept.map(|kept| KeptData { left: Span::ZERO, ..kept });
+            self.capacity.put(Allocation { kept, ..allocation }, out);
+        }
         self.release_allocation(id, Keep::Nothing, out);
     }
 
@@ -189,4 +225,9 @@ impl Manager {
         self.evicting.entry(id).or_default().push(ticket);
         self.remove_data(id, out);
     }
+}
+
+/// Returns whether the removal of an allocation's data frees storage; results of jobs and accounts take none.
+fn takes_storage(allocation: &Allocation) -> bool {
+    allocation.resources.storage > Quantity::ZERO
 }

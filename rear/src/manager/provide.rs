@@ -13,7 +13,6 @@ use kernel::{
 use rear_proto::{
     Code, Refusal, Trace,
     local::{Keep, ToContract, ToVfabric},
-    message::EndReason,
     story::Action,
 };
 
@@ -80,7 +79,7 @@ impl Manager {
     }
 
     /// Ends an allocation of type Node or Forwarding. If it may have workloads, those are removed first.
-    pub(crate) fn close(&mut self, id: AllocationId, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn close(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
         let Some(allocation) = self.capacity.allocation(&id) else {
             // It was freed before: repeat the response.
             out.push(Effect::Contract(ToContract::Freed { allocation: id }));
@@ -92,9 +91,8 @@ impl Manager {
             Role::Node { .. }
                 if (allocation.contract.is_some() || allocation.kept.is_some()) && !planted::is(Bug::FreeEarly) =>
             {
-                // The buyer undeploys the workloads whose results it has.
-                let keep = if reason == EndReason::Removed { Keep::Nothing } else { Keep::All };
-                self.release_allocation(id, keep, out);
+                // No reason for the end removes data: the buyer may be a relay, and customers undeploy through their channels.
+                self.release_allocation(id, Keep::All, out);
             }
             Role::Node { .. } | Role::Forwarding { .. } => self.freed(id, out),
         }

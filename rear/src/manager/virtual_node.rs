@@ -138,6 +138,8 @@ impl Manager {
         let trace = request.trace;
         if status == Status::Active {
             self.ready(id, None, out);
+        } else if request.adopted {
+            out.push(Effect::Vfabric(ToVfabric::PeerAgain { allocation, contract, provider: seller }));
         } else {
             request.report_once(Action::PeeringStarted, out);
             out.push(Effect::Vfabric(ToVfabric::Peer { allocation, contract, provider: seller, trace }));
@@ -178,10 +180,13 @@ impl Manager {
         }));
     }
 
-    /// Tells the orchestrator that a provider does not respond.
-    pub(crate) fn silent(&self, allocation: AllocationId, lasts: Span, out: &mut Vec<Effect>) {
-        let users = self.users_of(&allocation).into_iter();
-        out.extend(users.map(|request| Effect::Orchestrator(ToOrchestrator::Silent { request, lasts })));
+    /// Tells the orchestrator that a provider does not respond. After a restart, requests first get their places back, since
+    /// their workloads may still run there.
+    pub(crate) fn silent(&mut self, allocation: AllocationId, lasts: Span, out: &mut Vec<Effect>) {
+        for request in self.users_of(&allocation) {
+            self.ready(request, None, out);
+            out.push(Effect::Orchestrator(ToOrchestrator::Silent { request, lasts }));
+        }
     }
 
     /// Tells the orchestrator that a provider responds again.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent::{Batch, Output, Watch};
 use kernel::{IntentId, Span, Time};
-use orchestrator::Phase;
+use orchestrator::{Phase, view::WorkloadView};
 use rear_proto::Table;
 
 use super::{Checked, failed};
@@ -144,8 +144,11 @@ impl Liveness {
             let node = tracked.node;
             let Some(managers) = world.managers(node) else { continue };
             let phase = managers.orchestrator.phase(&intent);
-            // A suspended node decides nothing, and a database waits for its data.
-            if world.is_asleep(node) || !tracked.deleted && managers.orchestrator.awaits_data(&intent) {
+            // A suspended node decides nothing. Databases, and jobs that may run only once, wait for their provider.
+            let stays = |workload: &WorkloadView| workload.silence.is_some_and(|silence| silence.until.is_none());
+            let waits = managers.orchestrator.awaits_data(&intent)
+                || managers.orchestrator.workloads(&intent).iter().any(stays);
+            if world.is_asleep(node) || !tracked.deleted && waits {
                 let due = world.now() + self.stated_within;
                 Self::set_deadline(&mut self.due, tracked, intent, Some(due));
             } else if !is_stated(phase, tracked.deleted) {

@@ -43,7 +43,7 @@ impl Manager {
     ) {
         if let Some(peering) = self.peerings.get_mut(&contract) {
             match peering.phase {
-                Phase::Opening(_) => return,
+                Phase::Opening(_) | Phase::Resuming(_) => return,
                 Phase::Open | Phase::Reopening(_) => {
                     out.push(Effect::Peered { allocation, contract, data: peering.data, trace });
                     return;
@@ -52,9 +52,25 @@ impl Manager {
             }
         }
         let latest_version = self.peerings.get(&contract).and_then(|peering| peering.latest_version);
-        let until = now + self.config.open_within;
-        self.peerings.insert(contract, Peering::new(allocation, provider, until, latest_version, trace));
+        let phase = Phase::Opening(now + self.config.open_within);
+        self.peerings.insert(contract, Peering::new(allocation, provider, phase, latest_version, trace));
         out.push(Effect::StepDone(trace, Action::ResourceRequestSent));
+        self.request(now, contract, out);
+    }
+
+    /// Opens a peering from before a restart. Its workloads may still run, so a provider that doesn't respond is only silent.
+    pub(crate) fn peer_again(
+        &mut self,
+        now: Time,
+        allocation: AllocationId,
+        contract: ContractId,
+        provider: NodeId,
+        out: &mut Vec<Effect>,
+    ) {
+        if self.peerings.contains_key(&contract) {
+            return self.peer(now, allocation, contract, provider, Trace::None, out);
+        }
+        self.peerings.insert(contract, Peering::new(allocation, provider, Phase::Resuming(0), None, Trace::None));
         self.request(now, contract, out);
     }
 

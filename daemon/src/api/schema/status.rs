@@ -52,6 +52,12 @@ pub struct Status {
     pub contracts: usize,
     /// Number of its intents.
     pub intents: usize,
+    /// Number of ended contracts and intents whose data it keeps.
+    #[serde(default)]
+    pub kept: usize,
+    /// The size of that data, as far as it is known.
+    #[serde(default)]
+    pub kept_bytes: u64,
     /// Number of its starts.
     pub starts: u32,
     /// Number of requests refused because of overload.

@@ -113,3 +113,13 @@ fn services_end_with_the_last_workload() {
     assert_eq!(requests_in(&read), ["undeploy 1 web here", "undeploy 2 db contract 5"]);
     assert_eq!(harness.view().phase, Phase::Succeeded);
 }
+
+#[test]
+fn a_stopped_workload_keeps_the_account_though_a_job_has_succeeded() {
+    let mut harness = running();
+    let stopped = Intent { uses: shop().uses, ..intent(&[("web", 1), ("shop", 0)]) };
+    harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: stopped });
+    status(&mut harness, WEB, Status::Succeeded);
+    let read = harness.handle(Input::Manager(ToOrchestrator::LastLines { request: WEB, lines: Vec::new() }));
+    assert_eq!(requests_in(&read), ["undeploy 1 web here"]);
+}

@@ -261,6 +261,12 @@ impl World {
         self.engine.cut_off(a, b, span);
     }
 
+    /// Suspends a node with its workloads, and runs the world until it wakes up.
+    pub(crate) fn sleep(&mut self, node: NodeNo, lasts: Span) {
+        self.engine.strike_now(FaultAct::Sleep { node, lasts });
+        self.run(lasts);
+    }
+
     /// Ends all faults; from then on the nodes must recover by themselves.
     pub(crate) fn heal(&mut self) {
         self.set_faults(Faults::default());

@@ -1,0 +1,261 @@
+//! Replicas with data or a result: they wait for their provider, and find it again.
+
+use kernel::{FlavourId, Key};
+use rear_proto::{
+    local::{DataPlace, DataTerms, Keep, RemoteData},
+    pod::{Container, Pod, Volume, VolumeSource},
+    workload::Restart,
+};
+
+use super::*;
+use crate::intent::{Image, UsedService};
+
+const WEEK: Span = Span::secs(7 * 86_400);
+/// A silence after which each replica acts that ever does.
+const LONG: Span = Span::secs(3600);
+
+fn send(harness: &mut Harness, message: ToOrchestrator) -> Vec<Effect> {
+    harness.handle(Input::Manager(message))
+}
+
+fn pod(volumes: Vec<Volume>) -> Image {
+    let container = Container { name: "db".into(), image: "postgres:17".into(), ..Container::default() };
+    Image::Pod(Box::new(Pod { volumes, ..Pod::single(container) }))
+}
+
+fn database() -> Intent {
+    let mut intent = intent(&[("db", 1)]);
+    let workload = &mut intent.workloads[0].workload;
+    workload.image = pod(vec![Volume { name: "data".into(), source: VolumeSource::Kept { size: 1 } }]);
+    workload.restart = Restart::Always;
+    intent
+}
+
+fn job(restart: Restart) -> Intent {
+    let mut intent = intent(&[("job", 1)]);
+    intent.workloads[0].workload.restart = restart;
+    intent
+}
+
+/// Gives a request a place at the provider with this number, which keeps data for a week.
+fn place(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
+    let request = RequestId(request);
+    send(harness, ToOrchestrator::LookedUp { request, local: None });
+    send(
+        harness,
+        ToOrchestrator::Ready {
+            request,
+            contract: contract(number),
+            provider: NodeId([number; 32]),
+            price: rate(),
+            place: Some(DataPlace::Remote(RemoteData { origin: FlavourId([number; 16]), channel: Key([number; 16]) })),
+            data: Some(DataTerms { kept_for: WEEK, is_there: true }),
+        },
+    )
+}
+
+fn status(harness: &mut Harness, request: u64, status: Status) -> Vec<Effect> {
+    send(harness, ToOrchestrator::Status { request: RequestId(request), status })
+}
+
+fn finish(harness: &mut Harness, request: u64, end: Status) -> Vec<Effect> {
+    status(harness, request, end);
+    send(harness, ToOrchestrator::LastLines { request: RequestId(request), lines: Vec::new() })
+}
+
+fn silent(harness: &mut Harness, lasts: Span) -> Vec<String> {
+    requests_in(&send(harness, ToOrchestrator::Silent { request: RequestId(1), lasts }))
+}
+
+/// Runs an intent with request 1 at provider 5.
+fn running(intent: Intent) -> Harness {
+    let mut harness = Harness::new();
+    harness.submit_intent(intent);
+    place(&mut harness, 1, 5);
+    status(&mut harness, 1, Status::Running);
+    harness
+}
+
+/// Returns the request that asks for data, and the number of the provider that it asks.
+fn asked(out: &[Effect]) -> Option<(RequestId, u8)> {
+    out.iter().find_map(|effect| match effect {
+        Effect::Rear(ToRear::Acquire { request, data: Some(data), .. }) => Some((*request, data.origin.0[0])),
+        _ => None,
+    })
+}
+
+/// Refuses each search for data, until the replica no longer asks for it; returns how long that has taken.
+fn refuse_all(harness: &mut Harness, mut out: Vec<Effect>) -> Span {
+    let began = harness.now;
+    while let Some((request, _)) = asked(&out) {
+        send(harness, ToOrchestrator::Failed { request, refusal: no_capacity() });
+        out = if harness.manager.next_wake().is_some() { harness.wake() } else { Vec::new() };
+    }
+    harness.now.since(began)
+}
+
+#[test]
+fn a_replica_that_returns_to_a_silent_provider_has_its_data_there() {
+    for restarts in [false, true] {
+        let mut harness = Harness::new();
+        harness.submit_intent(database());
+        place(&mut harness, 1, 5);
+        assert_eq!(silent(&mut harness, LONG), ["look up 2"]);
+        assert_eq!(requests_in(&place(&mut harness, 2, 6)), ["deploy 2 db contract 6"]);
+        if restarts {
+            assert_eq!(requests_in(&harness.restart()), ["adopt 1 contract 5"]);
+            harness.handle(ready(RequestId(1), 5));
+        } else {
+            send(&mut harness, ToOrchestrator::Heard { request: RequestId(1) });
+        }
+        status(&mut harness, 1, Status::Running);
+        assert_eq!(asked(&harness.handle(ended(RequestId(1)))).map(|(_, provider)| provider), Some(5));
+    }
+}
+
+#[test]
+fn a_job_waits_for_as_long_as_it_has_run_also_after_a_restart() {
+    let mut harness = running(job(Restart::OnFailure));
+    harness.now = harness.now + LONG.times(6);
+    harness.restart();
+    harness.handle(ready(RequestId(1), 5));
+    assert_eq!(silent(&mut harness, LONG), [""; 0]);
+    assert_eq!(silent(&mut harness, LONG.times(3)), ["look up 2"]);
+}
+
+#[test]
+fn a_woken_machine_asks_for_the_result_of_its_job_until_it_has_a_network() {
+    let mut harness = running(job(Restart::OnFailure));
+    let out = harness.handle(ended(RequestId(1)));
+    let waited = refuse_all(&mut harness, out);
+    assert!((Span::secs(45)..Span::secs(180)).contains(&waited), "{waited}");
+    assert_eq!(harness.view().phase, Phase::Discovering);
+}
+
+#[test]
+fn a_job_that_may_run_once_fails_when_its_result_is_gone() {
+    // Its owner has not even seen it start.
+    let mut harness = Harness::new();
+    harness.submit_intent(job(Restart::Never));
+    place(&mut harness, 1, 5);
+    let out = harness.handle(ended(RequestId(1)));
+    let waited = refuse_all(&mut harness, out);
+    assert!((WEEK..WEEK.plus(Span::secs(60))).contains(&waited), "{waited}");
+    assert_eq!(harness.view().phase, Phase::Failed);
+}
+
+#[test]
+fn a_provider_is_not_blamed_if_no_other_node_has_responded() {
+    let mut harness = running(job(Restart::OnFailure));
+    silent(&mut harness, LONG);
+    send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(2), local: Some(AllocationId([3; 16])) });
+    assert_eq!(requests_in(&status(&mut harness, 2, Status::Running)), ["release 1"]);
+
+    let mut harness = running(job(Restart::OnFailure));
+    silent(&mut harness, LONG);
+    place(&mut harness, 2, 6);
+    assert_eq!(requests_in(&status(&mut harness, 2, Status::Running)), ["give up 1"]);
+}
+
+#[test]
+fn data_that_an_earlier_version_has_placed_is_never_replaced_by_an_empty_volume() {
+    let mut harness = Harness::new();
+    harness.submit_intent(database());
+    send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(1), local: None });
+    harness.handle(ready(RequestId(1), 5));
+    status(&mut harness, 1, Status::Running);
+    harness.restart();
+    harness.handle(ready(RequestId(1), 5));
+    assert_eq!(silent(&mut harness, LONG), [""; 0]);
+    assert_eq!(requests_in(&harness.handle(ended(RequestId(1)))), ["undeploy 1 db contract 5", "release 1"]);
+    assert!(harness.view().reason.unwrap().ends_with("submit it again with --delete-data"));
+}
+
+#[test]
+fn the_owner_can_start_empty_as_soon_as_the_provider_is_silent() {
+    let mut harness = running(database());
+    assert_eq!(silent(&mut harness, Span::secs(60)), [""; 0]);
+    let out = harness.handle(Input::DeleteData { ticket: Ticket(2), id: ID });
+    assert_eq!(requests_in(&out), ["undeploy 1 db contract 5", "look up 2", "respond 2"]);
+}
+
+#[test]
+fn a_failed_pod_that_is_submitted_again_gets_its_data() {
+    let mut application = database();
+    let mut web = application.workloads[0].clone();
+    (web.workload.name, web.workload.image) = ("web".into(), pod(Vec::new()));
+    application.workloads.push(web);
+    let mut harness = Harness::new();
+    harness.submit_intent(application.clone());
+    place(&mut harness, 1, 5);
+    place(&mut harness, 2, 6);
+    status(&mut harness, 1, Status::Running);
+    status(&mut harness, 2, Status::Running);
+    finish(&mut harness, 1, Status::Failed { reason: "exit 3".into() });
+    let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: application });
+    assert_eq!(asked(&out).map(|(_, provider)| provider), Some(5));
+}
+
+/// Runs two pods with requests 1 and 2, and the service that they use with request 3.
+fn jobs_with_an_account() -> (Harness, Intent) {
+    let db = UsedService { name: "db".to_owned(), service: "postgres".to_owned(), ceiling: None };
+    let mut application = Intent { uses: vec![db], ..intent(&[("one", 1), ("other", 1)]) };
+    application.workloads.iter_mut().for_each(|component| component.workload.image = pod(Vec::new()));
+    let mut harness = Harness::new();
+    harness.submit_intent(application.clone());
+    for request in [1, 2] {
+        let local = Some(AllocationId([3; 16]));
+        send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(request), local });
+    }
+    place(&mut harness, 3, 5);
+    status(&mut harness, 3, Status::Running);
+    harness.handle(Input::AccountOpened { request: RequestId(3), ports: vec![5432] });
+    (harness, application)
+}
+
+#[test]
+fn an_account_stays_unless_all_jobs_have_succeeded() {
+    for (first, kept) in [(Status::Succeeded, Keep::Nothing), (Status::Failed { reason: "exit 3".into() }, Keep::Data)]
+    {
+        let (mut harness, _) = jobs_with_an_account();
+        finish(&mut harness, 1, first);
+        let keep = finish(&mut harness, 2, Status::Succeeded).into_iter().find_map(|effect| match effect {
+            Effect::Vfabric(ToVfabric::Undeploy { request: RequestId(3), keep, .. }) => Some(keep),
+            _ => None,
+        });
+        assert_eq!(keep, Some(kept));
+    }
+}
+
+#[test]
+fn an_application_is_not_moved_away_from_its_account() {
+    let (mut harness, mut application) = jobs_with_an_account();
+    application.place.domains = vec!["elsewhere".into()];
+    let out = requests_in(&harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: application }));
+    assert!(out.len() == 1 && out[0].contains("'db' would start without its data"), "{out:?}");
+}
+
+#[test]
+fn a_deleted_intent_is_not_forgotten_while_it_has_data() {
+    let mut harness = running(database());
+    harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false });
+    send(&mut harness, ToOrchestrator::Undeployed { request: RequestId(1), is_confirmed: true });
+    send(&mut harness, ToOrchestrator::Released { request: RequestId(1) });
+    harness.manager.config.intents = 1;
+    let other = Input::Submit { ticket: Ticket(3), id: IntentId([8; 16]), intent: database(), contract: None };
+    assert!(requests_in(&harness.handle(other))[0].contains("Overloaded"));
+    assert_eq!(harness.view().kept.len(), 1);
+}
+
+#[test]
+fn an_image_that_arrives_after_the_submission_is_noticed_when_it_is_built_again() {
+    let mut site = intent(&[("web", 1)]);
+    site.workloads[0].workload.image = pod(Vec::new());
+    let mut harness = running(site.clone());
+    let mut submit = |image| {
+        site.workloads[0].workload.images = Some(Digest([image; 32]));
+        requests_in(&harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: site.clone() }))
+    };
+    assert_eq!(submit(1), ["respond 2"]);
+    assert_eq!(submit(2), ["look up 2", "respond 2"]);
+}
