@@ -46,7 +46,7 @@ use crate::{
     contracts::Contracts,
     holds::Holds,
     keys::Keys,
-    messages::{Effect, Input},
+    messages::{Context, Effect, Input},
     own_orders::OwnOrders,
     pending_releases::{Notify, PendingReleases},
     pending_requests::{PendingRequests, Purpose},
@@ -127,39 +127,37 @@ impl Manager {
     /// Sends a request to another node, and remembers its purpose.
     pub(crate) fn send_request(
         &mut self,
+        cx: &mut Context<'_>,
         purpose: Purpose,
         to: Party,
         request: Request,
         deadline: kernel::Span,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> OutgoingRequestId {
         let request_id = self.pending_requests.register(purpose);
-        out.push(Effect::SendRequest { request_id, to, request, deadline, trace });
+        cx.emit(Effect::SendRequest { request_id, to, request, deadline, trace });
         request_id
     }
 
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the request")]
     fn handle_request(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         caller: Caller,
         request: &Request,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
         let begins = matches!(request, Request::Reserve(_) | Request::Purchase(_) | Request::Renew(_));
         if begins && let Err(refusal) = self.may_trade(&caller) {
-            return refuse(ticket, refusal, out);
+            return refuse(cx, ticket, refusal);
         }
         match request {
-            Request::Reserve(reserve) => self.handle_reserve(now, ticket, from, caller, reserve, trace, out),
-            Request::Purchase(purchase) => self.handle_purchase(now, ticket, from, purchase, trace, out),
-            Request::Renew(renew) => self.handle_renew(now, ticket, from, caller, renew, trace, out),
-            Request::Release(release) => self.handle_release(now, ticket, from, release, out),
-            Request::Keepalive(keepalive) => self.handle_keepalive(now, ticket, from, &keepalive.contracts, out),
+            Request::Reserve(reserve) => self.handle_reserve(cx, ticket, from, caller, reserve, trace),
+            Request::Purchase(purchase) => self.handle_purchase(cx, ticket, from, purchase, trace),
+            Request::Renew(renew) => self.handle_renew(cx, ticket, from, caller, renew, trace),
+            Request::Release(release) => self.handle_release(cx, ticket, from, release),
+            Request::Keepalive(keepalive) => self.handle_keepalive(cx, ticket, from, &keepalive.contracts),
             Request::Hello(_)
             | Request::Join(_)
             | Request::List(_)
@@ -174,100 +172,99 @@ impl Manager {
             | Request::Minutes(_)
             | Request::Keeping(_) => {
                 let text = format!("{} is not a request about contracts", request.name());
-                refuse(ticket, Refusal::new(Code::Malformed, text), out);
+                refuse(cx, ticket, Refusal::new(Code::Malformed, text));
             }
         }
     }
 
     fn handle_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         match self.pending_requests.take_purpose(&request_id) {
-            Some(Purpose::Buy(key)) => self.handle_order_response(now, key, request_id, answer, out),
-            Some(Purpose::Renew(contract)) => self.handle_renew_response(now, contract, request_id, answer, out),
-            Some(Purpose::Release(name)) => self.handle_release_response(now, name, request_id, &answer, out),
+            Some(Purpose::Buy(key)) => self.handle_order_response(cx, key, request_id, answer),
+            Some(Purpose::Renew(contract)) => self.handle_renew_response(cx, contract, request_id, answer),
+            Some(Purpose::Release(name)) => self.handle_release_response(cx, name, request_id, &answer),
             Some(Purpose::Keepalive { sent, contracts }) => {
-                self.handle_keepalive_response(now, sent, &contracts, answer, out);
+                self.handle_keepalive_response(cx, sent, &contracts, answer);
             }
-            None => self.handle_late_response(now, answer, out),
+            None => self.handle_late_response(cx, answer),
         }
     }
 
-    fn peer_up(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
-        self.resend_releases(now, &node, out);
-        self.send_keepalive(now, node, out);
+    fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        self.resend_releases(cx, &node);
+        self.send_keepalive(cx, node);
     }
 
     /// Ends everything shared with a node that is no longer a member. The node gets no RELEASE: sending to it is
     /// forbidden.
-    fn member_gone(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    fn member_gone(&mut self, cx: &mut Context<'_>, node: NodeId) {
         for contract in self.contracts.shared_with(&node) {
-            self.close_contract(now, contract, EndReason::Removed, Notify::No, out);
+            self.close_contract(cx, contract, EndReason::Removed, Notify::No);
         }
-        self.give_up_seller(now, &node, out);
+        self.give_up_seller(cx, &node);
         for name in self.sales.of_buyer(node) {
-            self.end_sale(now, name, EndReason::Removed, Notify::No, None, out);
+            self.end_sale(cx, name, EndReason::Removed, Notify::No, None);
         }
-        self.drop_releases(&node, out);
+        self.drop_releases(cx, &node);
         self.tasks.cancel(&Task::Keepalive(node));
     }
 
     /// Suspends all expiries for one lease, so that every peer has time to send a keepalive.
-    fn clock_jumped(&mut self, now: Time, out: &mut Vec<Effect>) {
-        self.no_expiry_before = now + self.config.lease;
+    fn clock_jumped(&mut self, cx: &mut Context<'_>) {
+        self.no_expiry_before = cx.now + self.config.lease;
         for peer in self.contracts.counterparties() {
-            self.send_keepalive(now, peer, out);
+            self.send_keepalive(cx, peer);
         }
     }
 
-    fn run_task(&mut self, now: Time, task: Task, out: &mut Vec<Effect>) {
+    fn run_task(&mut self, cx: &mut Context<'_>, task: Task) {
         match task {
-            Task::Retry(key) => self.retry_or_give_up(now, key, out),
-            Task::Release(name) => self.send_release(now, name, out),
-            Task::Renew(contract) => self.renew_due(now, contract, out),
-            Task::Keepalive(node) => self.send_keepalive(now, node, out),
-            Task::AnswerRelease(name) => self.finish_sale(name, out),
+            Task::Retry(key) => self.retry_or_give_up(cx, key),
+            Task::Release(name) => self.send_release(cx, name),
+            Task::Renew(contract) => self.renew_due(cx, contract),
+            Task::Keepalive(node) => self.send_keepalive(cx, node),
+            Task::AnswerRelease(name) => self.finish_sale(cx, name),
         }
     }
 
-    fn expire(&mut self, now: Time, expiry: Expiry, out: &mut Vec<Effect>) {
+    fn expire(&mut self, cx: &mut Context<'_>, expiry: Expiry) {
         match expiry {
             Expiry::Activation(_) if planted::is(Bug::NeverLapse) => {}
             Expiry::Lease(_) if planted::is(Bug::EndlessLease) => {}
             Expiry::ReleaseRetries(_) if planted::is(Bug::TellForEver) => {}
-            Expiry::Hold(name) => self.hold_lapsed(now, name, out),
-            Expiry::Activation(contract) => self.activation_expired(now, contract, out),
-            Expiry::Lease(contract) => self.close_contract(now, contract, EndReason::Lost, Notify::Yes, out),
-            Expiry::Term(contract) => self.close_contract(now, contract, EndReason::Expired, Notify::Yes, out),
-            Expiry::ReleaseRetries(name) => self.stop_release_retries(now, name, out),
+            Expiry::Hold(name) => self.hold_lapsed(cx, name),
+            Expiry::Activation(contract) => self.activation_expired(cx, contract),
+            Expiry::Lease(contract) => self.close_contract(cx, contract, EndReason::Lost, Notify::Yes),
+            Expiry::Term(contract) => self.close_contract(cx, contract, EndReason::Expired, Notify::Yes),
+            Expiry::ReleaseRetries(name) => self.stop_release_retries(cx, name),
         }
     }
 
     /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, now: Time, message: ToContract, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToContract) {
         match message {
-            ToContract::Start { request, wish, trace } => self.start_buying(now, request, *wish, trace, out),
-            ToContract::Purchase { request, key, trace } => self.start_purchase(now, request, key, trace, out),
-            ToContract::End { key, reason } => self.end_order_for_rear(now, key, reason, out),
-            ToContract::Granted { allocation, price, epoch: _ } => self.granted(now, allocation, price, out),
-            ToContract::Denied { allocation, refusal } => self.denied(now, allocation, refusal, out),
-            ToContract::Evict { allocation } => self.evict(now, allocation, out),
-            ToContract::Freed { allocation } => self.freed(allocation, out),
+            ToContract::Start { request, wish, trace } => self.start_buying(cx, request, *wish, trace),
+            ToContract::Purchase { request, key, trace } => self.start_purchase(cx, request, key, trace),
+            ToContract::End { key, reason } => self.end_order_for_rear(cx, key, reason),
+            ToContract::Granted { allocation, price, epoch: _ } => self.granted(cx, allocation, price),
+            ToContract::Denied { allocation, refusal } => self.denied(cx, allocation, refusal),
+            ToContract::Evict { allocation } => self.evict(cx, allocation),
+            ToContract::Freed { allocation } => self.freed(cx, allocation),
             ToContract::LookUp { inquiry, contract, customer, trace } => {
-                self.look_up(inquiry, contract, &customer, trace, out);
+                self.look_up(cx, inquiry, contract, &customer, trace);
             }
-            ToContract::Activated { contract } => self.activated(now, contract, out),
-            ToContract::Resolved { allocation, route } => self.resolved(now, allocation, route, out),
+            ToContract::Activated { contract } => self.activated(cx, contract),
+            ToContract::Resolved { allocation, route } => self.resolved(cx, allocation, route),
             ToContract::Partners(partners) => {
                 self.partners = partners;
             }
-            ToContract::PeerUp { node } => self.peer_up(now, node, out),
+            ToContract::PeerUp { node } => self.peer_up(cx, node),
             ToContract::MemberGone { .. } if planted::is(Bug::TradeWithRemoved) => {}
-            ToContract::MemberGone { node } => self.member_gone(now, node, out),
+            ToContract::MemberGone { node } => self.member_gone(cx, node),
             ToContract::Credentials(credentials) => self.credentials = Some(*credentials),
         }
     }
@@ -278,20 +275,22 @@ impl kernel::Manager for Manager {
     type Effect = Effect;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(now, message, out),
-            Input::RenewByHand { ticket, contract } => self.renew_by_hand(now, ticket, contract, out),
+            Input::Manager(message) => self.handle_message(cx, message),
+            Input::RenewByHand { ticket, contract } => self.renew_by_hand(cx, ticket, contract),
             Input::PeerRequest { ticket, from, caller, request, trace } => {
-                self.handle_request(now, ticket, from, caller, &request, trace, out);
+                self.handle_request(cx, ticket, from, caller, &request, trace);
             }
-            Input::PeerResponse { request_id, from: _, answer } => self.handle_response(now, request_id, answer, out),
+            Input::PeerResponse { request_id, from: _, answer } => self.handle_response(cx, request_id, answer),
             Input::Storage { ok } => self.storage = ok,
-            Input::ClockJumped => self.clock_jumped(now, out),
+            Input::ClockJumped => self.clock_jumped(cx),
         }
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
-        self.rebase_times(set, out);
+        let cx = &mut Context::new(set.after, out);
+        self.rebase_times(cx, set);
     }
 
     fn next_wake(&self) -> Option<Wake> {
@@ -302,15 +301,16 @@ impl kernel::Manager for Manager {
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         while let Some(task) = self.tasks.due(now) {
-            self.run_task(now, task, out);
+            self.run_task(cx, task);
         }
         if now >= self.no_expiry_before {
             while let Some(expiry) = self.expiries.due(now) {
-                self.expire(now, expiry, out);
+                self.expire(cx, expiry);
             }
         }
-        out.extend(self.keys.forget_due(now).into_iter().map(Effect::Keep));
-        out.extend(self.holds.forget_due(now, self.config.keys_kept).into_iter().map(Effect::Keep));
+        cx.emit_all(self.keys.forget_due(now).into_iter().map(Effect::Keep));
+        cx.emit_all(self.holds.forget_due(now, self.config.keys_kept).into_iter().map(Effect::Keep));
     }
 }

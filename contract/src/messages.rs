@@ -8,6 +8,9 @@ use rear_proto::{
     story::Action,
 };
 
+/// The time of the present input, and its effects so far.
+pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
 /// An input of the Contract Manager.
 #[derive(Debug, Clone)]
 #[allow(clippy::large_enum_variant, reason = "responses are the most common input, and are moved only once")]

@@ -3,14 +3,17 @@
 use kernel::{NodeId, Ticket};
 use rear_proto::{Code, Refusal, message::EndReason};
 
-use crate::{messages::Effect, record::OrderName};
+use crate::{
+    messages::{Context, Effect},
+    record::OrderName,
+};
 
 /// The end of the text of a refusal for clocks that differ: neither buyer nor seller can tell which one is wrong.
 pub const CLOCK_REMEDY: &str = ": set the wrong one right with a time service such as NTP";
 
 /// Responds to a request with a refusal.
-pub(crate) fn refuse(ticket: Ticket, refusal: Refusal, out: &mut Vec<Effect>) {
-    out.push(Effect::Reply { ticket, answer: refusal.into() });
+pub(crate) fn refuse(cx: &mut Context<'_>, ticket: Ticket, refusal: Refusal) {
+    cx.emit(Effect::Reply { ticket, answer: refusal.into() });
 }
 
 /// Returns the refusal for an order that has ended.

@@ -3,7 +3,7 @@
 use kernel::Ticket;
 use rear_proto::{Refusal, Response};
 
-use crate::messages::Effect;
+use crate::messages::{Context, Effect};
 
 /// Limit for callers that wait for one response.
 const MOST: usize = 8;
@@ -45,12 +45,12 @@ impl Waiters {
     }
 
     /// Sends the same response to all.
-    pub(crate) fn respond_all(self, answer: &Response, out: &mut Vec<Effect>) {
-        out.extend(self.0.into_iter().map(|ticket| Effect::Reply { ticket, answer: answer.clone() }));
+    pub(crate) fn respond_all(self, cx: &mut Context<'_>, answer: &Response) {
+        cx.emit_all(self.0.into_iter().map(|ticket| Effect::Reply { ticket, answer: answer.clone() }));
     }
 
     /// Sends a refusal to all.
-    pub(crate) fn refuse(self, refusal: Refusal, out: &mut Vec<Effect>) {
-        self.respond_all(&refusal.into(), out);
+    pub(crate) fn refuse(self, cx: &mut Context<'_>, refusal: Refusal) {
+        self.respond_all(cx, &refusal.into());
     }
 }

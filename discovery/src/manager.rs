@@ -40,7 +40,7 @@ use crate::{
     endpoints::Endpoints,
     fan_out::{DiscoveryRequest, FanOut},
     index::{Index, Offer, OfferKey, OfferScope, Reception},
-    messages::{Effect, Input, LocalCaller},
+    messages::{Context, Effect, Input, LocalCaller},
     persistence::StoredCandidates,
     publishing, record,
     view::{CandidateView, EndpointView, PartnerQueryCounts},
@@ -138,12 +138,13 @@ impl Manager {
 
     /// Starts the manager and drops candidates that have expired meanwhile. REAR reports own offers.
     pub fn start(&mut self, now: Time, starts: u32, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         self.feed_state.feeds.begin(starts);
         self.digests.begin(starts, now + self.config.digest_shrink);
         self.deferred.begin(now + self.config.first_contact);
-        self.drop_future(now, out);
-        self.sweep(now, out);
-        self.enforce_limits(None, out);
+        self.drop_future(cx);
+        self.sweep(cx);
+        self.enforce_limits(cx, None);
     }
 
     /// Returns the candidates that have not expired, oldest arrival first.
@@ -230,10 +231,10 @@ impl Manager {
 
     // -- endpoints --------------------------------------------------------------------------------------
 
-    fn remove_endpoint(&mut self, now: Time, node: &NodeId, out: &mut Vec<Effect>) {
+    fn remove_endpoint(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         self.endpoints.forget(node);
         let offers: Vec<OfferKey> = self.index.of_provider(node).collect();
-        self.drop_all(offers, out);
+        self.drop_all(cx, offers);
         // Stop waiting for this node's responses; late ones are ignored.
         let open: Vec<(OutgoingRequestId, u64)> = self
             .requests
@@ -245,14 +246,15 @@ impl Manager {
             self.requests.remove(&request_id);
             let group = self.fan_outs.get(&id).and_then(|fan_out| fan_out.open.get(&request_id)).copied();
             self.record_timeout(id, request_id);
-            self.query_replacement(now, id, node, group, out);
-            self.return_results(now, id, out);
+            self.query_replacement(cx, id, node, group);
+            self.return_results(cx, id);
         }
     }
 
     /// Repeats open queries to a node that has just connected: the first attempt may have gone to its previous process.
     /// If the node did receive the first attempt, it gives the repeat the same response.
-    fn repeat_queries(&mut self, now: Time, party: &Party, out: &mut Vec<Effect>) {
+    fn repeat_queries(&mut self, cx: &mut Context<'_>, party: &Party) {
+        let now = cx.now;
         let open = self.requests.iter().filter(|(_, (_, to))| *to == party.node);
         let open: Vec<(OutgoingRequestId, u64)> = open.map(|(request_id, (id, _))| (*request_id, *id)).collect();
         for (request_id, id) in open {
@@ -260,19 +262,19 @@ impl Manager {
             let trace = fan_out.route.trace;
             let Some(group) = fan_out.open.remove(&request_id) else { continue };
             self.requests.remove(&request_id);
-            self.send_list(now, id, party.clone(), group, None, trace, out);
+            self.send_list(cx, id, party.clone(), group, None, trace);
         }
     }
 
     /// Updates the partners; a supernode drops the offers of former partners.
-    fn set_partners(&mut self, partners: Arc<[Partner]>, out: &mut Vec<Effect>) {
+    fn set_partners(&mut self, cx: &mut Context<'_>, partners: Arc<[Partner]>) {
         self.visibility.set_partners(partners);
         if self.visibility.is_supernode() {
             let is_partner = |offer: &&Offer| self.visibility.partner(&offer.flavour.domain.key).is_some();
             let left = self.index.all(OfferScope::Foreign).filter(|offer| !is_partner(offer));
             let left: Vec<OfferKey> = left.map(Offer::key).collect();
-            self.drop_all(left, out);
-            self.end_pulls_of_former_partners(out);
+            self.drop_all(cx, left);
+            self.end_pulls_of_former_partners(cx);
         }
         self.rename_domains();
     }
@@ -292,16 +294,16 @@ impl Manager {
 
     // -- limits ------------------------------------------------------------------------------------------
 
-    fn drop_all(&mut self, keys: Vec<OfferKey>, out: &mut Vec<Effect>) {
+    fn drop_all(&mut self, cx: &mut Context<'_>, keys: Vec<OfferKey>) {
         for key in keys {
             let offer = self.index.remove(&key);
             self.feed_state.dropped(key, offer.and_then(|offer| offer.reception));
-            out.extend(self.stored_candidates.removed(&key).map(Effect::Keep));
+            cx.emit_all(self.stored_candidates.removed(&key).map(Effect::Keep));
         }
     }
 
     /// Drops candidates over the limits, earliest expiry first.
-    fn enforce_limits(&mut self, provider: Option<&NodeId>, out: &mut Vec<Effect>) {
+    fn enforce_limits(&mut self, cx: &mut Context<'_>, provider: Option<&NodeId>) {
         if let Some(node) = provider {
             let is_supernode = self.endpoints.get(node).is_some_and(|endpoint| endpoint.role == Role::Supernode);
             let most = match is_supernode {
@@ -310,11 +312,11 @@ impl Manager {
             };
             let over = self.index.count_of(node).saturating_sub(most);
             let first: Vec<OfferKey> = self.index.of_provider(node).take(over).collect();
-            self.drop_all(first, out);
+            self.drop_all(cx, first);
             // A provider with many large offers may have fewer of them.
             while self.index.size_of(node) > most.saturating_mul(AVERAGE_OFFER_BYTES).max(self.config.offer_bytes) {
                 let first: Vec<OfferKey> = self.index.of_provider(node).take(1).collect();
-                self.drop_all(first, out);
+                self.drop_all(cx, first);
             }
         }
         let most = match self.visibility.is_supernode() {
@@ -324,22 +326,24 @@ impl Manager {
         let over = self.index.count(OfferScope::Others).saturating_sub(most);
         if over > 0 {
             let first: Vec<OfferKey> = self.index.expiring().take(over).map(|(_, key)| key).collect();
-            self.drop_all(first, out);
+            self.drop_all(cx, first);
         }
     }
 
-    fn sweep(&mut self, now: Time, out: &mut Vec<Effect>) {
+    fn sweep(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         let expired: Vec<OfferKey> =
             self.index.expiring().take_while(|(at, _)| *at <= now).map(|(_, key)| key).collect();
-        self.drop_all(expired, out);
+        self.drop_all(cx, expired);
     }
 
     /// Drops candidates last seen in the future: the clock was wrong then, and they would stay too long.
-    fn drop_future(&mut self, now: Time, out: &mut Vec<Effect>) {
+    fn drop_future(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         let is_future =
             |offer: &&Offer| offer.reception.is_some_and(|reception| reception.seen > now + publishing::SKEW);
         let future: Vec<OfferKey> = self.index.all(OfferScope::Others).filter(is_future).map(Offer::key).collect();
-        self.drop_all(future, out);
+        self.drop_all(cx, future);
     }
 
     fn next_sweep(&self) -> Option<Time> {
@@ -347,7 +351,8 @@ impl Manager {
     }
 
     /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, now: Time, message: ToDiscovery, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToDiscovery) {
+        let now = cx.now;
         match message {
             ToDiscovery::OwnChanged(flavour) => {
                 if self.visibility.learn(&flavour) {
@@ -362,19 +367,19 @@ impl Manager {
             }
             ToDiscovery::Find { request, pick, k, max_age } => {
                 self.max_age = max_age;
-                out.push(found(request, self.find(now, &pick, k, max_age)));
+                cx.emit(found(request, self.find(now, &pick, k, max_age)));
             }
             ToDiscovery::Discover { request: number, selector, ceiling, k, exclude, trace } => {
                 let request = DiscoveryRequest { selector, ceiling, k, exclude, trace };
-                self.discover(now, LocalCaller::Rear(number), request, out);
+                self.discover(cx, LocalCaller::Rear(number), request);
             }
             ToDiscovery::Resolve { allocation, flavour, partition, caller } => {
-                self.resolve(now, allocation, flavour, partition, caller, out);
+                self.resolve(cx, allocation, flavour, partition, caller);
             }
             ToDiscovery::Zones(zones) => self.set_zones(now, zones),
             ToDiscovery::Partners(partners) => {
                 let before = self.visibility.viewers();
-                self.set_partners(partners, out);
+                self.set_partners(cx, partners);
                 // A partner's list of supernodes may change often; it affects the acceptance of offers, but no viewer.
                 if self.visibility.viewers() != before {
                     self.visibility_changed(now);
@@ -388,7 +393,7 @@ impl Manager {
             ToDiscovery::EndpointUp { party, role, realm } => {
                 if party.node != self.me {
                     self.endpoints.up(now, party.clone(), role, realm);
-                    self.repeat_queries(now, &party, out);
+                    self.repeat_queries(cx, &party);
                     self.node_connected(now, &party, role, realm);
                     self.partner_connected(now, &party.node);
                     // A supernode does not query its own domain, so it keeps waiting for partners and catalogues.
@@ -401,8 +406,8 @@ impl Manager {
                 self.node_disconnected(now, &node);
             }
             ToDiscovery::EndpointGone { node } => {
-                self.node_removed(now, &node, out);
-                self.remove_endpoint(now, &node, out);
+                self.node_removed(cx, &node);
+                self.remove_endpoint(cx, &node);
             }
         }
     }
@@ -413,8 +418,9 @@ impl kernel::Manager for Manager {
     type Effect = Effect;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(now, message, out),
+            Input::Manager(message) => self.handle_message(cx, message),
             Input::Named { domain, addresses } => {
                 if self.visibility.named(domain, addresses) {
                     self.rename_domains();
@@ -423,16 +429,16 @@ impl kernel::Manager for Manager {
             }
             Input::Discover { ticket, selector, k, explain } => {
                 let request = DiscoveryRequest { selector, ceiling: None, k, exclude: Vec::new(), trace: Trace::None };
-                self.discover(now, LocalCaller::Operator { ticket, explain }, request, out);
+                self.discover(cx, LocalCaller::Operator { ticket, explain }, request);
             }
             Input::PeerRequest { ticket, from, caller, request, trace } => match *request {
-                Request::List(list) => self.handle_list(now, ticket, from, caller, list, trace, out),
-                request => self.respond_to_offer_message(now, ticket, from, caller, request, out),
+                Request::List(list) => self.handle_list(cx, ticket, from, caller, list, trace),
+                request => self.respond_to_offer_message(cx, ticket, from, caller, request),
             },
             Input::PeerResponse { request_id, from, answer, took } => {
-                self.handle_response(now, request_id, from, answer, took, out)
+                self.handle_response(cx, request_id, from, answer, took)
             }
-            Input::PullCommand { ticket, command } => self.handle_pull_command(now, ticket, command, out),
+            Input::PullCommand { ticket, command } => self.handle_pull_command(cx, ticket, command),
         }
         self.mark_changed_offers(now);
     }
@@ -471,25 +477,28 @@ impl kernel::Manager for Manager {
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
-        self.retry_unknown(now, out);
+        let cx = &mut Context::new(now, out);
+        self.retry_unknown(cx);
         while let Some(id) = self.second_queries.due(now) {
-            self.send_second_query(now, id, out);
+            self.send_second_query(cx, id);
         }
         while let Some(id) = self.deadlines.due(now) {
-            self.return_results(now, id, out);
+            self.return_results(cx, id);
             self.accept_late_responses(now, id);
         }
         if self.deferred.due().is_some_and(|at| at <= now) {
-            self.send_deferred(now, out);
+            self.send_deferred(cx);
         }
         if self.next_sweep().is_some_and(|at| at <= now) {
-            self.sweep(now, out);
+            self.sweep(cx);
         }
-        out.extend(self.stored_candidates.rows(now, &self.index, self.config.save_every).into_iter().map(Effect::Keep));
+        cx.emit_all(
+            self.stored_candidates.rows(now, &self.index, self.config.save_every).into_iter().map(Effect::Keep),
+        );
         self.mark_changed_offers(now);
-        self.send_due(now, out);
-        self.send_digests(now, out);
-        self.start_due_pulls(now, out);
+        self.send_due(cx);
+        self.send_digests(cx);
+        self.start_due_pulls(cx);
     }
 }
 

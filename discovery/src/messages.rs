@@ -10,6 +10,9 @@ use rear_proto::{
 
 use crate::pulls::{Pull, PullId};
 
+/// The time of the present input, and its effects so far.
+pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
 /// An input of the Discovery Manager.
 #[allow(clippy::large_enum_variant, reason = "an input is handled at once and never stored")]
 #[derive(Debug, Clone)]

@@ -48,7 +48,7 @@ use crate::{
     domain_trust::DomainTrust,
     invitations::Invitations,
     member_table::MemberTable,
-    messages::{CommandResponse, Effect, FederationRequest, Input},
+    messages::{CommandResponse, Context, Effect, FederationRequest, Input},
     partners::Partners,
     record,
     timers::{RoundLimit, Timer},
@@ -196,45 +196,43 @@ impl Manager {
 
     /// Creates the secret of a domain that was founded before domains had secrets. Only a sole issuer may do so: two
     /// issuers would create two different secrets.
-    fn create_secret(&mut self, out: &mut Vec<Effect>) {
+    fn create_secret(&mut self, cx: &mut Context<'_>) {
         let issuers = self.trust.as_ref().map(|trust| trust.issuers().issuers.as_slice());
         if self.secret.is_none() && issuers == Some(&[self.me]) {
             let secret = DomainSecret(self.rng.bytes());
-            out.push(Effect::Keep(record::secret(&secret)));
+            cx.emit(Effect::Keep(record::secret(&secret)));
             self.secret = Some(secret);
         }
     }
 
     /// Sends the domain's secret to Discovery, at a supernode.
-    fn send_secret(&self, out: &mut Vec<Effect>) {
+    fn send_secret(&self, cx: &mut Context<'_>) {
         if self.role == Role::Supernode {
-            out.extend(self.secret.clone().map(|secret| Effect::Discovery(ToDiscovery::Secret(secret))));
+            cx.emit_all(self.secret.clone().map(|secret| Effect::Discovery(ToDiscovery::Secret(secret))));
         }
     }
 
     /// Sends this node's proof of membership to Contract.
-    fn send_credentials(&self, out: &mut Vec<Effect>) {
-        out.extend(
+    fn send_credentials(&self, cx: &mut Context<'_>) {
+        cx.emit_all(
             self.credentials().map(|credentials| Effect::Contract(ToContract::Credentials(Box::new(credentials)))),
         );
     }
 
     /// Stores this node's proof of membership, and sends it to Contract.
-    fn store_credentials(&self, out: &mut Vec<Effect>) {
+    fn store_credentials(&self, cx: &mut Context<'_>) {
         if let Some(credentials) = self.credentials() {
-            out.push(Effect::Keep(record::own(&credentials)));
-            out.push(Effect::Contract(ToContract::Credentials(Box::new(credentials))));
+            cx.emit(Effect::Keep(record::own(&credentials)));
+            cx.emit(Effect::Contract(ToContract::Credentials(Box::new(credentials))));
         }
     }
 
     /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, now: Time, message: ToFederation, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToFederation) {
         match message {
-            ToFederation::TakeQuota { order, quota_order, route } => {
-                self.take_quota(now, order, *quota_order, route, out)
-            }
-            ToFederation::ContractMade { order, contract } => self.contract_made(order, contract, out),
-            ToFederation::ReturnQuota { order } => self.return_quota(now, order, out),
+            ToFederation::TakeQuota { order, quota_order, route } => self.take_quota(cx, order, *quota_order, route),
+            ToFederation::ContractMade { order, contract } => self.contract_made(cx, order, contract),
+            ToFederation::ReturnQuota { order } => self.return_quota(cx, order),
         }
     }
 }
@@ -244,92 +242,92 @@ impl kernel::Manager for Manager {
     type Effect = Effect;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(now, message, out),
-            Input::PeerUp { party } => self.peer_up(now, party, out),
-            Input::PeerDown { node } => self.peer_down(now, &node, out),
+            Input::Manager(message) => self.handle_message(cx, message),
+            Input::PeerUp { party } => self.peer_up(cx, party),
+            Input::PeerDown { node } => self.peer_down(cx, &node),
             Input::PeerRequest { ticket, from, request: FederationRequest::Hello(hello) } => {
-                self.handle_hello(now, ticket, from, &hello, out);
+                self.handle_hello(cx, ticket, from, &hello);
             }
             Input::PeerRequest { ticket, from, request: FederationRequest::Join(join) } => {
-                self.handle_join(now, ticket, from, &join, out);
+                self.handle_join(cx, ticket, from, &join);
             }
             Input::PeerRequest { ticket, from, request: FederationRequest::Accept(accept) } => {
-                self.handle_accept(now, ticket, from, *accept, out);
+                self.handle_accept(cx, ticket, from, *accept);
             }
             Input::PeerRequest { ticket, from, request: FederationRequest::Partners(partners) } => {
-                self.handle_partners(now, ticket, from, *partners, out);
+                self.handle_partners(cx, ticket, from, *partners);
             }
             Input::PeerRequest { ticket, from, request: FederationRequest::Statement(statement) } => {
-                self.handle_statement(now, ticket, from, *statement, out);
+                self.handle_statement(cx, ticket, from, *statement);
             }
             Input::PeerRequest { ticket, from, request: FederationRequest::Keeping(keeping) } => {
-                self.handle_keeping(now, ticket, from, *keeping, out);
+                self.handle_keeping(cx, ticket, from, *keeping);
             }
             Input::PeerRequest { ticket, from, request: FederationRequest::Minutes(messages) } => {
-                self.handle_sync(now, ticket, from, *messages, out);
+                self.handle_sync(cx, ticket, from, *messages);
             }
             Input::PeerResponse { request_id, from, answer } => match self.take_pending(request_id) {
                 Some(PendingRequest::Hello(node)) if node == from => {
-                    self.handle_hello_response(now, request_id, from, answer, out)
+                    self.handle_hello_response(cx, request_id, from, answer)
                 }
-                Some(PendingRequest::Renewal(node)) if node == from => {
-                    self.handle_renewal_response(now, from, answer, out)
-                }
+                Some(PendingRequest::Renewal(node)) if node == from => self.handle_renewal_response(cx, from, answer),
                 Some(PendingRequest::Accept(node)) if node == from => {
-                    self.handle_accept_response(now, request_id, answer, out)
+                    self.handle_accept_response(cx, request_id, answer)
                 }
                 Some(PendingRequest::Partners(node)) if node == from => {
                     self.handle_partners_response(now, from, &answer)
                 }
                 Some(PendingRequest::Statement(node, partner, number)) if node == from => {
-                    self.handle_statement_response(now, partner, number, &answer, out);
+                    self.handle_statement_response(cx, partner, number, &answer);
                 }
                 Some(PendingRequest::Ping(node, ticket, at)) if node == from => {
-                    self.handle_ping_response(now, ticket, from, at, answer, out)
+                    self.handle_ping_response(cx, ticket, from, at, answer)
                 }
                 Some(PendingRequest::Keeping(node)) if node == from => self.handle_keeping_response(now, from, &answer),
                 Some(PendingRequest::Minutes(node, federation)) if node == from => {
-                    self.handle_sync_response(now, from, federation, answer, out);
+                    self.handle_sync_response(cx, from, federation, answer);
                 }
                 Some(_) | None => {}
             },
-            Input::Addresses(addresses) => self.addresses_changed(now, addresses, out),
-            Input::Named(name) => self.rename(now, name, out),
+            Input::Addresses(addresses) => self.addresses_changed(cx, addresses),
+            Input::Named(name) => self.rename(cx, name),
             Input::DuplicateReported { by, refused, address } => self.record_duplicate(now, by, refused, address),
             Input::Invite { ticket, role, ttl } => {
-                let result = self.invite(now, role, ttl, out);
-                out.push(Effect::Respond { ticket, result });
+                let result = self.invite(cx, role, ttl);
+                cx.emit(Effect::Respond { ticket, result });
             }
             Input::Remove { ticket, node } => {
-                let result = self.remove(now, node, out);
-                out.push(Effect::Respond { ticket, result });
+                let result = self.remove(cx, node);
+                cx.emit(Effect::Respond { ticket, result });
             }
             Input::PartnerInvite { ticket, name, ttl } => {
-                let result = self.partner_invite(now, name, ttl, out);
-                out.push(Effect::Respond { ticket, result });
+                let result = self.partner_invite(cx, name, ttl);
+                cx.emit(Effect::Respond { ticket, result });
             }
             Input::PartnerAccept { ticket, token, name } => {
-                if let Err(refusal) = self.partner_accept(now, ticket, token, name, out) {
-                    out.push(Effect::Respond { ticket, result: Err::<CommandResponse, _>(refusal) });
+                if let Err(refusal) = self.partner_accept(cx, ticket, token, name) {
+                    cx.emit(Effect::Respond { ticket, result: Err::<CommandResponse, _>(refusal) });
                 }
             }
             Input::SetPartnerAccess { ticket, name, on } => {
-                let result = self.set_partner_access(now, &name, on, out);
-                out.push(Effect::Respond { ticket, result });
+                let result = self.set_partner_access(cx, &name, on);
+                cx.emit(Effect::Respond { ticket, result });
             }
             Input::PartnerRemove { ticket, name, force, uses } => {
-                let result = self.remove_partner(now, &name, force, &uses, out);
-                out.push(Effect::Respond { ticket, result });
+                let result = self.remove_partner(cx, &name, force, &uses);
+                cx.emit(Effect::Respond { ticket, result });
             }
-            Input::OperatorCommand { ticket, verb, known } => self.operate(now, ticket, *verb, &known, out),
-            Input::FederationAction { ticket, act } => self.govern(now, ticket, *act, out),
-            Input::ClockJumped => self.compare_clocks_anew(now, out),
+            Input::OperatorCommand { ticket, verb, known } => self.operate(cx, ticket, *verb, &known),
+            Input::FederationAction { ticket, act } => self.govern(cx, ticket, *act),
+            Input::ClockJumped => self.compare_clocks_anew(cx),
         }
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
-        self.rebase_times(set, out);
+        let cx = &mut Context::new(set.after, out);
+        self.rebase_times(cx, set);
     }
 
     fn next_wake(&self) -> Option<Wake> {
@@ -337,39 +335,40 @@ impl kernel::Manager for Manager {
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         while let Some(timer) = self.timers.due(now) {
             match timer {
-                Timer::Hello(node) => self.send_hello(now, node, out),
-                Timer::SendNews => self.send_news(now, out),
-                Timer::Renew => self.renew(now, out),
-                Timer::RenewDescription => self.reissue(now, out),
+                Timer::Hello(node) => self.send_hello(cx, node),
+                Timer::SendNews => self.send_news(cx),
+                Timer::Renew => self.renew(cx),
+                Timer::RenewDescription => self.reissue(cx),
                 Timer::MembersEnd => {
-                    self.check_expired(now, out);
-                    self.update_description(now, out);
+                    self.check_expired(cx);
+                    self.update_description(cx);
                 }
-                Timer::RevocationEnds(node) => self.revocation_ends(now, node, out),
+                Timer::RevocationEnds(node) => self.revocation_ends(cx, node),
                 Timer::TokenEnds(digest) => {
                     if self.tokens.remove(&digest) {
-                        out.push(Effect::Keep(rear_proto::Row::drop(Table::Tokens, digest.as_bytes())));
+                        cx.emit(Effect::Keep(rear_proto::Row::drop(Table::Tokens, digest.as_bytes())));
                     }
                 }
-                Timer::Describe => self.update_description(now, out),
-                Timer::ForeignEnds(node) => self.foreign_ends(now, node, out),
+                Timer::Describe => self.update_description(cx),
+                Timer::ForeignEnds(node) => self.foreign_ends(cx, node),
                 Timer::InvitationEnds(digest) => {
                     if self.invitations.remove(&digest) {
-                        out.push(Effect::Keep(record::invitation(&digest, None)));
+                        cx.emit(Effect::Keep(record::invitation(&digest, None)));
                     }
                 }
-                Timer::PartnerEnds(domain) => self.forget_partner(&domain, out),
-                Timer::Share => self.share(now, out),
-                Timer::ShareWith(node) => self.share_with(now, node, out),
-                Timer::Statement(partner) => self.send_statement(partner, out),
-                Timer::Replicate(node) => self.send_update(now, node, out),
-                Timer::Waiting => self.answer_waiting(now, out),
+                Timer::PartnerEnds(domain) => self.forget_partner(cx, &domain),
+                Timer::Share => self.share(cx),
+                Timer::ShareWith(node) => self.share_with(cx, node),
+                Timer::Statement(partner) => self.send_statement(cx, partner),
+                Timer::Replicate(node) => self.send_update(cx, node),
+                Timer::Waiting => self.answer_waiting(cx),
                 // Validated when the operator made the request. If sending fails now, the next timer retries.
-                Timer::Apply(domain) => drop(self.contact_planned(now, None, domain, out)),
-                Timer::Count => self.count_votes(now, out),
-                Timer::GovernanceSync => self.send_new_messages(now, out),
+                Timer::Apply(domain) => drop(self.contact_planned(cx, None, domain)),
+                Timer::Count => self.count_votes(cx),
+                Timer::GovernanceSync => self.send_new_messages(cx),
             }
         }
     }

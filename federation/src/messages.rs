@@ -15,6 +15,9 @@ use rear_proto::{
 
 use crate::commands::{CommandContext, CommandResult, FederationAction, OperatorCommand, UsedContract};
 
+/// The time of the present input, and its effects so far.
+pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
 /// Inputs of the Federation Manager.
 #[allow(clippy::large_enum_variant, reason = "an input is handled at once and never stored")]
 #[derive(Debug, Clone)]

@@ -26,7 +26,7 @@ pub use id::{
     ParseIdError, QueryId, RequestId, Ticket,
 };
 pub use jump::{Jump, JumpDetector, STORE_TIME_EVERY};
-pub use manager::{Manager, Wake};
+pub use manager::{Context, Manager, Wake};
 pub use quantity::{ParseQuantityError, Quantity};
 pub use random::Rng;
 pub use rate::RateLimit;

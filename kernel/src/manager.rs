@@ -32,3 +32,29 @@ pub trait Manager {
         let _ = (set, out);
     }
 }
+
+/// The time of a manager's present input, and the effects that it has caused so far. Handlers take it as their first argument.
+#[derive(Debug)]
+pub struct Context<'a, E> {
+    /// The time of the input.
+    pub now: Time,
+    /// The effects, in their order.
+    pub out: &'a mut Vec<E>,
+}
+
+impl<'a, E> Context<'a, E> {
+    /// Makes a context that appends to `out`.
+    pub const fn new(now: Time, out: &'a mut Vec<E>) -> Self {
+        Self { now, out }
+    }
+
+    /// Appends an effect.
+    pub fn emit(&mut self, effect: E) {
+        self.out.push(effect);
+    }
+
+    /// Appends several effects.
+    pub fn emit_all(&mut self, effects: impl IntoIterator<Item = E>) {
+        self.out.extend(effects);
+    }
+}

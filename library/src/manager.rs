@@ -11,7 +11,7 @@ use rear_proto::{
 
 use crate::{
     catalogue::{Item, Revision, Share, State},
-    messages::{Command, Effect, Input},
+    messages::{Command, Context, Effect, Input},
     record::{self, Stored},
     subscriptions::{Subscription, SubscriptionId},
 };
@@ -96,11 +96,11 @@ impl Manager {
 
     fn carry_out(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         command: Command,
         credentials: Option<Box<Credentials>>,
-        out: &mut Vec<Effect>,
     ) -> Result<Option<SubscriptionId>, Refusal> {
+        let now = cx.now;
         match command {
             Command::Store { item, revision, blobs } => {
                 self.may_create(&item, &revision)?;
@@ -111,7 +111,7 @@ impl Manager {
                     return Err(Refusal::new(Code::Closed, text));
                 }
                 let new = Revision { blobs, state: State::Draft, from: None, may_pass_on: true, change: 0 };
-                self.put(item, revision, new, out);
+                self.put(cx, item, revision, new);
             }
             Command::Release { item, revision, licence, description } => {
                 let known = self.existing(&item, &revision)?;
@@ -134,35 +134,35 @@ impl Manager {
                 };
                 rear_proto::Signable::validate(&release)?;
                 let state = State::Released(Signed::new(release, &self.signer));
-                self.change(item, revision, state, out)?;
+                self.change(cx, item, revision, state)?;
             }
             Command::Withdraw { item, revision, reason } => {
                 let known = self.existing(&item, &revision)?;
                 let release = known.release().cloned().ok_or_else(|| {
                     Refusal::new(Code::NotFound, format!("{item}:{revision} is a draft, which nobody else sees"))
                 })?;
-                self.change(item, revision, State::Withdrawn { release, reason }, out)?;
+                self.change(cx, item, revision, State::Withdrawn { release, reason })?;
             }
             Command::Remove { item, revision } => {
                 let known = self.existing(&item, &revision)?;
                 let attachments = self.items.get(&item).map(|known| known.attachments(&revision)).unwrap_or_default();
                 // The entry of a removed copy keeps subscriptions from copying it again.
                 if known.state != State::Draft || known.from.is_some() {
-                    self.change(item.clone(), revision, State::Removed, out)?;
+                    self.change(cx, item.clone(), revision, State::Removed)?;
                 } else if let Some(known) = self.items.get_mut(&item) {
                     // Partners must not learn that there was a draft.
                     known.revisions.remove(&revision);
-                    out.push(Effect::Keep(record::no_revision(&item, &revision)));
+                    cx.emit(Effect::Keep(record::no_revision(&item, &revision)));
                 }
                 for revision in attachments {
                     // Attachments can have attachments of their own, which may be gone already.
                     if self.existing(&item, &revision).is_ok() {
-                        self.carry_out(now, Command::Remove { item: item.clone(), revision }, None, out)?;
+                        self.carry_out(cx, Command::Remove { item: item.clone(), revision }, None)?;
                     }
                 }
             }
-            Command::Share { item, partner, may_pass_on } => self.share(&item, partner, Some(may_pass_on), out)?,
-            Command::Unshare { item, partner } => self.share(&item, partner, None, out)?,
+            Command::Share { item, partner, may_pass_on } => self.share(cx, &item, partner, Some(may_pass_on))?,
+            Command::Unshare { item, partner } => self.share(cx, &item, partner, None)?,
             Command::Subscribe { partner, pattern, every, copies_files, keep } => {
                 if self.subscriptions.len() >= MAX_SUBSCRIPTIONS {
                     return Err(Refusal::new(Code::Overloaded, "a library has at most 1024 subscriptions: end one"));
@@ -171,12 +171,12 @@ impl Manager {
                 let (position, asked, failure) = (Position::default(), None, None);
                 let new = Subscription { partner, pattern, every, copies_files, keep, position, asked, failure };
                 self.subscriptions.insert(id, new);
-                self.keep_subscription(id, out);
+                self.keep_subscription(cx, id);
                 return Ok(Some(id));
             }
             Command::Unsubscribe(id) => {
                 self.subscriptions.remove(&id).ok_or_else(|| unknown_subscription(id))?;
-                self.keep_subscription(id, out);
+                self.keep_subscription(cx, id);
             }
             Command::Ask(id) => {
                 self.subscriptions.get_mut(&id).ok_or_else(|| unknown_subscription(id))?.asked = None;
@@ -186,11 +186,11 @@ impl Manager {
                 let known = known.ok_or_else(|| unknown_subscription(subscription))?;
                 (known.position, known.asked, known.failure) = (next, Some(now), None);
                 let (partner, keep) = (known.partner, known.keep);
-                self.keep_subscription(subscription, out);
+                self.keep_subscription(cx, subscription);
                 // The partner doesn't repeat them, so an invalid one must not hide the others.
                 let mut result = Ok(());
                 for change in changes {
-                    result = result.and(self.learn(partner, &name, keep, change, out));
+                    result = result.and(self.learn(cx, partner, &name, keep, change));
                 }
                 result?;
             }
@@ -199,11 +199,10 @@ impl Manager {
                 let known = known.ok_or_else(|| unknown_subscription(subscription))?;
                 (known.asked, known.failure) = (Some(now), None);
                 let (partner, keep) = (known.partner, known.keep);
-                self.keep_subscription(subscription, out);
+                self.keep_subscription(cx, subscription);
                 let mut result = Ok(());
                 for (item, revisions) in items {
-                    let found =
-                        copy_name(&name, &item).and_then(|item| self.find(partner, keep, &item, revisions, out));
+                    let found = copy_name(&name, &item).and_then(|item| self.find(cx, partner, keep, &item, revisions));
                     result = result.and(found);
                 }
                 result?;
@@ -212,7 +211,7 @@ impl Manager {
                 let known = self.subscriptions.get_mut(&subscription);
                 let known = known.ok_or_else(|| unknown_subscription(subscription))?;
                 (known.asked, known.failure) = (Some(now), Some(reason));
-                self.keep_subscription(subscription, out);
+                self.keep_subscription(cx, subscription);
             }
         }
         Ok(None)
@@ -221,11 +220,11 @@ impl Manager {
     /// Applies a change in the library of a partner to this domain's copies.
     fn learn(
         &mut self,
+        cx: &mut Context<'_>,
         partner: DomainKey,
         name: &str,
         keep: u32,
         change: Change,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         match change {
             Change::Released { item, release, may_pass_on } => {
@@ -247,13 +246,13 @@ impl Manager {
                 }
                 let state = State::Released(release);
                 let new = Revision { blobs, state, from: Some(partner), may_pass_on, change: 0 };
-                self.put(item.clone(), revision, new, out);
-                self.remove_old(item, keep, out);
+                self.put(cx, item.clone(), revision, new);
+                self.remove_old(cx, item, keep);
             }
             Change::Withdrawn { item, revision, reason } => {
                 let item = copy_name(name, &item)?;
                 if let Some(release) = self.revision(&item, &revision).and_then(Revision::release).cloned() {
-                    self.change(item, revision, State::Withdrawn { release, reason }, out)?;
+                    self.change(cx, item, revision, State::Withdrawn { release, reason })?;
                 }
             }
             // Copies stay; there will be no more.
@@ -265,11 +264,11 @@ impl Manager {
     /// Stores revisions of an item in a partner's registry, where tags can move. No partner gets them from here.
     fn find(
         &mut self,
+        cx: &mut Context<'_>,
         partner: DomainKey,
         keep: u32,
         item: &ItemName,
         revisions: BTreeMap<RevisionName, Vec<Blob>>,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let is_copy = |known: &Revision| known.state == State::Draft && known.from == Some(partner);
         for (revision, blobs) in &revisions {
@@ -279,7 +278,7 @@ impl Manager {
             if known.is_none_or(|known| is_copy(known) && known.blobs != *blobs) {
                 let (state, from) = (State::Draft, Some(partner));
                 let new = Revision { blobs: blobs.clone(), state, from, may_pass_on: false, change: 0 };
-                self.put(item.clone(), revision.clone(), new, out);
+                self.put(cx, item.clone(), revision.clone(), new);
             }
         }
         let Some(known) = self.items.get_mut(item) else { return Ok(()) };
@@ -288,30 +287,30 @@ impl Manager {
         let old: Vec<_> = copies().filter(|name| !revisions.contains_key(*name)).take(beyond).cloned().collect();
         for revision in old {
             known.revisions.remove(&revision);
-            out.push(Effect::Keep(record::no_revision(item, &revision)));
+            cx.emit(Effect::Keep(record::no_revision(item, &revision)));
         }
         Ok(())
     }
 
     /// Removes the oldest copies of an item beyond a number.
-    fn remove_old(&mut self, item: ItemName, keep: u32, out: &mut Vec<Effect>) {
+    fn remove_old(&mut self, cx: &mut Context<'_>, item: ItemName, keep: u32) {
         let revisions = self.items.get(&item).into_iter().flat_map(|item| &item.revisions);
         let at = |revision: &Revision| Some(revision.release()?.claimed()?.at);
         let mut copies: Vec<_> = revisions.filter_map(|(name, it)| Some((at(it)?, name.clone()))).collect();
         copies.sort();
         let old = copies.len().saturating_sub(usize::try_from(keep.max(1)).unwrap_or(usize::MAX));
         for (_, revision) in copies.drain(..old) {
-            let _ = self.change(item.clone(), revision, State::Removed, out);
+            let _ = self.change(cx, item.clone(), revision, State::Removed);
         }
     }
 
     /// Gives a partner the right to copy an item, or ends it.
     fn share(
         &mut self,
+        cx: &mut Context<'_>,
         name: &ItemName,
         partner: DomainKey,
         may_pass_on: Option<bool>,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let item = self.items.get_mut(name).filter(|item| item.revisions.values().any(Revision::exists));
         let item = item.ok_or_else(|| Refusal::new(Code::NotFound, format!("the library has no item {name}")))?;
@@ -329,13 +328,13 @@ impl Manager {
             change: self.latest,
         };
         item.shares.insert(partner, share);
-        out.push(Effect::Keep(record::share(name, &partner, &share)));
+        cx.emit(Effect::Keep(record::share(name, &partner, &share)));
         // The partner sees changes by their numbers, so the revisions that it may see now need new ones.
         for (revision_name, revision) in item.revisions.iter_mut().filter(|(_, revision)| revision.release().is_some())
         {
             self.latest += 1;
             revision.change = self.latest;
-            out.push(Effect::Keep(record::revision(name, revision_name, revision)));
+            cx.emit(Effect::Keep(record::revision(name, revision_name, revision)));
         }
         Ok(())
     }
@@ -361,34 +360,34 @@ impl Manager {
     /// Stores a revision with a new state.
     fn change(
         &mut self,
+        cx: &mut Context<'_>,
         item: ItemName,
         revision: RevisionName,
         state: State,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let mut new = self.existing(&item, &revision)?.clone();
         if state == State::Removed {
             new.blobs.clear();
         }
         new.state = state;
-        self.put(item, revision, new, out);
+        self.put(cx, item, revision, new);
         Ok(())
     }
 
     /// Stores a revision as the latest change.
-    fn put(&mut self, item: ItemName, name: RevisionName, mut revision: Revision, out: &mut Vec<Effect>) {
+    fn put(&mut self, cx: &mut Context<'_>, item: ItemName, name: RevisionName, mut revision: Revision) {
         self.latest += 1;
         revision.change = self.latest;
-        out.push(Effect::Keep(record::revision(&item, &name, &revision)));
+        cx.emit(Effect::Keep(record::revision(&item, &name, &revision)));
         let manifest = revision.manifest();
         let earlier = self.items.entry(item).or_default().revisions.insert(name, revision);
         // A removed revision has no blobs any more.
         let manifest = manifest.or_else(|| earlier?.manifest());
-        out.extend(manifest.map(|manifest| Effect::Changed { manifest }));
+        cx.emit_all(manifest.map(|manifest| Effect::Changed { manifest }));
     }
 
-    fn keep_subscription(&self, id: SubscriptionId, out: &mut Vec<Effect>) {
-        out.push(Effect::Keep(record::subscription(id, self.subscriptions.get(&id))));
+    fn keep_subscription(&self, cx: &mut Context<'_>, id: SubscriptionId) {
+        cx.emit(Effect::Keep(record::subscription(id, self.subscriptions.get(&id))));
     }
 }
 
@@ -407,9 +406,7 @@ impl kernel::Manager for Manager {
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
         let Input::Command { ticket, command, credentials } = input;
-        let mut effects = Vec::new();
-        let result = self.carry_out(now, command, credentials, &mut effects);
-        out.append(&mut effects);
+        let result = self.carry_out(&mut Context::new(now, out), command, credentials);
         out.push(Effect::Respond { ticket, result });
     }
 

@@ -11,6 +11,9 @@ use rear_proto::{
 
 use crate::subscriptions::SubscriptionId;
 
+/// The time of the present input, and its effects so far.
+pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
 /// An input.
 #[derive(Debug, Clone)]
 pub enum Input {

@@ -14,7 +14,7 @@ use rear_proto::{
 
 use crate::{
     config::Config,
-    messages::{Effect, Input, RelayRoute, Route},
+    messages::{Context, Effect, Input, RelayRoute, Route},
 };
 
 /// The virtual routers of a node.
@@ -97,22 +97,22 @@ impl Manager {
     }
 
     /// Deploys a router for a contract that ends at this node.
-    fn deploy(&mut self, route: Route, trace: Trace, out: &mut Vec<Effect>) {
+    fn deploy(&mut self, cx: &mut Context<'_>, route: Route, trace: Trace) {
         let (contract, side) = (route.contract, route.side);
         if self.local_route(&contract).is_none() {
-            self.remove(contract, out);
+            self.remove(cx, contract);
         }
         let action = match side {
             Side::Consumer => Action::BuyerRouterDeployed,
             Side::Provider => Action::SellerRouterDeployed,
         };
-        if self.put(contract, Destination::Local(route.clone()), action, trace, out) {
-            out.push(Effect::Install(route));
+        if self.put(cx, contract, Destination::Local(route.clone()), action, trace) {
+            cx.emit(Effect::Install(route));
         }
     }
 
     /// Deploys a router that joins two contracts.
-    fn join(&mut self, route: RelayRoute, trace: Trace, out: &mut Vec<Effect>) {
+    fn join(&mut self, cx: &mut Context<'_>, route: RelayRoute, trace: Trace) {
         let (front, back) = (route.front, route.back);
         // A contract that backs itself would forward its streams in a loop.
         if front == back {
@@ -120,12 +120,12 @@ impl Manager {
         }
         // A contract has only one router: an existing one under either contract is replaced.
         if self.fronts.get(&back) != Some(&front) {
-            self.remove(front, out);
-            self.remove(back, out);
+            self.remove(cx, front);
+            self.remove(cx, back);
             self.fronts.insert(back, front);
         }
-        if self.put(front, Destination::Forward(route.clone()), Action::SellerRouterDeployed, trace, out) {
-            out.push(Effect::Join(route));
+        if self.put(cx, front, Destination::Forward(route.clone()), Action::SellerRouterDeployed, trace) {
+            cx.emit(Effect::Join(route));
         }
     }
 
@@ -133,11 +133,11 @@ impl Manager {
     /// example if a peer has new addresses.
     fn put(
         &mut self,
+        cx: &mut Context<'_>,
         contract: ContractId,
         destination: Destination,
         action: Action,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> bool {
         match self.routers.get_mut(&contract) {
             Some(router) if router.destination == destination => false,
@@ -147,21 +147,21 @@ impl Manager {
             }
             None => {
                 self.routers.insert(contract, Router { destination, streams: 0, up: 0, down: 0 });
-                out.push(Effect::StepDone(trace, action));
+                cx.emit(Effect::StepDone(trace, action));
                 true
             }
         }
     }
 
     /// Removes the router of a contract; at a relay, of either of its two contracts.
-    fn remove(&mut self, contract: ContractId, out: &mut Vec<Effect>) {
+    fn remove(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let front = self.fronts.get(&contract).copied().unwrap_or(contract);
         match self.routers.remove(&front) {
             None => {}
-            Some(Router { destination: Destination::Local(_), .. }) => out.push(Effect::Remove { contract }),
+            Some(Router { destination: Destination::Local(_), .. }) => cx.emit(Effect::Remove { contract }),
             Some(Router { destination: Destination::Forward(RelayRoute { back, .. }), .. }) => {
                 self.fronts.remove(&back);
-                out.extend([Effect::Remove { contract: front }, Effect::Remove { contract: back }]);
+                cx.emit_all([Effect::Remove { contract: front }, Effect::Remove { contract: back }]);
             }
         }
     }
@@ -176,23 +176,23 @@ impl Manager {
     }
 
     /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, message: ToNetwork, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToNetwork) {
         let streams = self.config.streams_per_contract;
         match message {
             ToNetwork::Deploy { contract, side, peer, key, remote_key, trace } => {
                 let secret = tunnel::secret(&self.signer, &key);
-                self.deploy(Route { contract, side, peer, secret, remote_key, streams }, trace, out);
+                self.deploy(cx, Route { contract, side, peer, secret, remote_key, streams }, trace);
             }
             ToNetwork::Join { front, buyer, back, seller, trace } => {
-                self.join(RelayRoute { front, buyer, back, seller, streams }, trace, out);
+                self.join(cx, RelayRoute { front, buyer, back, seller, streams }, trace);
             }
             ToNetwork::Closed { .. } if planted::is(Bug::KeepRouter) => {}
-            ToNetwork::Closed { contract } => self.remove(contract, out),
-            ToNetwork::Send { id, contract, message, deadline } => out.push(match self.local_route(&contract) {
+            ToNetwork::Closed { contract } => self.remove(cx, contract),
+            ToNetwork::Send { id, contract, message, deadline } => cx.emit(match self.local_route(&contract) {
                 Some(_) => Effect::SendRequest { id, contract, message, deadline },
                 None => Effect::Response { id, response: Err(no_router(contract)) },
             }),
-            ToNetwork::SendComponent { id, contract, digest } => out.push(match self.local_route(&contract) {
+            ToNetwork::SendComponent { id, contract, digest } => cx.emit(match self.local_route(&contract) {
                 Some(_) => Effect::SendComponent { id, contract, digest },
                 None => Effect::Response { id, response: Err(no_router(contract)) },
             }),
@@ -220,23 +220,24 @@ impl kernel::Manager for Manager {
     type Input = Input;
     type Effect = Effect;
 
-    fn handle(&mut self, _now: Time, input: Input, out: &mut Vec<Effect>) {
+    fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(message, out),
-            Input::PeerRequest { ticket, contract, message, trace } => out.push(match self.local_route(&contract) {
+            Input::Manager(message) => self.handle_message(cx, message),
+            Input::PeerRequest { ticket, contract, message, trace } => cx.emit(match self.local_route(&contract) {
                 Some(route) => {
                     Effect::Vfabric(ToVfabric::Received { ticket, contract, peer: route.peer.node, message, trace })
                 }
                 None => Effect::Refuse { ticket, refusal: no_router(contract) },
             }),
-            Input::PeerResponse { id, response } => out.push(Effect::Response { id, response }),
+            Input::PeerResponse { id, response } => cx.emit(Effect::Response { id, response }),
             Input::Metered { contract, up, down, streams } => {
                 // A router's last report may arrive after its removal.
                 if let Some(router) = self.routers.get_mut(&contract)
                     && router.add_traffic(up, down, streams)
                     && matches!(router.destination, Destination::Forward(_))
                 {
-                    out.push(Effect::Contract(ToContract::Activated { contract }));
+                    cx.emit(Effect::Contract(ToContract::Activated { contract }));
                 }
             }
         }

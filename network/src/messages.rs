@@ -10,6 +10,9 @@ use rear_proto::{
     story::Action,
 };
 
+/// The time of the present input, and its effects so far.
+pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
 /// Inputs of the Network Manager.
 #[derive(Debug, Clone)]
 pub enum Input {

@@ -76,28 +76,28 @@ impl Manager {
 
     /// Resumes all intents after a (re)start.
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
+        let cx = &mut kernel::Context::new(now, out);
         for id in self.intents.keys().copied().collect::<Vec<_>>() {
-            self.with(now, id, out, IntentState::resume);
+            self.with(cx, id, IntentState::resume);
         }
         let bought: BTreeSet<_> = self.intents.values().filter_map(|state| state.intent().within).collect();
         let gone: Vec<_> = bought.into_iter().filter(|capacity| !self.intents.contains_key(capacity)).collect();
         for capacity in gone {
-            self.report_capacity(now, capacity, &CapacityState::Gone, out);
+            self.report_capacity(cx, capacity, &CapacityState::Gone);
         }
     }
 
     /// Runs `act` on one intent, then writes and reports its changes.
     fn with(
         &mut self,
-        now: Time,
+        cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
-        out: &mut Vec<Effect>,
         act: impl FnOnce(&mut IntentState, &mut Context<'_>),
     ) {
         let Self { config, me, intents, deleted, requests, timers, revisions } = self;
         let Some(state) = intents.get_mut(&id) else { return };
         revisions.note(id);
-        let mut context = Context { now, me: *me, config, requests, timers, out };
+        let mut context = Context { now: cx.now, me: *me, config, requests, timers, out: cx.out };
         let before = state.buys_capacity().then(|| state.capacity());
         act(state, &mut context);
         state.close(&mut context);
@@ -109,28 +109,27 @@ impl Manager {
             }
         }
         if let Some(capacity) = capacity {
-            self.report_capacity(now, id, &capacity, out);
+            self.report_capacity(cx, id, &capacity);
         }
     }
 
     /// Tells the intents that use the capacity of `id` about its new state.
-    fn report_capacity(&mut self, now: Time, id: IntentId, capacity: &CapacityState, out: &mut Vec<Effect>) {
+    fn report_capacity(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, capacity: &CapacityState) {
         let inside = self.intents.iter().filter(|(_, state)| state.intent().within == Some(id));
         for inside in inside.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.with(now, inside, out, |state, context| state.follow_capacity(context, capacity));
+            self.with(cx, inside, |state, context| state.follow_capacity(context, capacity));
         }
     }
 
     /// Runs `act` on the intent of a request, if the replica still depends on this request.
     fn with_replica(
         &mut self,
-        now: Time,
+        cx: &mut kernel::Context<'_, Effect>,
         request: RequestId,
-        out: &mut Vec<Effect>,
         act: impl FnOnce(&mut IntentState, &mut Context<'_>, usize),
     ) {
         let Some(owner) = self.requests.owner(request) else { return };
-        self.with(now, owner.intent, out, |state, context| {
+        self.with(cx, owner.intent, |state, context| {
             if state.is_current(owner.replica, request) {
                 act(state, context, owner.replica);
             }
@@ -139,23 +138,22 @@ impl Manager {
 
     /// Makes waiting intents retry earlier because capacity may have become available. Skips `but`, the intent that
     /// caused the event.
-    fn retry_sooner(&mut self, now: Time, but: Option<IntentId>, out: &mut Vec<Effect>) {
+    fn retry_sooner(&mut self, cx: &mut kernel::Context<'_, Effect>, but: Option<IntentId>) {
         // First come, first served.
         let arrived = |id: IntentId| Some((self.intents.get(&id)?.arrived(), id));
         let timers = self.timers.iter().map(|(_, timer)| timer.intent);
         let waiting: BTreeSet<_> = timers.filter(|id| Some(*id) != but).filter_map(arrived).collect();
         for (_, id) in waiting {
-            self.with(now, id, out, IntentState::retry_sooner);
+            self.with(cx, id, IntentState::retry_sooner);
         }
     }
 
     fn submit(
         &mut self,
-        now: Time,
+        cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
         intent: Intent,
         contract: Option<ContractId>,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         if let Some(known) = self.intents.get(&id) {
             let text = format!("a different intent with id {id} already exists");
@@ -181,28 +179,32 @@ impl Manager {
         if let Some((id, CapacityState::Gone | CapacityState::Closed)) = capacity {
             return Err(Refusal::new(Code::Unavailable, format!("intent {id} has no capacity for others")));
         }
-        if self.intents.len() >= self.config.intents && !self.forget_oldest_ended(now, out) {
+        if self.intents.len() >= self.config.intents && !self.forget_oldest_ended(cx) {
             let text = format!("this node has reached its limit of {} intents; delete some", self.intents.len());
             return Err(Refusal::new(Code::Overloaded, text));
         }
         if let Some(run) = intent.run.clone() {
-            self.with(now, run.of, out, |state, _| state.note_run(&run.schedule, run.at));
+            self.with(cx, run.of, |state, _| state.note_run(&run.schedule, run.at));
         }
         let Self { config, me, requests, timers, .. } = self;
-        let state =
-            IntentState::submit(&mut Context { now, me: *me, config, requests, timers, out }, id, intent, contract);
+        let state = IntentState::submit(
+            &mut Context { now: cx.now, me: *me, config, requests, timers, out: cx.out },
+            id,
+            intent,
+            contract,
+        );
         self.intents.insert(id, state);
         if let Some((_, capacity)) = capacity {
-            self.with(now, id, out, |state, context| state.follow_capacity(context, &capacity));
+            self.with(cx, id, |state, context| state.follow_capacity(context, &capacity));
         }
         Ok(())
     }
 
-    fn update(&mut self, now: Time, id: IntentId, intent: Intent, out: &mut Vec<Effect>) -> Result<(), Refusal> {
+    fn update(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, intent: Intent) -> Result<(), Refusal> {
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}")));
         let is_same = self.is_submitted(&id, &intent);
-        self.with(now, id, out, |state, context| {
+        self.with(cx, id, |state, context| {
             result = if is_same {
                 state.learn_images(&intent);
                 Ok(())
@@ -211,13 +213,13 @@ impl Manager {
             };
         });
         if result.is_ok() {
-            self.delete_runs(now, id, out);
+            self.delete_runs(cx, id);
         }
         result
     }
 
     /// Shortens the logs of the oldest intents, and then drops them, while all logs together exceed [`MAX_LOG_BYTES`].
-    fn bound_logs(&mut self, now: Time, out: &mut Vec<Effect>) {
+    fn bound_logs(&mut self, cx: &mut kernel::Context<'_, Effect>) {
         let mut total: usize = self.intents.values().map(IntentState::log_bytes).sum();
         if total <= MAX_LOG_BYTES {
             return;
@@ -231,7 +233,7 @@ impl Manager {
                 }
                 let bytes = |manager: &Self| manager.intents.get(id).map_or(0, IntentState::log_bytes);
                 total -= bytes(self);
-                self.with(now, *id, out, |state, _| state.shorten_logs(lines));
+                self.with(cx, *id, |state, _| state.shorten_logs(lines));
                 total += bytes(self);
             }
         }
@@ -239,34 +241,38 @@ impl Manager {
 
     /// Removes the oldest ended intent to make space for a new one; returns `false` if there is none. Those with data at providers
     /// stay, since only they lead to it.
-    fn forget_oldest_ended(&mut self, now: Time, out: &mut Vec<Effect>) -> bool {
+    fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
         let ended = self.intents.iter().filter(|(_, state)| state.has_ended() && !state.has_data_elsewhere());
         let Some((_, id)) = ended.map(|(id, state)| (state.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
-        out.push(Effect::Changed { intent: id });
+        cx.emit(Effect::Changed { intent: id });
         let Self { config, me, requests, timers, revisions, .. } = self;
         revisions.forget(&id);
-        state.drop_rows(&mut Context { now, me: *me, config, requests, timers, out });
+        state.drop_rows(&mut Context { now: cx.now, me: *me, config, requests, timers, out: cx.out });
         true
     }
 
     /// Carries out a command about the data of an intent.
     fn change_data(
         &mut self,
-        now: Time,
+        cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
-        out: &mut Vec<Effect>,
         change: fn(&mut IntentState, &mut Context<'_>) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let mut result = Err(Refusal::new(Code::NotFound, format!("no provider keeps data of intent {id}")));
-        self.with(now, id, out, |state, context| result = change(state, context));
+        self.with(cx, id, |state, context| result = change(state, context));
         result
     }
 
-    fn delete(&mut self, now: Time, id: IntentId, deletes_data: bool, out: &mut Vec<Effect>) -> Result<(), Refusal> {
+    fn delete(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        deletes_data: bool,
+    ) -> Result<(), Refusal> {
         if self.intents.contains_key(&id) {
-            self.with(now, id, out, |state, context| state.delete(context, deletes_data));
-            self.delete_runs(now, id, out);
+            self.with(cx, id, |state, context| state.delete(context, deletes_data));
+            self.delete_runs(cx, id);
             return Ok(());
         }
         let known = self.deleted.iter().any(|view| view.id == id);
@@ -274,37 +280,35 @@ impl Manager {
     }
 
     /// Deletes the runs of an intent whose schedules are gone.
-    fn delete_runs(&mut self, now: Time, id: IntentId, out: &mut Vec<Effect>) {
+    fn delete_runs(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
         let runs = self.known().filter_map(|(run_id, state)| Some((run_id, state.intent().run.as_ref()?)));
         let gone = runs.filter(|(_, run)| run.of == id && self.run((*run).clone()).is_none());
         for run in gone.map(|(id, _)| id).collect::<Vec<_>>() {
-            self.with(now, run, out, |state, context| state.delete(context, false));
+            self.with(cx, run, |state, context| state.delete(context, false));
         }
     }
 
     /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, now: Time, message: ToOrchestrator, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, cx: &mut kernel::Context<'_, Effect>, message: ToOrchestrator) {
         match message {
             ToOrchestrator::LookedUp { request, local } => {
-                self.with_replica(now, request, out, |state, context, index| {
-                    state.looked_up(context, index, request, local)
-                });
+                self.with_replica(cx, request, |state, context, index| state.looked_up(context, index, request, local));
             }
             ToOrchestrator::Held { request } => {
-                self.with_replica(now, request, out, |state, context, index| state.held(context, index, request));
+                self.with_replica(cx, request, |state, context, index| state.held(context, index, request));
             }
             ToOrchestrator::Ready { request, contract, provider, price, place, data } => {
                 let assignment = Assignment { on: Placement::Remote(contract), node: provider, price: Some(price) };
-                self.with_replica(now, request, out, |state, context, index| {
+                self.with_replica(cx, request, |state, context, index| {
                     state.ready(context, index, request, assignment, (place, data));
                 });
             }
             ToOrchestrator::Failed { request, refusal } => {
-                self.with_replica(now, request, out, |state, context, index| state.failed(context, index, &refusal));
+                self.with_replica(cx, request, |state, context, index| state.failed(context, index, &refusal));
             }
             ToOrchestrator::Ended { request, reason, text } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(now, owner.intent, out, |state, context| {
+                self.with(cx, owner.intent, |state, context| {
                     if state.is_current(owner.replica, request) {
                         state.ended(context, owner.replica, reason, text);
                     } else {
@@ -314,32 +318,30 @@ impl Manager {
             }
             ToOrchestrator::Silent { request, lasts } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(now, owner.intent, out, |state, context| {
-                    state.silent(context, owner.replica, request, lasts)
-                });
+                self.with(cx, owner.intent, |state, context| state.silent(context, owner.replica, request, lasts));
             }
             ToOrchestrator::Heard { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(now, owner.intent, out, |state, context| state.heard(context, owner.replica, request));
+                self.with(cx, owner.intent, |state, context| state.heard(context, owner.replica, request));
             }
             ToOrchestrator::Released { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(now, owner.intent, out, |state, context| state.released(context, request));
-                self.retry_sooner(now, Some(owner.intent), out);
+                self.with(cx, owner.intent, |state, context| state.released(context, request));
+                self.retry_sooner(cx, Some(owner.intent));
             }
             ToOrchestrator::Status { request, status } => {
-                self.with_replica(now, request, out, |state, context, index| state.status(context, index, status));
+                self.with_replica(cx, request, |state, context, index| state.status(context, index, status));
             }
             ToOrchestrator::LastLines { request, lines } => {
-                self.with_replica(now, request, out, |state, context, index| state.last_lines(context, index, lines));
-                self.bound_logs(now, out);
+                self.with_replica(cx, request, |state, context, index| state.last_lines(context, index, lines));
+                self.bound_logs(cx);
             }
             ToOrchestrator::Undeployed { request, is_confirmed } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(now, owner.intent, out, |state, context| state.stopped(context, request, is_confirmed));
+                self.with(cx, owner.intent, |state, context| state.stopped(context, request, is_confirmed));
             }
             ToOrchestrator::Exposed { request, port, url } => {
-                self.with_replica(now, request, out, |state, context, index| state.exposed(context, index, port, url));
+                self.with_replica(cx, request, |state, context, index| state.exposed(context, index, port, url));
             }
         }
     }
@@ -350,58 +352,56 @@ impl kernel::Manager for Manager {
     type Effect = Effect;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        let cx = &mut kernel::Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(now, message, out),
+            Input::Manager(message) => self.handle_message(cx, message),
             Input::Submit { ticket, id, intent, contract } => {
-                let result = self.submit(now, id, intent, contract, out);
-                respond(ticket, id, result, out);
-                self.with(now, id, out, |_, _| {});
+                let result = self.submit(cx, id, intent, contract);
+                respond(cx, ticket, id, result);
+                self.with(cx, id, |_, _| {});
             }
             Input::Update { ticket, id, intent } => {
-                let result = self.update(now, id, intent, out);
-                respond(ticket, id, result, out);
+                let result = self.update(cx, id, intent);
+                respond(cx, ticket, id, result);
             }
             Input::Delete { ticket, id, deletes_data } => {
-                let result = self.delete(now, id, deletes_data, out);
-                respond(ticket, id, result, out);
+                let result = self.delete(cx, id, deletes_data);
+                respond(cx, ticket, id, result);
             }
             Input::DeleteData { ticket, id } => {
-                let result = self.change_data(now, id, out, IntentState::delete_data);
-                respond(ticket, id, result, out);
+                let result = self.change_data(cx, id, IntentState::delete_data);
+                respond(cx, ticket, id, result);
             }
             Input::Restore { ticket, id } => {
-                let result = self.change_data(now, id, out, IntentState::restore_deleted);
-                respond(ticket, id, result, out);
+                let result = self.change_data(cx, id, IntentState::restore_deleted);
+                respond(cx, ticket, id, result);
             }
-            Input::CapacityMayBeAvailable => self.retry_sooner(now, None, out),
+            Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
-                self.with_replica(now, request, out, |state, _, index| state.not_exposed(index, &port, &why));
+                self.with_replica(cx, request, |state, _, index| state.not_exposed(index, &port, &why));
             }
             Input::AccountOpened { request, ports } => {
-                self.with_replica(now, request, out, |state, context, index| {
-                    state.account_opened(context, index, ports)
-                });
+                self.with_replica(cx, request, |state, context, index| state.account_opened(context, index, ports));
             }
             Input::Recorded { trace: Trace::Own(number), step } => {
                 let request = RequestId(number);
                 let Some(owner) = self.requests.owner(request) else { return };
                 let began = self.requests.began(request, now, step.at);
-                self.with(now, owner.intent, out, |state, context| {
-                    state.recorded(&context.me, owner, request, began, step)
-                });
+                self.with(cx, owner.intent, |state, context| state.recorded(&context.me, owner, request, began, step));
             }
             Input::Recorded { trace: Trace::None | Trace::Served(_), step: _ } => {}
         }
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
+        let cx = &mut kernel::Context::new(set.after, out);
         // The wait may be longer than the clock's error, so its end is computed from the arrival again.
         self.timers.rebase_except(set, |timer| timer.due == TimerKind::EndOfWait);
         self.requests.rebase(set);
         self.deleted.iter_mut().for_each(|view| view.arrived.rebase(set));
         for id in self.intents.keys().copied().collect::<Vec<_>>() {
             let waits = self.timers.has(&Timer { intent: id, due: TimerKind::EndOfWait });
-            self.with(set.after, id, out, |state, context| {
+            self.with(cx, id, |state, context| {
                 state.follow_clock(set);
                 if waits {
                     state.set_wait_timer(context);
@@ -415,8 +415,9 @@ impl kernel::Manager for Manager {
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
+        let cx = &mut kernel::Context::new(now, out);
         while let Some(Timer { intent, due }) = self.timers.due(now) {
-            self.with(now, intent, out, |state, context| match due {
+            self.with(cx, intent, |state, context| match due {
                 TimerKind::EndOfWait => state.wait_expired(context),
                 TimerKind::Replica(replica) => state.retry(context, replica),
                 TimerKind::Stable(replica) => state.clear_restart_reason(context, replica),
@@ -426,8 +427,8 @@ impl kernel::Manager for Manager {
     }
 }
 
-fn respond(ticket: Ticket, id: IntentId, result: Result<(), Refusal>, out: &mut Vec<Effect>) {
-    out.push(Effect::Respond { ticket, result: result.map(|()| id) });
+fn respond(cx: &mut kernel::Context<'_, Effect>, ticket: Ticket, id: IntentId, result: Result<(), Refusal>) {
+    cx.emit(Effect::Respond { ticket, result: result.map(|()| id) });
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     allocation::{Allocation, KeptData, Role, Status},
-    messages::Effect,
+    messages::{Context, Effect},
     offer::{Access, Offer},
 };
 
@@ -255,12 +255,12 @@ impl Capacity {
     /// `Unavailable`; `Closed` or `KeyReused` if the id was used before.
     pub(crate) fn take(
         &mut self,
+        cx: &mut Context<'_>,
         id: AllocationId,
         flavour: FlavourId,
         part: Resources,
         consumer: Consumer,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Result<Grant, Refusal> {
         let kept = match self.allocations.get(&id) {
             Some(old) if old.status == Status::Kept => Some(old.clone()),
@@ -285,7 +285,7 @@ impl Capacity {
         };
         let returns = matches!(consumer, Consumer::Local { .. } | Consumer::Remote { returns: true, .. });
         if matches!(consumer, Consumer::Remote { .. }) {
-            report_step(trace, Action::FlavourReduced, out);
+            report_step(cx, trace, Action::FlavourReduced);
         }
         let earlier = kept.as_ref().and_then(|kept| kept.role.flavour()).filter(|earlier| *earlier != flavour);
         if let Some(earlier) = earlier {
@@ -293,21 +293,21 @@ impl Capacity {
         }
         // The data keeps its time until its user is certainly back.
         let kept = kept.and_then(|kept| kept.kept).filter(|_| status == Status::Inactive);
-        self.put(Allocation { id, role, status, contract: None, resources: part, returns, kept }, out);
+        self.put(cx, Allocation { id, role, status, contract: None, resources: part, returns, kept });
         if let Some(earlier) = earlier {
-            self.changed(earlier, out);
+            self.changed(cx, earlier);
         }
-        self.announce(flavour, epoch, out);
+        self.announce(cx, flavour, epoch);
         Ok(Grant { price, epoch, repeated: false })
     }
 
     /// Frees an allocation of any type; returns `None` if there is no such allocation.
-    pub(crate) fn free(&mut self, id: &AllocationId, out: &mut Vec<Effect>) -> Option<Allocation> {
+    pub(crate) fn free(&mut self, cx: &mut Context<'_>, id: &AllocationId) -> Option<Allocation> {
         let mut freed = self.allocations.remove(id)?;
-        out.push(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
+        cx.emit(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
         if let Some(flavour) = freed.role.flavour() {
             self.parts.remove(&(flavour, *id));
-            self.changed(flavour, out);
+            self.changed(cx, flavour);
         }
         freed.status = Status::Released;
         self.released.push_back(freed.clone());
@@ -318,29 +318,29 @@ impl Capacity {
     }
 
     /// Reduces an allocation to the storage that its data takes.
-    pub(crate) fn keep(&mut self, id: &AllocationId, kept: KeptData, out: &mut Vec<Effect>) {
+    pub(crate) fn keep(&mut self, cx: &mut Context<'_>, id: &AllocationId, kept: KeptData) {
         let Some(allocation) = self.allocations.get(id).cloned() else { return };
         let (flavour, storage) = (allocation.role.flavour(), allocation.resources.storage);
         let resources = Resources { storage, ..Resources::default() };
         let (status, kept) = (Status::Kept, Some(kept));
-        self.put(Allocation { status, contract: None, resources, kept, ..allocation }, out);
+        self.put(cx, Allocation { status, contract: None, resources, kept, ..allocation });
         if let Some(flavour) = flavour {
-            self.changed(flavour, out);
+            self.changed(cx, flavour);
         }
     }
 
     /// Adjusts all stored times to the new clock.
-    pub(crate) fn rebase_times(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
+    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
         for (id, allocation) in &mut self.allocations {
             if set.rebase_changes(allocation) {
-                out.push(Effect::Keep(Row::put(Table::Allocations, id.as_bytes(), allocation)));
+                cx.emit(Effect::Keep(Row::put(Table::Allocations, id.as_bytes(), allocation)));
             }
         }
     }
 
     /// Stores a new or changed allocation. New ones that take capacity here are created by `take` alone.
-    pub(crate) fn put(&mut self, allocation: Allocation, out: &mut Vec<Effect>) {
-        out.push(Effect::Keep(Row::put(Table::Allocations, allocation.id.as_bytes(), &allocation)));
+    pub(crate) fn put(&mut self, cx: &mut Context<'_>, allocation: Allocation) {
+        cx.emit(Effect::Keep(Row::put(Table::Allocations, allocation.id.as_bytes(), &allocation)));
         self.restore_allocation(allocation);
     }
 
@@ -354,50 +354,50 @@ impl Capacity {
     // -- flavours ---------------------------------------------------------------------------------------
 
     /// Offers a flavour, or changes its offer. Allocated capacity stays allocated.
-    pub(crate) fn offer(&mut self, offer: Offer, by_hand: bool, out: &mut Vec<Effect>) -> FlavourId {
+    pub(crate) fn offer(&mut self, cx: &mut Context<'_>, offer: Offer, by_hand: bool) -> FlavourId {
         let id = offer.flavour(&self.me);
         let own = Box::new(OwnFlavour { offer, by_hand, withdrawn: false, epoch: Epoch::default() });
         let same = |old: &OwnFlavour| old.offer == own.offer && old.by_hand == by_hand && !old.withdrawn;
         if self.own.get(&id).is_some_and(|old| same(old)) {
             return id;
         }
-        out.push(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &*own)));
+        cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &*own)));
         self.own.insert(id, own);
-        self.changed(id, out);
+        self.changed(cx, id);
         id
     }
 
     /// Withdraws a flavour. A configured one is stored as withdrawn.
-    pub(crate) fn withdraw(&mut self, id: &FlavourId, out: &mut Vec<Effect>) -> bool {
+    pub(crate) fn withdraw(&mut self, cx: &mut Context<'_>, id: &FlavourId) -> bool {
         let Some(own) = self.own.get_mut(id).filter(|own| !own.withdrawn) else { return false };
         if own.by_hand {
-            self.forget(id, out);
+            self.forget(cx, id);
         } else {
             own.withdrawn = true;
-            out.push(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &**own)));
-            out.push(Effect::Discovery(ToDiscovery::OwnGone(*id)));
+            cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &**own)));
+            cx.emit(Effect::Discovery(ToDiscovery::OwnGone(*id)));
         }
         true
     }
 
     /// Removes a flavour that is no longer offered.
-    pub(crate) fn forget(&mut self, id: &FlavourId, out: &mut Vec<Effect>) {
+    pub(crate) fn forget(&mut self, cx: &mut Context<'_>, id: &FlavourId) {
         if self.own.remove(id).is_some() {
-            out.push(Effect::Keep(Row::drop(Table::Flavours, id.as_bytes())));
-            out.push(Effect::Discovery(ToDiscovery::OwnGone(*id)));
+            cx.emit(Effect::Keep(Row::drop(Table::Flavours, id.as_bytes())));
+            cx.emit(Effect::Discovery(ToDiscovery::OwnGone(*id)));
         }
     }
 
     /// Offers nothing from now on, or everything again.
-    pub(crate) fn drain(&mut self, on: bool, out: &mut Vec<Effect>) {
+    pub(crate) fn drain(&mut self, cx: &mut Context<'_>, on: bool) {
         if std::mem::replace(&mut self.draining, on) == on {
             return;
         }
         if on {
             let offered = self.own.iter().filter(|(_, own)| !own.withdrawn);
-            out.extend(offered.map(|(id, _)| Effect::Discovery(ToDiscovery::OwnGone(*id))));
+            cx.emit_all(offered.map(|(id, _)| Effect::Discovery(ToDiscovery::OwnGone(*id))));
         } else {
-            self.announce_all(out);
+            self.announce_all(cx);
         }
     }
 
@@ -406,12 +406,12 @@ impl Capacity {
     }
 
     /// Updates this node's domain and addresses.
-    pub(crate) fn name(&mut self, domain: Domain, addresses: Vec<String>, out: &mut Vec<Effect>) {
+    pub(crate) fn name(&mut self, cx: &mut Context<'_>, domain: Domain, addresses: Vec<String>) {
         if self.domain == domain && self.addresses == addresses {
             return;
         }
         (self.domain, self.addresses) = (domain, addresses);
-        self.announce_all(out);
+        self.announce_all(cx);
     }
 
     // -- restarts ---------------------------------------------------------------------------------------
@@ -428,12 +428,12 @@ impl Capacity {
     }
 
     /// Applies the configured offers after a start, and announces all flavours with new epochs.
-    pub(crate) fn start(&mut self, starts: u32, configured: &[Offer], out: &mut Vec<Effect>) {
+    pub(crate) fn start(&mut self, cx: &mut Context<'_>, starts: u32, configured: &[Offer]) {
         self.epoch = Epoch { starts, changes: 0 };
         let configured_ids: BTreeSet<_> = configured.iter().map(|offer| offer.flavour(&self.me)).collect();
         let obsolete = |id: &FlavourId, own: &OwnFlavour| (!own.by_hand && !configured_ids.contains(id)).then_some(*id);
         for id in self.own.iter().filter_map(|(id, own)| obsolete(id, own)).collect::<Vec<_>>() {
-            self.forget(&id, out);
+            self.forget(cx, &id);
         }
         for offer in configured {
             let id = offer.flavour(&self.me);
@@ -442,11 +442,11 @@ impl Capacity {
             if stored.is_none_or(|own| own.offer != *offer || own.by_hand) {
                 let own =
                     Box::new(OwnFlavour { offer: offer.clone(), by_hand: false, withdrawn, epoch: Epoch::default() });
-                out.push(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &*own)));
+                cx.emit(Effect::Keep(Row::put(Table::Flavours, id.as_bytes(), &*own)));
                 self.own.insert(id, own);
             }
         }
-        self.announce_all(out);
+        self.announce_all(cx);
     }
 
     // -- private ----------------------------------------------------------------------------------------
@@ -456,23 +456,23 @@ impl Capacity {
         self.epoch
     }
 
-    fn changed(&mut self, flavour: FlavourId, out: &mut Vec<Effect>) {
+    fn changed(&mut self, cx: &mut Context<'_>, flavour: FlavourId) {
         let epoch = self.next_epoch();
-        self.announce(flavour, epoch, out);
+        self.announce(cx, flavour, epoch);
     }
 
-    fn announce(&mut self, id: FlavourId, epoch: Epoch, out: &mut Vec<Effect>) {
+    fn announce(&mut self, cx: &mut Context<'_>, id: FlavourId, epoch: Epoch) {
         if let Some(own) = self.own.get_mut(&id) {
             own.epoch = epoch;
         }
         if let Some(flavour) = self.flavour(&id) {
-            out.push(Effect::Discovery(ToDiscovery::OwnChanged(Box::new(flavour))));
+            cx.emit(Effect::Discovery(ToDiscovery::OwnChanged(Box::new(flavour))));
         }
     }
 
-    fn announce_all(&mut self, out: &mut Vec<Effect>) {
+    fn announce_all(&mut self, cx: &mut Context<'_>) {
         for id in self.own.keys().copied().collect::<Vec<_>>() {
-            self.changed(id, out);
+            self.changed(cx, id);
         }
     }
 }
@@ -483,10 +483,10 @@ fn origin(id: &FlavourId) -> FlavourId {
 }
 
 /// Reports a completed step, if the trace is followed.
-pub(crate) fn report_step(trace: Trace, action: Action, out: &mut Vec<Effect>) {
+pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
     match trace {
         Trace::None => {}
-        Trace::Own(_) | Trace::Served(_) => out.push(Effect::StepDone(trace, action)),
+        Trace::Own(_) | Trace::Served(_) => cx.emit(Effect::StepDone(trace, action)),
     }
 }
 

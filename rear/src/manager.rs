@@ -33,7 +33,7 @@ use crate::{
     allocation::{Allocation, Role, Status},
     capacity::{Account, Capacity, Consumer},
     config::Config,
-    messages::{Effect, Input},
+    messages::{Context, Effect, Input},
     offer::Offer,
     operator_order::OperatorOrder,
     rank::Ranked,
@@ -147,9 +147,10 @@ impl Manager {
     /// without a live contract before the node accepts connections. All others keep their capacity, as inactive.
     /// Virtual nodes, local uses and relayed allocations have to be claimed within [`Config::settle`].
     pub fn start(&mut self, now: Time, starts: u32, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         self.starts = starts;
         let offers = std::mem::take(&mut self.config.offers);
-        self.capacity.start(starts, &offers, out);
+        self.capacity.start(cx, starts, &offers);
         self.config.offers = offers;
         let stored: Vec<Allocation> = self.capacity.live_allocations().cloned().collect();
         for allocation in stored {
@@ -157,19 +158,19 @@ impl Manager {
                 (Role::Node { .. } | Role::Local { .. }, Status::Released) if self.keeps_data(&allocation) => {
                     let is_removed = allocation.kept.is_some_and(|kept| kept.left == Span::ZERO);
                     let keep = if is_removed { Keep::Nothing } else { Keep::All };
-                    out.push(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep }));
+                    cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep }));
                 }
                 (Role::Node { .. }, Status::Released) => {
                     // The Virtual Fabric may have stored how workloads ended there.
-                    out.push(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep: Keep::Nothing }));
-                    self.freed(allocation.id, out);
+                    cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep: Keep::Nothing }));
+                    self.freed(cx, allocation.id);
                 }
                 (Role::Local { .. }, Status::Released) => {
-                    out.push(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep: Keep::Nothing }));
-                    self.capacity.free(&allocation.id, out);
+                    cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep: Keep::Nothing }));
+                    self.capacity.free(cx, &allocation.id);
                 }
                 (Role::Node { .. } | Role::Local { .. }, Status::Kept) if planted::is(Bug::ForgetKept) => {
-                    self.freed(allocation.id, out);
+                    self.freed(cx, allocation.id);
                 }
                 (_, Status::Kept) => self.custody_counted = Some(now),
                 (Role::VirtualNode { .. } | Role::Forwarding { .. }, _) => {
@@ -244,61 +245,61 @@ impl Manager {
     }
 
     /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, now: Time, message: ToRear, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToRear) {
         match message {
             ToRear::LookUp { request, selector, data, origin, trace } => {
-                self.look_up(request, &selector, data, origin, trace, out);
+                self.look_up(cx, request, &selector, data, origin, trace);
             }
             ToRear::Acquire { request, selector, mode, term, away, data, ceiling, origin, trace } => {
-                self.acquire(request, selector, mode, term, away, data, ceiling, origin, trace, out);
+                self.acquire(cx, request, selector, mode, term, away, data, ceiling, origin, trace);
             }
-            ToRear::Use { request, contract, trace } => self.use_contract(request, contract, trace, out),
+            ToRear::Use { request, contract, trace } => self.use_contract(cx, request, contract, trace),
             ToRear::Adopt { request, on: Placement::Local(allocation), origin } => {
-                self.adopt_local(request, allocation, origin, out);
+                self.adopt_local(cx, request, allocation, origin);
             }
             ToRear::Adopt { request, on: Placement::Remote(contract), origin } => {
-                self.adopt_remote(request, contract, origin, out);
+                self.adopt_remote(cx, request, contract, origin);
             }
-            ToRear::Purchase { request } => self.purchase(request, out),
+            ToRear::Purchase { request } => self.purchase(cx, request),
             ToRear::Avoid { request } => self.avoid(request),
-            ToRear::Release { request } => self.release(request, EndReason::Released, out),
-            ToRear::GiveUp { request } => self.release(request, EndReason::Lost, out),
+            ToRear::Release { request } => self.release(cx, request, EndReason::Released),
+            ToRear::GiveUp { request } => self.release(cx, request, EndReason::Lost),
 
-            ToRear::Found { request, candidates } => self.found(request, candidates, out),
-            ToRear::Discovered { request, partial: _, silent } => self.discovered(request, silent, out),
+            ToRear::Found { request, candidates } => self.found(cx, request, candidates),
+            ToRear::Discovered { request, partial: _, silent } => self.discovered(cx, request, silent),
 
             ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, returns, trace } => {
                 let consumer = Consumer::Remote { buyer, ceiling, returns };
-                self.reserve(allocation, flavour, partition, consumer, trace, out);
+                self.reserve(cx, allocation, flavour, partition, consumer, trace);
             }
-            ToRear::Bind { allocation, contract } => self.bind(now, allocation, contract, out),
-            ToRear::Close { allocation, reason: _ } => self.close(allocation, out),
+            ToRear::Bind { allocation, contract } => self.bind(cx, allocation, contract),
+            ToRear::Close { allocation, reason: _ } => self.close(cx, allocation),
 
             ToRear::Forward { allocation, buyer, seller, resources } => {
-                self.forward(allocation, buyer, seller, resources, out);
+                self.forward(cx, allocation, buyer, seller, resources);
             }
             ToRear::Forwarding { allocation } => self.forwarding(allocation),
 
             ToRear::Held { request, key, price, purchase_within } => {
-                self.held(request, key, price, purchase_within, out);
+                self.held(cx, request, key, price, purchase_within);
             }
-            ToRear::Signed { request, key, contract, trace: _ } => self.signed(now, request, key, contract, out),
-            ToRear::Refused { request, key, refusal } => self.refused(request, key, refusal, out),
-            ToRear::Ended { key, allocation: _, reason } => self.ended(key, reason, out),
-            ToRear::NotRenewed { key, refusal } => self.not_renewed(key, &refusal, out),
-            ToRear::Restored { key, contract } => self.restored(key, contract, out),
+            ToRear::Signed { request, key, contract, trace: _ } => self.signed(cx, request, key, contract),
+            ToRear::Refused { request, key, refusal } => self.refused(cx, request, key, refusal),
+            ToRear::Ended { key, allocation: _, reason } => self.ended(cx, key, reason),
+            ToRear::NotRenewed { key, refusal } => self.not_renewed(cx, key, &refusal),
+            ToRear::Restored { key, contract } => self.restored(cx, key, contract),
             ToRear::PeerObserved { peer, outcome } => {
                 if outcome == PeerOutcome::Silent {
                     self.record_timeout(peer);
                 }
-                self.ratings.note_outcome(now, peer, outcome, out);
+                self.ratings.note_outcome(cx, peer, outcome);
             }
 
-            ToRear::Peered { allocation, data, trace } => self.peered(allocation, data, trace, out),
-            ToRear::Unpeered { allocation, refusal } => self.unpeered(allocation, refusal, out),
-            ToRear::Silent { allocation, lasts } => self.silent(allocation, lasts, out),
-            ToRear::Heard { allocation } => self.heard(allocation, out),
-            ToRear::Cleared { allocation, left } => self.cleared(now, allocation, left, out),
+            ToRear::Peered { allocation, data, trace } => self.peered(cx, allocation, data, trace),
+            ToRear::Unpeered { allocation, refusal } => self.unpeered(cx, allocation, refusal),
+            ToRear::Silent { allocation, lasts } => self.silent(cx, allocation, lasts),
+            ToRear::Heard { allocation } => self.heard(cx, allocation),
+            ToRear::Cleared { allocation, left } => self.cleared(cx, allocation, left),
             ToRear::MemberGone { node, removed } => self.member_gone(node, removed),
         }
     }
@@ -309,34 +310,36 @@ impl kernel::Manager for Manager {
     type Effect = Effect;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(now, message, out),
-            Input::Offer { ticket, offer } => self.offer_for_operator(ticket, *offer, out),
-            Input::Withdraw { ticket, flavour } => self.withdraw_for_operator(ticket, flavour, out),
-            Input::Drain { ticket, on } => self.drain(ticket, on, out),
+            Input::Manager(message) => self.handle_message(cx, message),
+            Input::Offer { ticket, offer } => self.offer_for_operator(cx, ticket, *offer),
+            Input::Withdraw { ticket, flavour } => self.withdraw_for_operator(cx, ticket, flavour),
+            Input::Drain { ticket, on } => self.drain(cx, ticket, on),
             Input::OperatorReserve { ticket, flavour, provider, need, exactly, mode, term, activate_within, key } => {
                 let order = OperatorOrder::new(ticket, flavour, need, exactly, mode, term, activate_within, key);
-                self.reserve_for_operator(order, provider, out);
+                self.reserve_for_operator(cx, order, provider);
             }
-            Input::OperatorPurchase { ticket, key } => self.purchase_for_operator(ticket, key, out),
+            Input::OperatorPurchase { ticket, key } => self.purchase_for_operator(cx, ticket, key),
             Input::OperatorRelease { ticket, id, deletes_data } => {
-                self.release_for_operator(ticket, id, deletes_data, out);
+                self.release_for_operator(cx, ticket, id, deletes_data);
             }
-            Input::Storage { ok } => self.disk_changed(now, !ok, out),
+            Input::Storage { ok } => self.disk_changed(cx, !ok),
 
-            Input::Named { domain, addresses } => self.capacity.name(domain, addresses, out),
-            Input::RoundTrip { peer, span } => self.ratings.note_round_trip(now, peer, span, out),
+            Input::Named { domain, addresses } => self.capacity.name(cx, domain, addresses),
+            Input::RoundTrip { peer, span } => self.ratings.note_round_trip(cx, peer, span),
         }
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(set.after, out);
         self.requests.rebase(set);
         self.operator_orders.rebase(set);
         self.settles_at.rebase(set);
         self.custody_counted.rebase(set);
         self.removed_early.rebase(set);
-        self.capacity.rebase_times(set, out);
-        self.ratings.rebase_times(set, out);
+        self.capacity.rebase_times(cx, set);
+        self.ratings.rebase_times(cx, set);
     }
 
     fn next_wake(&self) -> Option<Wake> {
@@ -347,13 +350,14 @@ impl kernel::Manager for Manager {
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
-        self.ratings.wake(now, out);
+        let cx = &mut Context::new(now, out);
+        self.ratings.wake(cx);
         if self.custody_due().is_some_and(|at| at <= now) {
-            self.count_custody(now, out);
+            self.count_custody(cx);
         }
         if self.settles_at.is_some_and(|at| at <= now) {
             self.settles_at = None;
-            self.free_unclaimed(out);
+            self.free_unclaimed(cx);
         }
     }
 }

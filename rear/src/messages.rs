@@ -11,6 +11,9 @@ use rear_proto::{
 
 use crate::offer::Offer;
 
+/// The time of the present input, and its effects so far.
+pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
 /// An input of the REAR Manager.
 #[derive(Debug, Clone)]
 pub enum Input {

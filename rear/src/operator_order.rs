@@ -6,7 +6,7 @@ use kernel::{FlavourId, Key, Resources, Span, Ticket};
 use rear_proto::{Code, Mode, Refusal, local::Candidate, partition};
 
 use crate::{
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     request::Attempt,
 };
 
@@ -67,9 +67,9 @@ impl OperatorOrder {
     }
 
     /// Responds to the operator, once.
-    pub(crate) fn respond(&mut self, result: Result<CommandResponse, Refusal>, out: &mut Vec<Effect>) {
+    pub(crate) fn respond(&mut self, cx: &mut Context<'_>, result: Result<CommandResponse, Refusal>) {
         if let Some(ticket) = self.ticket.take() {
-            out.push(Effect::Respond { ticket, result });
+            cx.emit(Effect::Respond { ticket, result });
         }
     }
 

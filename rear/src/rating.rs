@@ -17,7 +17,10 @@ use kernel::{ClockCorrection, NodeId, Rebase, Span, Time, Timers};
 use rear_proto::{Record, Row, Table, local::PeerOutcome};
 use serde::{Deserialize, Serialize};
 
-use crate::{config::Config, messages::Effect};
+use crate::{
+    config::Config,
+    messages::{Context, Effect},
+};
 
 /// One unit of evidence.
 const EVIDENCE_UNIT: u64 = 1_000_000;
@@ -129,8 +132,9 @@ impl Ratings {
         self.ratings.get(peer).map(Box::as_ref)
     }
 
-    pub(crate) fn note_outcome(&mut self, now: Time, peer: NodeId, outcome: PeerOutcome, out: &mut Vec<Effect>) {
-        self.change(now, peer, out, |rating| match outcome {
+    pub(crate) fn note_outcome(&mut self, cx: &mut Context<'_>, peer: NodeId, outcome: PeerOutcome) {
+        let now = cx.now;
+        self.change(cx, peer, |rating| match outcome {
             PeerOutcome::Kept => (rating.good, rating.last_heard) = (rating.good + EVIDENCE_UNIT, now),
             PeerOutcome::Failed => {
                 (rating.bad, rating.failures) = (rating.bad + 2 * EVIDENCE_UNIT, rating.failures + 1)
@@ -140,13 +144,14 @@ impl Ratings {
         });
     }
 
-    pub(crate) fn note_contract(&mut self, now: Time, peer: NodeId, out: &mut Vec<Effect>) {
-        self.change(now, peer, out, |rating| rating.contracts += 1);
+    pub(crate) fn note_contract(&mut self, cx: &mut Context<'_>, peer: NodeId) {
+        self.change(cx, peer, |rating| rating.contracts += 1);
     }
 
-    pub(crate) fn note_round_trip(&mut self, now: Time, peer: NodeId, span: Span, out: &mut Vec<Effect>) {
+    pub(crate) fn note_round_trip(&mut self, cx: &mut Context<'_>, peer: NodeId, span: Span) {
+        let now = cx.now;
         let measured = span.0.saturating_mul(1000);
-        self.change(now, peer, out, |rating| {
+        self.change(cx, peer, |rating| {
             rating.last_heard = now;
             rating.round_trip_us = Some(match rating.round_trip_us {
                 Some(old) => old - old / 8 + measured / 8,
@@ -156,19 +161,20 @@ impl Ratings {
     }
 
     /// Adjusts all times after a clock change, and stores the ratings that this changes.
-    pub(crate) fn rebase_times(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
+    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
         self.unsaved.rebase(set);
         self.saved_at.rebase(set);
         for (peer, rating) in &mut self.ratings {
             if set.rebase_changes(rating) {
-                out.push(Effect::Keep(Row::put(Table::Ratings, peer.as_bytes(), rating.as_ref())));
+                cx.emit(Effect::Keep(Row::put(Table::Ratings, peer.as_bytes(), rating.as_ref())));
             }
         }
     }
 
-    fn change(&mut self, now: Time, peer: NodeId, out: &mut Vec<Effect>, change: impl FnOnce(&mut Rating)) {
+    fn change(&mut self, cx: &mut Context<'_>, peer: NodeId, change: impl FnOnce(&mut Rating)) {
+        let now = cx.now;
         if !self.ratings.contains_key(&peer) && self.ratings.len() >= self.most {
-            self.drop_oldest(out);
+            self.drop_oldest(cx);
         }
         let rating = self.ratings.entry(peer).or_insert_with(|| Box::new(Rating::new(now)));
         rating.decay(now);
@@ -178,25 +184,25 @@ impl Ratings {
             // An earlier write that is already due covers this change too.
             self.unsaved.set_earlier(peer, due);
         } else {
-            self.save(now, peer, out);
+            self.save(cx, peer);
         }
     }
 
-    fn save(&mut self, now: Time, peer: NodeId, out: &mut Vec<Effect>) {
+    fn save(&mut self, cx: &mut Context<'_>, peer: NodeId) {
         self.unsaved.cancel(&peer);
         if let Some(rating) = self.ratings.get(&peer) {
-            out.push(Effect::Keep(Row::put(Table::Ratings, peer.as_bytes(), rating.as_ref())));
-            self.saved_at.insert(peer, now);
+            cx.emit(Effect::Keep(Row::put(Table::Ratings, peer.as_bytes(), rating.as_ref())));
+            self.saved_at.insert(peer, cx.now);
         }
     }
 
-    fn drop_oldest(&mut self, out: &mut Vec<Effect>) {
+    fn drop_oldest(&mut self, cx: &mut Context<'_>) {
         let oldest = self.ratings.iter().min_by_key(|(peer, rating)| (rating.last_heard, **peer));
         if let Some(peer) = oldest.map(|(peer, _)| *peer) {
             self.ratings.remove(&peer);
             self.saved_at.remove(&peer);
             self.unsaved.cancel(&peer);
-            out.push(Effect::Keep(Row::drop(Table::Ratings, peer.as_bytes())));
+            cx.emit(Effect::Keep(Row::drop(Table::Ratings, peer.as_bytes())));
         }
     }
 
@@ -204,9 +210,9 @@ impl Ratings {
         self.unsaved.first().map(|(due, _)| due)
     }
 
-    pub(crate) fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
-        while let Some(peer) = self.unsaved.due(now) {
-            self.save(now, peer, out);
+    pub(crate) fn wake(&mut self, cx: &mut Context<'_>) {
+        while let Some(peer) = self.unsaved.due(cx.now) {
+            self.save(cx, peer);
         }
     }
 }
@@ -222,7 +228,7 @@ mod tests {
     fn after(outcomes: &[PeerOutcome]) -> Ratings {
         let mut ratings = Ratings::new(&Config::default());
         for outcome in outcomes {
-            ratings.note_outcome(NOW, PEER, *outcome, &mut Vec::new());
+            ratings.note_outcome(&mut Context::new(NOW, &mut Vec::new()), PEER, *outcome);
         }
         ratings
     }
@@ -266,11 +272,13 @@ mod tests {
     fn decay_continues_after_a_clock_correction() {
         let (ahead, minute) = (Span::secs(5 * 86_400), |n: u64| NOW + Span::secs(60 * n));
         let mut ratings = after(&[]);
-        let note = |ratings: &mut Ratings, at| ratings.note_outcome(at, PEER, PeerOutcome::Failed, &mut Vec::new());
+        let note = |ratings: &mut Ratings, at| {
+            ratings.note_outcome(&mut Context::new(at, &mut Vec::new()), PEER, PeerOutcome::Failed)
+        };
         note(&mut ratings, NOW);
         note(&mut ratings, minute(10) + ahead);
         let set = ClockCorrection { since: minute(5) + ahead, before: minute(15) + ahead, after: minute(15) };
-        ratings.rebase_times(&set, &mut Vec::new());
+        ratings.rebase_times(&mut Context::new(set.after, &mut Vec::new()), &set);
         assert!(ratings.of(&PEER).unwrap().faded_at <= minute(15));
         note(&mut ratings, minute(15));
         let bad = ratings.of(&PEER).unwrap().bad;
@@ -281,7 +289,7 @@ mod tests {
     #[test]
     fn round_trips_are_smoothed() {
         let mut ratings = after(&[]);
-        let mut note = |ms| ratings.note_round_trip(NOW, PEER, Span::millis(ms), &mut Vec::new());
+        let mut note = |ms| ratings.note_round_trip(&mut Context::new(NOW, &mut Vec::new()), PEER, Span::millis(ms));
         note(8);
         note(16);
         assert_eq!(ratings.of(&PEER).unwrap().round_trip_ms(), Some(9));
@@ -292,13 +300,13 @@ mod tests {
         let mut ratings = after(&[]);
         let mut out = Vec::new();
         for second in 0..60 {
-            ratings.note_round_trip(NOW + Span::secs(second), PEER, Span::millis(5), &mut out);
+            ratings.note_round_trip(&mut Context::new(NOW + Span::secs(second), &mut out), PEER, Span::millis(5));
         }
         assert_eq!(out.len(), 1);
         assert_eq!(ratings.next_wake(), Some(NOW + Span::secs(60)));
-        ratings.wake(NOW + Span::secs(59), &mut out);
+        ratings.wake(&mut Context::new(NOW + Span::secs(59), &mut out));
         assert_eq!(out.len(), 1);
-        ratings.wake(NOW + Span::secs(60), &mut out);
+        ratings.wake(&mut Context::new(NOW + Span::secs(60), &mut out));
         assert_eq!((out.len(), ratings.next_wake()), (2, None));
     }
 
@@ -307,7 +315,11 @@ mod tests {
         let mut ratings = Ratings::new(&Config { peers_rated: 2, ..Config::default() });
         let mut out = Vec::new();
         for (i, second) in [(1, 5), (2, 1), (3, 9)] {
-            ratings.note_round_trip(NOW + Span::secs(second), NodeId([i; 32]), Span::millis(1), &mut out);
+            ratings.note_round_trip(
+                &mut Context::new(NOW + Span::secs(second), &mut out),
+                NodeId([i; 32]),
+                Span::millis(1),
+            );
         }
         assert_eq!(ratings.all().map(|(peer, _)| peer.0[0]).collect::<Vec<_>>(), [1, 3]);
         assert!(out.iter().any(|effect| matches!(effect, Effect::Keep(row) if row.value.is_none())));

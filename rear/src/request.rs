@@ -23,7 +23,7 @@ use rear_proto::{
     story::Action,
 };
 
-use crate::{capacity::report_step, messages::Effect};
+use crate::{capacity::report_step, messages::Context};
 
 /// Maximum number of reasons in a summary of refusals: about as many as a person reads.
 const REASONS: usize = 3;
@@ -186,9 +186,9 @@ impl Request {
     }
 
     /// Reports a step of this request's story, only the first time.
-    pub(crate) fn report_once(&mut self, action: Action, out: &mut Vec<Effect>) {
+    pub(crate) fn report_once(&mut self, cx: &mut Context<'_>, action: Action) {
         if self.reported.insert(action) {
-            report_step(self.trace, action, out);
+            report_step(cx, self.trace, action);
         }
     }
 

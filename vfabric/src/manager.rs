@@ -27,7 +27,7 @@ use self::{
 use crate::{
     config::Config,
     hosted_allocation::HostedAllocation,
-    messages::{Effect, Input, Instance, RuntimeCommand, RuntimeEvent},
+    messages::{Context, Effect, Input, Instance, RuntimeCommand, RuntimeEvent},
     peerings::Peering,
     pending_requests::{PendingRequests, Purpose, RequestResult},
     record,
@@ -109,77 +109,71 @@ impl Manager {
     }
 
     /// Handles the response of a remote party, or the lack of one. Ignores a response that nobody waits for any more.
-    fn handle_response(
-        &mut self,
-        now: Time,
-        id: u64,
-        response: Result<FabricResponseMessage, Refusal>,
-        out: &mut Vec<Effect>,
-    ) {
+    fn handle_response(&mut self, cx: &mut Context<'_>, id: u64, response: Result<FabricResponseMessage, Refusal>) {
         let Some(purpose) = self.pending_requests.take_purpose(id) else { return };
         let result = RequestResult::from(response);
         match purpose {
-            Purpose::Peering(contract) => self.handle_peering_response(now, contract, result, out),
-            Purpose::Deploying(request) => self.handle_deploy_response(now, request, result, out),
-            Purpose::SendingComponent(request) => self.handle_component_response(now, request, result, out),
-            Purpose::Undeploying(request) => self.handle_undeploy_response(now, request, &result, out),
-            Purpose::Push(instance) => self.handle_status_response(now, &instance, id, result),
-            Purpose::RestartNotice(contract) => self.handle_notice_response(now, contract, &result),
-            Purpose::Logs(ticket) => self.handle_logs_response(id, ticket, result, out),
-            Purpose::LastLines(request) => self.handle_last_lines_response(now, request, result, out),
+            Purpose::Peering(contract) => self.handle_peering_response(cx, contract, result),
+            Purpose::Deploying(request) => self.handle_deploy_response(cx, request, result),
+            Purpose::SendingComponent(request) => self.handle_component_response(cx, request, result),
+            Purpose::Undeploying(request) => self.handle_undeploy_response(cx, request, &result),
+            Purpose::Push(instance) => self.handle_status_response(cx.now, &instance, id, result),
+            Purpose::RestartNotice(contract) => self.handle_notice_response(cx.now, contract, &result),
+            Purpose::Logs(ticket) => self.handle_logs_response(cx, id, ticket, result),
+            Purpose::LastLines(request) => self.handle_last_lines_response(cx, request, result),
         }
     }
 
     /// Retries everything that waits for a node, because the node can be reached again.
-    fn peer_up(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    fn peer_up(&mut self, cx: &mut Context<'_>, node: NodeId) {
         let provided: Vec<_> = self.peerings.iter().filter(|(_, it)| it.provider == node).map(|(id, _)| *id).collect();
         for contract in provided {
-            self.reopen(now, contract, out);
+            self.reopen(cx, contract);
         }
         let serving = |hosted_allocation: &HostedAllocation| hosted_allocation.customer() == Some(node);
         let served: Vec<_> = self.hosted_allocations.iter().filter(|(_, it)| serving(it)).map(|(id, _)| *id).collect();
         for allocation in served {
-            self.push_all(now, allocation, out);
+            self.push_all(cx, allocation);
         }
-        self.repeat_notices(now, node);
+        self.repeat_notices(cx.now, node);
     }
 
-    fn due(&mut self, now: Time, due: Timer, out: &mut Vec<Effect>) {
+    fn due(&mut self, cx: &mut Context<'_>, due: Timer) {
         match due {
-            Timer::Peering(contract) => self.peering_due(now, contract, out),
-            Timer::Replica(request) => self.replica_due(now, request, out),
-            Timer::RetryUndeploy(request) => self.undeploy_due(now, request, out),
-            Timer::Push(instance) => self.push_due(now, &instance, out),
-            Timer::RestartNotice(contract) => self.notice_due(now, contract, out),
-            Timer::Logs(id) => self.handle_response(now, id, Err(Code::Timeout.into()), out),
-            Timer::EmptyLog { inquiry, next } => self.logs_read(inquiry, Vec::new(), next, out),
-            Timer::Stuck(allocation) => self.stuck_due(now, allocation, out),
+            Timer::Peering(contract) => self.peering_due(cx, contract),
+            Timer::Replica(request) => self.replica_due(cx, request),
+            Timer::RetryUndeploy(request) => self.undeploy_due(cx, request),
+            Timer::Push(instance) => self.push_due(cx, &instance),
+            Timer::RestartNotice(contract) => self.notice_due(cx, contract),
+            Timer::Logs(id) => self.handle_response(cx, id, Err(Code::Timeout.into())),
+            Timer::EmptyLog { inquiry, next } => self.logs_read(cx, inquiry, Vec::new(), next),
+            Timer::Stuck(allocation) => self.stuck_due(cx, allocation),
         }
     }
 
     /// Handles a message from another manager of this node.
-    fn handle_message(&mut self, now: Time, message: ToVfabric, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, cx: &mut Context<'_>, message: ToVfabric) {
         match message {
             ToVfabric::Peer { allocation, contract, provider, trace } => {
-                self.peer(now, allocation, contract, provider, trace, out);
+                self.peer(cx, allocation, contract, provider, trace);
             }
             ToVfabric::PeerAgain { allocation, contract, provider } => {
-                self.peer_again(now, allocation, contract, provider, out);
+                self.peer_again(cx, allocation, contract, provider);
             }
-            ToVfabric::Activated { allocation, kept_for, trace: _ } => self.activated(allocation, kept_for, out),
-            ToVfabric::Clear { allocation, keep } => self.stop_and_report(now, allocation, keep, out),
-            ToVfabric::LookedUp { inquiry, found, trace: _ } => self.looked_up(inquiry, found, out),
-            ToVfabric::Restored { contract, customer } => self.schedule_notice(now, contract, customer),
-            ToVfabric::Closed { contract } => self.closed(now, contract, out),
-            ToVfabric::Deploy { request, on, workload } => self.deploy(now, request, on, workload, out),
-            ToVfabric::GiveUp { request, reason } => self.end_replica(now, request, reason, out),
-            ToVfabric::Expose { request, ports } => self.expose_again(request, &ports, out),
-            ToVfabric::Undeploy { request, on, workload, keep } => self.undeploy(now, request, on, workload, keep, out),
+            ToVfabric::Activated { allocation, kept_for, trace: _ } => self.activated(cx, allocation, kept_for),
+            ToVfabric::Clear { allocation, keep } => self.stop_and_report(cx, allocation, keep),
+            ToVfabric::LookedUp { inquiry, found, trace: _ } => self.looked_up(cx, inquiry, found),
+            ToVfabric::Restored { contract, customer } => self.schedule_notice(cx.now, contract, customer),
+            ToVfabric::Closed { contract } => self.closed(cx, contract),
+            ToVfabric::Deploy { request, on, workload } => self.deploy(cx, request, on, workload),
+            ToVfabric::GiveUp { request, reason } => self.end_replica(cx, request, reason),
+            ToVfabric::Expose { request, ports } => self.expose_again(cx, request, &ports),
+            ToVfabric::Undeploy { request, on, workload, keep } => self.undeploy(cx, request, on, workload, keep),
             ToVfabric::Received { ticket, contract, peer, message, trace } => {
-                self.handle_request(now, ticket, contract, peer, *message, trace, out);
+                self.handle_request(cx, ticket, contract, peer, *message, trace);
             }
-            ToVfabric::Response { id, response } => self.handle_response(now, id, response, out),
-            ToVfabric::PeerUp { node } => self.peer_up(now, node, out),
+            ToVfabric::Response { id, response } => self.handle_response(cx, id, response),
+            ToVfabric::PeerUp { node } => self.peer_up(cx, node),
         }
     }
 }
@@ -189,18 +183,15 @@ impl kernel::Manager for Manager {
     type Effect = Effect;
 
     fn handle(&mut self, now: Time, input: Input, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         match input {
-            Input::Manager(message) => self.handle_message(now, message, out),
-            Input::Logs { ticket, request, from, wait } => self.logs(now, ticket, request, from, wait, out),
-            Input::Runtime(RuntimeEvent::Status { instance, status }) => {
-                self.instance_status(now, &instance, status, out)
-            }
-            Input::Runtime(RuntimeEvent::Missing { instance, digest }) => self.instance_missing(&instance, digest, out),
-            Input::Runtime(RuntimeEvent::Gone { instance, data }) => self.instance_gone(now, &instance, data, out),
-            Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => {
-                self.logs_read(inquiry, lines, next, out)
-            }
-            Input::Exposed { request, port, url } => self.exposed(request, port, url, out),
+            Input::Manager(message) => self.handle_message(cx, message),
+            Input::Logs { ticket, request, from, wait } => self.logs(cx, ticket, request, from, wait),
+            Input::Runtime(RuntimeEvent::Status { instance, status }) => self.instance_status(cx, &instance, status),
+            Input::Runtime(RuntimeEvent::Missing { instance, digest }) => self.instance_missing(cx, &instance, digest),
+            Input::Runtime(RuntimeEvent::Gone { instance, data }) => self.instance_gone(cx, &instance, data),
+            Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
+            Input::Exposed { request, port, url } => self.exposed(cx, request, port, url),
         }
     }
 
@@ -216,8 +207,9 @@ impl kernel::Manager for Manager {
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         while let Some(due) = self.timers.due(now) {
-            self.due(now, due, out);
+            self.due(cx, due);
         }
     }
 }

@@ -9,6 +9,9 @@ use rear_proto::{
     workload::{LogLine, Status, Workload},
 };
 
+/// The time of the present input, and its effects so far.
+pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
+
 /// An input of the Virtual Fabric Manager.
 #[derive(Debug, Clone)]
 pub enum Input {

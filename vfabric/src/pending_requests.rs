@@ -9,7 +9,7 @@ use rear_proto::{
     local::ToNetwork,
 };
 
-use crate::messages::{Effect, Instance};
+use crate::messages::{Context, Effect, Instance};
 
 /// Requests that wait for a response.
 #[derive(Debug, Default)]
@@ -42,30 +42,30 @@ impl PendingRequests {
     /// Sends a request to the remote party of a contract; returns its number.
     pub(crate) fn send(
         &mut self,
+        cx: &mut Context<'_>,
         contract: ContractId,
         purpose: Purpose,
         message: FabricRequestMessage,
         deadline: Span,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> u64 {
         let id = self.number();
         self.open.insert(id, purpose);
-        out.push(Effect::Send { id, contract, message: Box::new(message), deadline, trace });
+        cx.emit(Effect::Send { id, contract, message: Box::new(message), deadline, trace });
         id
     }
 
     /// Sends a component to the remote party of a contract; returns the number of the request.
     pub(crate) fn send_component(
         &mut self,
+        cx: &mut Context<'_>,
         contract: ContractId,
         purpose: Purpose,
         digest: Digest,
-        out: &mut Vec<Effect>,
     ) -> u64 {
         let id = self.number();
         self.open.insert(id, purpose);
-        out.push(Effect::Network(ToNetwork::SendComponent { id, contract, digest }));
+        cx.emit(Effect::Network(ToNetwork::SendComponent { id, contract, digest }));
         id
     }
 

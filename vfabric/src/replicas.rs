@@ -11,7 +11,7 @@ use rear_proto::{
 
 use crate::{
     last_lines::LogTail,
-    messages::{Effect, Instance, Target},
+    messages::{Context, Effect, Instance, Target},
     timers::Tries,
 };
 
@@ -82,10 +82,10 @@ impl Replicas {
 
 impl Replica {
     /// Opens local ports for the ports that `is_meant` selects by their names.
-    pub(crate) fn expose(&self, request: RequestId, is_meant: impl Fn(&String) -> bool, out: &mut Vec<Effect>) {
+    pub(crate) fn expose(&self, cx: &mut Context<'_>, request: RequestId, is_meant: impl Fn(&String) -> bool) {
         for port in self.workload.ports.iter().filter(|port| is_meant(&port.name)) {
             let (target, name, port) = (self.target(), port.name.clone(), port.port);
-            out.push(Effect::Expose { request, target, name, port });
+            cx.emit(Effect::Expose { request, target, name, port });
         }
     }
 

@@ -14,7 +14,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     contract_entry::ContractEntry,
-    messages::Effect,
+    messages::{Context, Effect},
     own_orders::{Stage, Tries},
     pending_releases::{Notify, ReleaseSubject},
     record::{ContractRecord, HoldRecord, OrderName},
@@ -24,26 +24,26 @@ use crate::{
 
 impl Manager {
     /// Handles a response to a request that this node no longer remembers.
-    pub(crate) fn handle_late_response(&mut self, now: Time, answer: Result<Response, Refusal>, out: &mut Vec<Effect>) {
+    pub(crate) fn handle_late_response(&mut self, cx: &mut Context<'_>, answer: Result<Response, Refusal>) {
         let Some(order) = self.promised_order(&answer) else { return };
         match (self.own_orders.stage(&order.key), answer) {
-            (None, answer) => self.release_unwanted(now, answer, out),
+            (None, answer) => self.release_unwanted(cx, answer),
             (Some(Stage::Reserving(_) | Stage::Purchasing(..)), Ok(Response::Contract(contract))) => {
-                self.accept_contract(now, order.key, contract, out);
+                self.accept_contract(cx, order.key, contract);
             }
             (Some(Stage::Reserving(_)), Ok(Response::Reserved(reserved))) => {
-                self.accept_hold(now, order.key, reserved, out);
+                self.accept_hold(cx, order.key, reserved);
             }
             (Some(_), _) => {}
         }
     }
 
     /// Releases a promise that came after this node gave up its request.
-    pub(crate) fn release_unwanted(&mut self, now: Time, answer: Result<Response, Refusal>, out: &mut Vec<Effect>) {
+    pub(crate) fn release_unwanted(&mut self, cx: &mut Context<'_>, answer: Result<Response, Refusal>) {
         let Some(order) = self.promised_order(&answer).filter(|order| order.seller != self.me) else { return };
         let name = OrderName { buyer: self.me, key: order.key };
         let peer = Party { node: order.seller, addresses: Vec::new() };
-        self.start_release(now, name, peer, EndReason::Released, false, ReleaseSubject::Request, out);
+        self.start_release(cx, name, peer, EndReason::Released, false, ReleaseSubject::Request);
     }
 
     /// Returns this node's own order that a response makes a promise about, if any.
@@ -57,42 +57,42 @@ impl Manager {
     }
 
     /// Handles the seller's contract: verifies, stores and uses it, or releases it.
-    pub(crate) fn accept_contract(&mut self, now: Time, key: Key, signed: Signed<Contract>, out: &mut Vec<Effect>) {
-        let (entry, since) = match self.verify_contract(now, key, signed) {
+    pub(crate) fn accept_contract(&mut self, cx: &mut Context<'_>, key: Key, signed: Signed<Contract>) {
+        let (entry, since) = match self.verify_contract(cx.now, key, signed) {
             Ok(good) => good,
-            Err(refusal) => return self.reject_response(now, key, refusal, out),
+            Err(refusal) => return self.reject_response(cx, key, refusal),
         };
         let Some(own_order) = self.own_orders.get_mut(&key) else { return };
         if let Some(front) = self.sales.by_back_order(&key) {
-            if let Err(refusal) = self.sign_front(now, front, entry, since, out) {
-                self.fail_order(now, key, refusal, Notify::Yes, EndReason::Released, out);
+            if let Err(refusal) = self.sign_front(cx, front, entry, since) {
+                self.fail_order(cx, key, refusal, Notify::Yes, EndReason::Released);
             }
             return;
         }
         let (request, trace) = (own_order.request, own_order.trace);
         let (id, activate_by) = (entry.id, since + entry.activate_within);
         let seller = entry.order.seller;
-        if activate_by <= now || !self.storage {
+        if activate_by <= cx.now || !self.storage {
             let refusal = if self.storage {
                 Refusal::new(Code::Timeout, format!("{seller} responded after the time to activate had passed"))
             } else {
                 full_disk_here(&self.me)
             };
-            return self.fail_order(now, key, refusal, Notify::Yes, EndReason::Released, out);
+            return self.fail_order(cx, key, refusal, Notify::Yes, EndReason::Released);
         }
         own_order.stage = Stage::Live(id);
         self.tasks.cancel(&Task::Retry(key));
-        out.push(Effect::Keep(entry.row()));
-        self.hold_purchased(now, entry.name(), out);
-        out.push(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Answered }));
-        out.push(Effect::StepDone(trace, Action::ContractStored));
+        cx.emit(Effect::Keep(entry.row()));
+        self.hold_purchased(cx, entry.name());
+        cx.emit(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Answered }));
+        cx.emit(Effect::StepDone(trace, Action::ContractStored));
         // The router comes first: the peering that REAR starts goes through it.
-        out.push(Effect::Network(entry.deploy_router(trace)));
+        cx.emit(Effect::Network(entry.deploy_router(trace)));
         if let Some(request) = request {
-            out.push(Effect::Rear(ToRear::Signed { request, key, contract: entry.bought(), trace }));
+            cx.emit(Effect::Rear(ToRear::Signed { request, key, contract: entry.bought(), trace }));
         }
-        self.start_contract(entry, since, activate_by, now);
-        out.push(Effect::Changed { contract: id });
+        self.start_contract(entry, since, activate_by, cx.now);
+        cx.emit(Effect::Changed { contract: id });
     }
 
     fn verify_contract(&self, now: Time, key: Key, signed: Signed<Contract>) -> Result<(ContractEntry, Time), Refusal> {
@@ -130,7 +130,7 @@ impl Manager {
     }
 
     /// Handles the seller's hold: verifies and stores it, or releases it.
-    pub(crate) fn accept_hold(&mut self, now: Time, key: Key, signed: Signed<Reserved>, out: &mut Vec<Effect>) {
+    pub(crate) fn accept_hold(&mut self, cx: &mut Context<'_>, key: Key, signed: Signed<Reserved>) {
         let Some(own_order) = self.own_orders.get_mut(&key) else { return };
         let seller = own_order.seller.node;
         let Stage::Reserving(Tries { since, .. }) = own_order.stage else { return };
@@ -138,18 +138,18 @@ impl Manager {
             Ok(reserved) => reserved.clone(),
             Err(error) => {
                 let text = format!("the hold from {seller} is not valid: {error}");
-                return self.reject_response(now, key, Refusal::new(Code::Malformed, text), out);
+                return self.reject_response(cx, key, Refusal::new(Code::Malformed, text));
             }
         };
         let Reserved { price, purchase_within, .. } = reserved;
         let (name, lapses) = (OrderName { buyer: self.me, key }, since + purchase_within);
-        if lapses <= now || !self.storage {
+        if lapses <= cx.now || !self.storage {
             let refusal = if self.storage {
                 Refusal::new(Code::Timeout, format!("{seller} responded after the time to purchase had passed"))
             } else {
                 full_disk_here(&self.me)
             };
-            return self.fail_order(now, key, refusal, Notify::Yes, EndReason::Released, out);
+            return self.fail_order(cx, key, refusal, Notify::Yes, EndReason::Released);
         }
         let request = own_order.request;
         let mut hold = HoldRecord {
@@ -164,26 +164,26 @@ impl Manager {
             link: None,
         };
         if let Some(front) = self.sales.by_back_order(&key)
-            && let Err(refusal) = self.sign_front_hold(now, front, &reserved, since, &mut hold, out)
+            && let Err(refusal) = self.sign_front_hold(cx, front, &reserved, since, &mut hold)
         {
-            return self.fail_order(now, key, refusal, Notify::Yes, EndReason::Released, out);
+            return self.fail_order(cx, key, refusal, Notify::Yes, EndReason::Released);
         }
         if let Some(own_order) = self.own_orders.get_mut(&key) {
             own_order.stage = Stage::Held;
         }
         self.tasks.cancel(&Task::Retry(key));
-        out.push(Effect::Keep(self.holds.add(name, hold)));
-        out.push(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Answered }));
+        cx.emit(Effect::Keep(self.holds.add(name, hold)));
+        cx.emit(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Answered }));
         if let Some(request) = request {
-            out.push(Effect::Rear(ToRear::Held { request, key, price, purchase_within: now.until(lapses) }));
+            cx.emit(Effect::Rear(ToRear::Held { request, key, price, purchase_within: cx.now.until(lapses) }));
         }
         self.expiries.set(Expiry::Hold(name), lapses);
     }
 
     /// Handles an invalid response: rates the seller as failed, and gives up the order.
-    pub(crate) fn reject_response(&mut self, now: Time, key: Key, refusal: Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn reject_response(&mut self, cx: &mut Context<'_>, key: Key, refusal: Refusal) {
         let Some(own_order) = self.own_orders.get(&key) else { return };
-        out.push(Effect::Rear(ToRear::PeerObserved { peer: own_order.seller.node, outcome: PeerOutcome::Failed }));
-        self.fail_order(now, key, refusal, Notify::Yes, EndReason::Released, out);
+        cx.emit(Effect::Rear(ToRear::PeerObserved { peer: own_order.seller.node, outcome: PeerOutcome::Failed }));
+        self.fail_order(cx, key, refusal, Notify::Yes, EndReason::Released);
     }
 }

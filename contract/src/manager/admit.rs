@@ -15,7 +15,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     config::{Config, MAX_DEADLINE},
-    messages::Effect,
+    messages::{Context, Effect},
     record::OrderName,
     refusals::{CLOCK_REMEDY, full_disk_of, key_reused, order_closed, refuse},
     sales::{Phase, check_age},
@@ -138,30 +138,29 @@ impl Manager {
     /// whether the key was known.
     pub(crate) fn handle_repeat(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         name: &OrderName,
         reserve: &Reserve,
-        out: &mut Vec<Effect>,
     ) -> bool {
         let digest = reserve.order.digest();
         let Some(sale) = self.sales.get_mut(name) else {
-            return match self.keys.refusal(now, name, &digest) {
+            return match self.keys.refusal(cx.now, name, &digest) {
                 Some(refusal) => {
-                    refuse(ticket, refusal, out);
+                    refuse(cx, ticket, refusal);
                     true
                 }
                 None => false,
             };
         };
         if sale.order != digest {
-            refuse(ticket, key_reused(name), out);
+            refuse(cx, ticket, key_reused(name));
             return true;
         }
         let answer = match &mut sale.phase {
             Phase::Requested(pending) => {
                 if pending.waiters.add_repeat(ticket) {
-                    pending.until = pending.until.max(now + reserve.deadline.min(MAX_DEADLINE));
+                    pending.until = pending.until.max(cx.now + reserve.deadline.min(MAX_DEADLINE));
                     return true;
                 }
                 Refusal::from(Code::Overloaded).into()
@@ -171,9 +170,11 @@ impl Manager {
                 let contract = *contract;
                 self.original_response(&contract)
             }
-            Phase::Ending(_) => order_closed(name, self.keys.closed(now, name).unwrap_or(EndReason::Released)).into(),
+            Phase::Ending(_) => {
+                order_closed(name, self.keys.closed(cx.now, name).unwrap_or(EndReason::Released)).into()
+            }
         };
-        out.push(Effect::Reply { ticket, answer });
+        cx.emit(Effect::Reply { ticket, answer });
         true
     }
 

@@ -12,7 +12,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     config::LOST_AFTER,
-    messages::Effect,
+    messages::{Context, Effect},
     own_orders::{OwnOrder, Stage, Tries},
     pending_releases::Notify,
     pending_requests::Purpose,
@@ -26,20 +26,14 @@ const MIN_RETRY_PAUSE: Span = Span::millis(50);
 
 impl Manager {
     /// Signs an order and sends it.
-    pub(crate) fn start_buying(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        plan: OrderPlan,
-        trace: Trace,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn start_buying(&mut self, cx: &mut Context<'_>, request: RequestId, plan: OrderPlan, trace: Trace) {
+        let now = cx.now;
         let key = plan.key;
         if self.own_orders.get(&key).is_some_and(|own_order| own_order.request == Some(request)) {
             return;
         }
         if let Err(refusal) = self.may_buy(now, &plan) {
-            return out.push(Effect::Rear(ToRear::Refused { request, key, refusal }));
+            return cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
         }
         let order = Order {
             key,
@@ -71,8 +65,8 @@ impl Manager {
             stage: Stage::Reserving(Tries::new(now, now + self.config.answer_within)),
         };
         self.own_orders.add(key, own_order);
-        out.push(Effect::StepDone(trace, Action::ReserveSent));
-        self.send_order_request(now, key, out);
+        cx.emit(Effect::StepDone(trace, Action::ReserveSent));
+        self.send_order_request(cx, key);
     }
 
     fn may_buy(&self, now: Time, plan: &OrderPlan) -> Result<(), Refusal> {
@@ -93,30 +87,22 @@ impl Manager {
     }
 
     /// Purchases a hold.
-    pub(crate) fn start_purchase(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        key: Key,
-        trace: Trace,
-        out: &mut Vec<Effect>,
-    ) {
-        if let Err(refusal) = self.begin_purchase(now, request, key, trace, out) {
-            out.push(Effect::Rear(ToRear::Refused { request, key, refusal }));
+    pub(crate) fn start_purchase(&mut self, cx: &mut Context<'_>, request: RequestId, key: Key, trace: Trace) {
+        if let Err(refusal) = self.begin_purchase(cx, request, key, trace) {
+            cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
         }
     }
 
     fn begin_purchase(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         key: Key,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let name = OrderName { buyer: self.me, key };
         let Some(own_order) = self.own_orders.get_mut(&key) else {
-            return Err(match self.keys.closed(now, &name) {
+            return Err(match self.keys.closed(cx.now, &name) {
                 Some(reason) => lapsed(&name, reason),
                 None => Refusal::new(Code::NotFound, format!("there is no reservation {key}")),
             });
@@ -136,30 +122,30 @@ impl Manager {
             return Err(full_disk_here(&self.me));
         }
         let purchase = Purchase { key, reserved: hold.reserved.digest(), extensions: Extensions::new() };
-        let until = (now + self.config.answer_within).min(hold.lapses.max(self.no_expiry_before));
-        let tries = Tries::new(now, until);
+        let until = (cx.now + self.config.answer_within).min(hold.lapses.max(self.no_expiry_before));
+        let tries = Tries::new(cx.now, until);
         (own_order.request, own_order.trace) = (Some(request), trace);
         own_order.stage = Stage::Purchasing(Box::new(Signed::new(purchase, &self.signer)), tries);
-        self.send_order_request(now, key, out);
+        self.send_order_request(cx, key);
         Ok(())
     }
 
     /// Sends RESERVE or PURCHASE.
-    pub(crate) fn send_order_request(&mut self, now: Time, key: Key, out: &mut Vec<Effect>) {
+    pub(crate) fn send_order_request(&mut self, cx: &mut Context<'_>, key: Key) {
         // A relay has only as long as one of its requester's tries. That is so short that each of its own tries may
         // take all the time left: a response to an earlier try is as good as one to the latest.
         let relayed = self.sales.by_back_order(&key).is_some();
         let try_within = if relayed { Span(u64::MAX) } else { self.config.try_within() };
         let Some(own_order) = self.own_orders.get(&key) else { return };
         let Some(endorsement) = self.endorsement_of(own_order) else { return };
-        let Some((request, deadline)) = own_order.pending_request(now, try_within, endorsement) else { return };
+        let Some((request, deadline)) = own_order.pending_request(cx.now, try_within, endorsement) else { return };
         let (to, trace) = (own_order.seller.clone(), own_order.trace);
-        let request_id = self.send_request(Purpose::Buy(key), to, request, deadline, trace, out);
+        let request_id = self.send_request(cx, Purpose::Buy(key), to, request, deadline, trace);
         let sent = self.own_orders.tries(&key).map_or(0, |tries| tries.record_sent(request_id));
         // A relay retries early, while there is time, so that a message lost here does not reach its requester as a
         // timeout.
         let retry_early = relayed && sent < self.config.tries;
-        let lost = now + if retry_early { deadline.divided(2) } else { deadline.plus(LOST_AFTER) };
+        let lost = cx.now + if retry_early { deadline.divided(2) } else { deadline.plus(LOST_AFTER) };
         self.tasks.set(Task::Retry(key), lost);
     }
 
@@ -170,53 +156,52 @@ impl Manager {
     }
 
     /// Retries a request without a response, or gives it up when its tries or its time are used up.
-    pub(crate) fn retry_or_give_up(&mut self, now: Time, key: Key, out: &mut Vec<Effect>) {
+    pub(crate) fn retry_or_give_up(&mut self, cx: &mut Context<'_>, key: Key) {
         let Some(tries) = self.own_orders.tries(&key) else { return };
-        if tries.may_repeat(now, self.config.tries) {
-            return self.send_order_request(now, key, out);
+        if tries.may_repeat(cx.now, self.config.tries) {
+            return self.send_order_request(cx, key);
         }
         let Some(own_order) = self.own_orders.get(&key) else { return };
         let peer = own_order.seller.node;
-        out.push(Effect::Rear(ToRear::PeerObserved { peer, outcome: PeerOutcome::Silent }));
+        cx.emit(Effect::Rear(ToRear::PeerObserved { peer, outcome: PeerOutcome::Silent }));
         let text = format!("{peer} did not answer in time");
-        self.fail_order(now, key, Refusal::new(Code::Timeout, text), Notify::Yes, EndReason::Released, out);
+        self.fail_order(cx, key, Refusal::new(Code::Timeout, text), Notify::Yes, EndReason::Released);
     }
 
     /// Handles the response to RESERVE or PURCHASE, or the lack of one.
     pub(crate) fn handle_order_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         key: Key,
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
-        let Some(own_order) = self.own_orders.get(&key) else { return self.release_unwanted(now, answer, out) };
+        let Some(own_order) = self.own_orders.get(&key) else { return self.release_unwanted(cx, answer) };
         let (peer, purchasing) = (own_order.seller.node, matches!(own_order.stage, Stage::Purchasing(..)));
         let Some(tries) = self.own_orders.tries(&key) else { return };
         let (current, repeated) = (tries.is_latest(request_id), tries.is_repeated());
         let (refusal, responded) = match answer {
-            Ok(Response::Contract(contract)) => return self.accept_contract(now, key, contract, out),
-            Ok(Response::Reserved(reserved)) => return self.accept_hold(now, key, reserved, out),
+            Ok(Response::Contract(contract)) => return self.accept_contract(cx, key, contract),
+            Ok(Response::Reserved(reserved)) => return self.accept_hold(cx, key, reserved),
             // An earlier try was refused; the latest may still get another response.
             _ if !current => return,
             Ok(Response::Refused(refusal)) => (refusal, true),
             Err(refusal) => (refusal, false),
             Ok(_) => {
                 let refusal = Refusal::new(Code::Malformed, "unexpected response type");
-                return self.reject_response(now, key, refusal, out);
+                return self.reject_response(cx, key, refusal);
             }
         };
-        if self.postpone_request(now, key, &refusal) {
+        if self.postpone_request(cx.now, key, &refusal) {
             return;
         }
         // Timeouts are retried. A seller that can't be reached is retried only for a PURCHASE, where a hold is at
         // stake; for a RESERVE, the next candidate is the better choice.
         if !responded && (refusal.code() == Code::Timeout || purchasing && is_no_response(&refusal)) {
-            return self.try_again(now, key, out);
+            return self.try_again(cx, key);
         }
         if let Some(outcome) = rate_refusal(purchasing, responded, &refusal) {
-            out.push(Effect::Rear(ToRear::PeerObserved { peer, outcome }));
+            cx.emit(Effect::Rear(ToRear::PeerObserved { peer, outcome }));
         }
         // A seller that can't be reached has not refused the flavour, so another route to it may work.
         let unreached = !responded && refusal.code() == Code::Unavailable;
@@ -224,7 +209,7 @@ impl Manager {
         // The seller may have granted the order all the same: an earlier try may still arrive there, and a response
         // that could not be decoded may have been a grant.
         let notify = if repeated || purchasing || refusal.code() == Code::Malformed { Notify::Yes } else { Notify::No };
-        self.fail_order(now, key, refusal, notify, EndReason::Released, out);
+        self.fail_order(cx, key, refusal, notify, EndReason::Released);
     }
 
     /// Postpones a request if a busy seller names a time for the retry; returns whether a response is still useful
@@ -240,22 +225,22 @@ impl Manager {
     }
 
     /// Schedules another try after one without a response, or gives up.
-    fn try_again(&mut self, now: Time, key: Key, out: &mut Vec<Effect>) {
-        let retry_at = now + self.config.repeat_after;
+    fn try_again(&mut self, cx: &mut Context<'_>, key: Key) {
+        let retry_at = cx.now + self.config.repeat_after;
         let Some(tries) = self.own_orders.tries(&key) else { return };
         if tries.record_timeout(retry_at, self.config.tries) {
             self.tasks.set(Task::Retry(key), retry_at);
         } else {
-            self.exhaust(now, key, out);
+            self.exhaust(cx, key);
         }
     }
 
     /// Gives up a request, even if it has tries left.
-    pub(crate) fn exhaust(&mut self, now: Time, key: Key, out: &mut Vec<Effect>) {
+    pub(crate) fn exhaust(&mut self, cx: &mut Context<'_>, key: Key) {
         if let Some(tries) = self.own_orders.tries(&key) {
             tries.give_up();
         }
-        self.retry_or_give_up(now, key, out);
+        self.retry_or_give_up(cx, key);
     }
 }
 

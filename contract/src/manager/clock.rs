@@ -4,16 +4,16 @@ use kernel::{ClockCorrection, Rebase as _};
 
 use super::Manager;
 use crate::{
-    messages::Effect,
+    messages::{Context, Effect},
     timers::{Expiry, Task},
 };
 
 impl Manager {
     /// Adjusts all stored times to the new clock, and stores the rows that change.
-    pub(crate) fn rebase_times(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
+    pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
         let (holds, contracts) = (self.holds.rebase_times(set), self.contracts.rebase_times(set));
         let rows = holds.into_iter().chain(contracts).chain(self.keys.rebase_times(set));
-        out.extend(rows.map(Effect::Keep));
+        cx.emit_all(rows.map(Effect::Keep));
         self.started.rebase(set);
         self.no_expiry_before.rebase(set);
         self.sales.rebase(set);

@@ -15,7 +15,7 @@ use super::Manager;
 use crate::{
     allocation::{forwarding, virtual_node},
     contract_entry::ContractEntry,
-    messages::Effect,
+    messages::{Context, Effect},
     pending_releases::{Notify, ReleaseSubject},
     record::OrderName,
     refusals::order_closed,
@@ -41,55 +41,48 @@ impl Manager {
     }
 
     /// Marks a contract as active when its peering opens.
-    pub(crate) fn activated(&mut self, now: Time, id: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn activated(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let Some(entry) = self.contracts.live_mut(&id) else { return };
         self.expiries.cancel(&Expiry::Activation(id));
         if entry.active {
             return;
         }
-        out.extend(entry.activate().map(Effect::Keep));
+        cx.emit_all(entry.activate().map(Effect::Keep));
         let (name, link, side) = (entry.name(), entry.record.link, entry.record.side);
         self.sales.activate(&name);
-        self.plan_renewal(now, id);
-        out.push(Effect::Changed { contract: id });
+        self.plan_renewal(cx.now, id);
+        cx.emit(Effect::Changed { contract: id });
         if let Some(link) = link {
             if side == Side::Provider {
-                out.push(Effect::Rear(ToRear::Forwarding { allocation: forwarding(&name) }));
+                cx.emit(Effect::Rear(ToRear::Forwarding { allocation: forwarding(&name) }));
             }
-            self.activated(now, link.other, out);
+            self.activated(cx, link.other);
         }
     }
 
     /// Looks up a contract that this node sold to a customer, for Virtual Fabric.
-    pub(crate) fn look_up(&self, inquiry: u64, id: ContractId, customer: &NodeId, trace: Trace, out: &mut Vec<Effect>) {
+    pub(crate) fn look_up(&self, cx: &mut Context<'_>, inquiry: u64, id: ContractId, customer: &NodeId, trace: Trace) {
         let found = self.contracts.sold_to(customer, &id);
         if found.is_some() {
-            out.push(Effect::StepDone(trace, Action::ContractFound));
+            cx.emit(Effect::StepDone(trace, Action::ContractFound));
         }
-        out.push(Effect::Vfabric(ToVfabric::LookedUp { inquiry, found, trace }));
+        cx.emit(Effect::Vfabric(ToVfabric::LookedUp { inquiry, found, trace }));
     }
 
     /// Closes a contract whose peering did not open in time: never, or not again since this node started.
-    pub(crate) fn activation_expired(&mut self, now: Time, id: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn activation_expired(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let was_active = self.contracts.get(&id).is_some_and(|entry| entry.record.was_active);
         let reason = if was_active { EndReason::Lost } else { EndReason::NotActivated };
-        self.close_contract(now, id, reason, Notify::Yes, out);
+        self.close_contract(cx, id, reason, Notify::Yes);
     }
 
     /// Ends a contract on this node, and at a relay also the contract joined with it. Does nothing if it has already
     /// ended.
-    pub(crate) fn close_contract(
-        &mut self,
-        now: Time,
-        id: ContractId,
-        reason: EndReason,
-        notify: Notify,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn close_contract(&mut self, cx: &mut Context<'_>, id: ContractId, reason: EndReason, notify: Notify) {
         let is_kept = |it: &ContractEntry| it.renewing.is_some() && planted::is(Bug::RenewBeatsRelease);
         if self.contracts.live(&id).is_some_and(|it| !is_kept(it)) {
-            self.close_one(now, id, reason, notify, true, out);
-            self.close_joined(now, id, reason, out);
+            self.close_one(cx, id, reason, notify, true);
+            self.close_joined(cx, id, reason);
         }
     }
 
@@ -97,13 +90,13 @@ impl Manager {
     /// is then not rated as failed.
     pub(crate) fn close_one(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         id: ContractId,
         reason: EndReason,
         notify: Notify,
         by_itself: bool,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let Some(entry) = self.contracts.live(&id) else { return };
         let (name, peer, outcome) = (entry.name(), entry.record.peer.clone(), entry.counterparty_rating(reason));
         let (side, relayed) = (entry.record.side, entry.record.link.is_some());
@@ -115,40 +108,40 @@ impl Manager {
             && (side == Side::Provider || was_silent);
         let ended = self.contracts.end(now, &id, notify.end(reason, now), self.config.ended_shown);
         let Some((row, waiters)) = ended else { return };
-        out.push(Effect::Keep(row));
+        cx.emit(Effect::Keep(row));
         for expiry in [Expiry::Term(id), Expiry::Lease(id), Expiry::Activation(id)] {
             self.expiries.cancel(&expiry);
         }
         self.tasks.cancel(&Task::Renew(id));
 
         for ticket in waiters {
-            out.push(Effect::Respond { ticket, result: Err(order_closed(&name, reason)) });
+            cx.emit(Effect::Respond { ticket, result: Err(order_closed(&name, reason)) });
         }
         if let Some(outcome) = outcome.filter(|outcome| !is_excused && (by_itself || *outcome == PeerOutcome::Kept)) {
-            out.push(Effect::Rear(ToRear::PeerObserved { peer: peer.node, outcome }));
+            cx.emit(Effect::Rear(ToRear::PeerObserved { peer: peer.node, outcome }));
         }
-        out.push(Effect::Closed { contract: id });
+        cx.emit(Effect::Closed { contract: id });
         match side {
-            Side::Provider => self.return_capacity(now, name, reason, out),
+            Side::Provider => self.return_capacity(cx, name, reason),
             Side::Consumer => {
                 self.forget_order(now, &name.key, reason);
                 if relayed {
-                    self.fail_forwarded_renewal(&id, order_closed(&name, reason), out);
+                    self.fail_forwarded_renewal(cx, &id, order_closed(&name, reason));
                 } else if notify != Notify::Awaited {
-                    self.report_end(&name.key, reason, out);
+                    self.report_end(cx, &name.key, reason);
                 }
             }
         }
         if notify != Notify::No {
-            self.start_release(now, name, peer, reason, notify == Notify::Awaited, ReleaseSubject::Contract(id), out);
+            self.start_release(cx, name, peer, reason, notify == Notify::Awaited, ReleaseSubject::Contract(id));
             self.prolong_release(name, now.max(last_seen + self.config.lease), term);
         }
-        out.push(Effect::Changed { contract: id });
+        cx.emit(Effect::Changed { contract: id });
     }
 
     /// Tells REAR that this node's order with this key has ended.
-    pub(crate) fn report_end(&self, key: &Key, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn report_end(&self, cx: &mut Context<'_>, key: &Key, reason: EndReason) {
         let allocation = virtual_node(&OrderName { buyer: self.me, key: *key });
-        out.push(Effect::Rear(ToRear::Ended { key: *key, allocation, reason }));
+        cx.emit(Effect::Rear(ToRear::Ended { key: *key, allocation, reason }));
     }
 }

@@ -1,14 +1,14 @@
 //! Ends sales and holds, and responds to a RELEASE when the capacity is free again.
 
 use kernel::{
-    AllocationId, Ticket, Time,
+    AllocationId, Ticket,
     planted::{self, Bug},
 };
 use rear_proto::{Code, Party, Refusal, Response, local::ToRear, message::EndReason};
 
 use super::Manager;
 use crate::{
-    messages::Effect,
+    messages::{Context, Effect},
     pending_releases::{Notify, ReleaseSubject},
     record::{End, OrderName},
     refusals::{lapsed, refuse},
@@ -21,120 +21,119 @@ impl Manager {
     /// Ends a sale in any phase; responds to `waiter` when its capacity is free.
     pub(crate) fn end_sale(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         reason: EndReason,
         notify: Notify,
         waiter: Option<Ticket>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(sale) = self.sales.get_mut(&name) else { return };
         match &mut sale.phase {
-            Phase::Requested(_) if sale.relay.is_some() => self.end_forwarded(now, name, reason, out),
+            Phase::Requested(_) if sale.relay.is_some() => self.end_forwarded(cx, name, reason),
             // It ends when REAR or Discovery responds.
             Phase::Requested(pending) => {
                 let (_, waiters) = pending.early_release.get_or_insert_with(|| (reason, Waiters::default()));
                 return waiters.extend(waiter);
             }
             Phase::Purchasing(purchasing) => {
-                std::mem::take(&mut purchasing.waiters).refuse(lapsed(&name, reason), out);
-                self.end_held(now, name, reason, notify, out);
+                std::mem::take(&mut purchasing.waiters).refuse(cx, lapsed(&name, reason));
+                self.end_held(cx, name, reason, notify);
             }
-            Phase::Held => self.end_held(now, name, reason, notify, out),
+            Phase::Held => self.end_held(cx, name, reason, notify),
             Phase::Live(contract) => {
                 let contract = *contract;
-                self.close_contract(now, contract, reason, notify, out);
+                self.close_contract(cx, contract, reason, notify);
             }
             Phase::Ending(_) => {}
         }
         if let Some(ticket) = waiter {
-            self.wait_for_end(ticket, &name, out);
+            self.wait_for_end(cx, ticket, &name);
         }
     }
 
     /// Lets a RELEASE wait for the end of a sale.
-    fn wait_for_end(&mut self, ticket: Ticket, name: &OrderName, out: &mut Vec<Effect>) {
+    fn wait_for_end(&mut self, cx: &mut Context<'_>, ticket: Ticket, name: &OrderName) {
         match self.sales.get_mut(name).map(|sale| &mut sale.phase) {
             Some(Phase::Ending(waiters)) => {
                 if let Some(oldest) = waiters.add_release(ticket) {
                     let text = "replaced by a later RELEASE of the same reservation";
-                    refuse(oldest, Refusal::new(Code::Timeout, text), out);
+                    refuse(cx, oldest, Refusal::new(Code::Timeout, text));
                 }
             }
             Some(Phase::Requested(_) | Phase::Held | Phase::Purchasing(_) | Phase::Live(_)) => {}
-            None => out.push(Effect::Reply { ticket, answer: Response::Released }),
+            None => cx.emit(Effect::Reply { ticket, answer: Response::Released }),
         }
     }
 
-    fn end_held(&mut self, now: Time, name: OrderName, reason: EndReason, notify: Notify, out: &mut Vec<Effect>) {
-        self.end_back_order(now, &name, reason, out);
-        self.end_hold(now, name, notify.end(reason, now), out);
-        self.return_capacity(now, name, reason, out);
+    fn end_held(&mut self, cx: &mut Context<'_>, name: OrderName, reason: EndReason, notify: Notify) {
+        self.end_back_order(cx, &name, reason);
+        self.end_hold(cx, name, notify.end(reason, cx.now));
+        self.return_capacity(cx, name, reason);
         if notify != Notify::No {
             let peer = Party { node: name.buyer, addresses: Vec::new() };
-            self.start_release(now, name, peer, reason, false, ReleaseSubject::Hold, out);
+            self.start_release(cx, name, peer, reason, false, ReleaseSubject::Hold);
         }
     }
 
     /// Returns a sale's capacity to REAR, and closes its key.
-    pub(crate) fn return_capacity(&mut self, now: Time, name: OrderName, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn return_capacity(&mut self, cx: &mut Context<'_>, name: OrderName, reason: EndReason) {
         self.sales.end(&name);
         let Some(&Sale { order, allocation, relay, .. }) = self.sales.get(&name) else { return };
-        let until = now + self.config.keys_kept;
+        let until = cx.now + self.config.keys_kept;
         let rows = self.keys.close(name, order, reason, until, self.config.max_keys);
-        out.extend(rows.into_iter().map(Effect::Keep));
+        cx.emit_all(rows.into_iter().map(Effect::Keep));
         if relay.is_none_or(|relay| relay.at_rear) {
-            out.push(Effect::Rear(ToRear::Close { allocation, reason }));
+            cx.emit(Effect::Rear(ToRear::Close { allocation, reason }));
         }
-        self.tasks.set(Task::AnswerRelease(name), now + self.config.capacity_back_within);
+        self.tasks.set(Task::AnswerRelease(name), cx.now + self.config.capacity_back_within);
     }
 
     /// Ends the hold or contract of an allocation at the operator's request, and tells its buyer.
-    pub(crate) fn evict(&mut self, now: Time, allocation: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn evict(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         match self.sales.of_allocation(&allocation) {
-            Some(name) => self.end_sale(now, name, EndReason::Released, Notify::Yes, None, out),
+            Some(name) => self.end_sale(cx, name, EndReason::Released, Notify::Yes, None),
             // This manager has nothing left of the allocation, so REAR must free it too.
-            None => out.push(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released })),
+            None => cx.emit(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released })),
         }
     }
 
     /// Notes that REAR has an allocation's capacity back.
-    pub(crate) fn freed(&mut self, allocation: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn freed(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(name) = self.sales.of_allocation(&allocation) else { return };
         let Some(sale) = self.sales.get_mut(&name).filter(|sale| sale.is_ending()) else { return };
         if let Some(relay) = &mut sale.relay {
             relay.at_rear = false;
         }
-        self.try_finish_sale(name, out);
+        self.try_finish_sale(cx, name);
     }
 
     /// Removes a sale, and responds to its RELEASEs: its capacity is free, or they have waited long enough.
-    pub(crate) fn finish_sale(&mut self, name: OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn finish_sale(&mut self, cx: &mut Context<'_>, name: OrderName) {
         let Some(released) = self.sales.remove_ending(&name) else { return };
-        self.report_vacated(&name, out);
+        self.report_vacated(cx, &name);
         self.tasks.cancel(&Task::AnswerRelease(name));
-        released.respond_all(&Response::Released, out);
+        released.respond_all(cx, &Response::Released);
     }
 
     /// Stores that a hold has ended without a purchase.
-    pub(crate) fn end_hold(&mut self, now: Time, name: OrderName, end: End, out: &mut Vec<Effect>) {
+    pub(crate) fn end_hold(&mut self, cx: &mut Context<'_>, name: OrderName, end: End) {
         self.expiries.cancel(&Expiry::Hold(name));
-        out.extend(self.holds.end(now, name, end, self.config.ended_shown).into_iter().map(Effect::Keep));
+        cx.emit_all(self.holds.end(cx.now, name, end, self.config.ended_shown).into_iter().map(Effect::Keep));
     }
 
     /// Stores that a hold has become a contract.
-    pub(crate) fn hold_purchased(&mut self, now: Time, name: OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn hold_purchased(&mut self, cx: &mut Context<'_>, name: OrderName) {
         self.expiries.cancel(&Expiry::Hold(name));
-        out.extend(self.holds.purchase(now, name, self.config.ended_shown).into_iter().map(Effect::Keep));
+        cx.emit_all(self.holds.purchase(cx.now, name, self.config.ended_shown).into_iter().map(Effect::Keep));
     }
 
     /// Ends a hold that was not purchased in time.
-    pub(crate) fn hold_lapsed(&mut self, now: Time, name: OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn hold_lapsed(&mut self, cx: &mut Context<'_>, name: OrderName) {
         if name.buyer == self.me {
-            self.bought_hold_lapsed(now, name, out);
+            self.bought_hold_lapsed(cx, name);
         } else if !planted::is(Bug::KeepLapsedHold) {
             // The buyer's own timer started earlier, so the buyer knows.
-            self.end_sale(now, name, EndReason::Expired, Notify::No, None, out);
+            self.end_sale(cx, name, EndReason::Expired, Notify::No, None);
         }
     }
 }

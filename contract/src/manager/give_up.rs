@@ -5,7 +5,7 @@ use rear_proto::{Code, Refusal, local::ToRear, message::EndReason};
 
 use super::Manager;
 use crate::{
-    messages::Effect,
+    messages::{Context, Effect},
     own_orders::Stage,
     pending_releases::{Notify, ReleaseSubject},
     record::OrderName,
@@ -17,40 +17,38 @@ impl Manager {
     /// Gives up an order that is pending or held, and reports why: to REAR, or at a relay to the requester.
     pub(crate) fn fail_order(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         key: Key,
         refusal: Refusal,
         notify: Notify,
         reason: EndReason,
-        out: &mut Vec<Effect>,
     ) {
-        let request = self.end_order(now, key, reason, notify, out);
+        let request = self.end_order(cx, key, reason, notify);
         if let Some(front) = self.sales.by_back_order(&key) {
-            return self.forward_failed(now, front, &refusal, out);
+            return self.forward_failed(cx, front, &refusal);
         }
         if let Some(request) = request {
-            out.push(Effect::Rear(ToRear::Refused { request, key, refusal }));
+            cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
         }
     }
 
     /// Ends an order that is pending or held, and not a contract yet; returns the REAR request that waited for it.
     pub(crate) fn end_order(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         key: Key,
         reason: EndReason,
         notify: Notify,
-        out: &mut Vec<Effect>,
     ) -> Option<RequestId> {
         let name = OrderName { buyer: self.me, key };
         let own_order = self.own_orders.get(&key).filter(|own_order| !matches!(own_order.stage, Stage::Live(_)))?;
         let about =
             if matches!(own_order.stage, Stage::Reserving(_)) { ReleaseSubject::Request } else { ReleaseSubject::Hold };
         let (peer, request) = (own_order.seller.clone(), own_order.request);
-        self.forget_order(now, &key, reason);
-        self.end_hold(now, name, notify.end(reason, now), out);
+        self.forget_order(cx.now, &key, reason);
+        self.end_hold(cx, name, notify.end(reason, cx.now));
         if notify != Notify::No {
-            self.start_release(now, name, peer, reason, notify == Notify::Awaited, about, out);
+            self.start_release(cx, name, peer, reason, notify == Notify::Awaited, about);
         }
         request
     }
@@ -65,84 +63,77 @@ impl Manager {
     }
 
     /// Ends an order at REAR's request, in any stage.
-    pub(crate) fn end_order_for_rear(&mut self, now: Time, key: Key, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn end_order_for_rear(&mut self, cx: &mut Context<'_>, key: Key, reason: EndReason) {
         let name = OrderName { buyer: self.me, key };
         match self.own_orders.stage(&key) {
             Some(Stage::Live(contract)) => {
                 let contract = *contract;
-                self.close_contract(now, contract, reason, Notify::Awaited, out);
+                self.close_contract(cx, contract, reason, Notify::Awaited);
             }
             Some(Stage::Reserving(_) | Stage::Held | Stage::Purchasing(..)) => {
-                self.end_order(now, key, reason, Notify::Awaited, out);
+                self.end_order(cx, key, reason, Notify::Awaited);
             }
             None => match self.pending_releases.get_mut(&name) {
                 Some(pending) if !pending.is_overdue => pending.awaited = true,
-                Some(_) | None => self.report_end(&key, self.keys.closed(now, &name).unwrap_or(reason), out),
+                Some(_) | None => self.report_end(cx, &key, self.keys.closed(cx.now, &name).unwrap_or(reason)),
             },
         }
     }
 
     /// Handles a RELEASE from the seller.
-    pub(crate) fn released_by_seller(
-        &mut self,
-        now: Time,
-        from: NodeId,
-        key: Key,
-        reason: EndReason,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn released_by_seller(&mut self, cx: &mut Context<'_>, from: NodeId, key: Key, reason: EndReason) {
         let Some(own_order) = self.own_orders.get(&key).filter(|own_order| own_order.seller.node == from) else {
             return;
         };
         match &own_order.stage {
             Stage::Live(contract) => {
                 let contract = *contract;
-                self.close_contract(now, contract, reason, Notify::No, out);
+                self.close_contract(cx, contract, reason, Notify::No);
             }
             Stage::Held => {
-                self.end_order(now, key, reason, Notify::No, out);
-                self.report_hold_end(now, &key, reason, out);
+                self.end_order(cx, key, reason, Notify::No);
+                self.report_hold_end(cx, &key, reason);
             }
             Stage::Reserving(_) | Stage::Purchasing(..) => {
                 let refusal = order_closed(&OrderName { buyer: self.me, key }, reason);
-                self.fail_order(now, key, refusal, Notify::No, reason, out);
+                self.fail_order(cx, key, refusal, Notify::No, reason);
             }
         }
     }
 
     /// Handles the end of the time to purchase a hold.
-    pub(crate) fn bought_hold_lapsed(&mut self, now: Time, name: OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn bought_hold_lapsed(&mut self, cx: &mut Context<'_>, name: OrderName) {
         match self.own_orders.stage(&name.key) {
             Some(Stage::Held) => {
-                self.end_order(now, name.key, EndReason::Expired, Notify::Yes, out);
-                self.report_hold_end(now, &name.key, EndReason::Expired, out);
+                self.end_order(cx, name.key, EndReason::Expired, Notify::Yes);
+                self.report_hold_end(cx, &name.key, EndReason::Expired);
             }
-            Some(Stage::Purchasing(..)) => self.exhaust(now, name.key, out),
+            Some(Stage::Purchasing(..)) => self.exhaust(cx, name.key),
             Some(Stage::Reserving(_) | Stage::Live(_)) | None => {}
         }
     }
 
     /// Reports the end of a hold: to REAR, or at a relay to the requester.
-    fn report_hold_end(&mut self, now: Time, key: &Key, reason: EndReason, out: &mut Vec<Effect>) {
+    fn report_hold_end(&mut self, cx: &mut Context<'_>, key: &Key, reason: EndReason) {
         if self.sales.by_back_order(key).is_some() {
-            self.back_hold_ended(now, key, reason, out);
+            self.back_hold_ended(cx, key, reason);
         } else {
-            self.report_end(key, reason, out);
+            self.report_end(cx, key, reason);
         }
     }
 
     /// Gives up all pending and held orders to a seller that is no longer a member.
-    pub(crate) fn give_up_seller(&mut self, now: Time, node: &NodeId, out: &mut Vec<Effect>) {
+    pub(crate) fn give_up_seller(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         for key in self.own_orders.of_seller(node) {
             let held = matches!(self.own_orders.stage(&key), Some(Stage::Held));
-            let waits = self.end_order(now, key, EndReason::Removed, Notify::No, out);
+            let waits = self.end_order(cx, key, EndReason::Removed, Notify::No);
             let refusal = Refusal::new(Code::NotAMember, format!("{node} is no longer a member of the domain"));
             if held {
-                self.report_hold_end(now, &key, EndReason::Removed, out);
+                self.report_hold_end(cx, &key, EndReason::Removed);
             } else if let Some(front) = self.sales.by_back_order(&key) {
-                self.forward_failed(now, front, &refusal, out);
+                self.forward_failed(cx, front, &refusal);
             } else if let Some(request) = waits {
-                out.push(Effect::Rear(ToRear::Refused { request, key, refusal }));
+                cx.emit(Effect::Rear(ToRear::Refused { request, key, refusal }));
             }
         }
     }

@@ -15,7 +15,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    messages::Effect,
+    messages::{Context, Effect},
     pending_releases::Notify,
     pending_requests::Purpose,
     timers::{Expiry, Task},
@@ -23,7 +23,7 @@ use crate::{
 
 impl Manager {
     /// Sends a node the list of all live contracts with it.
-    pub(crate) fn send_keepalive(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    pub(crate) fn send_keepalive(&mut self, cx: &mut Context<'_>, node: NodeId) {
         let named = self.contracts.shared_with(&node);
         if named.is_empty() {
             return self.tasks.cancel(&Task::Keepalive(node));
@@ -31,21 +31,20 @@ impl Manager {
         let (to, every) = (self.contracts.party(node), self.config.keepalive_every());
         for contracts in named.chunks(MAX_KEEPALIVE) {
             let keepalive = Keepalive { contracts: contracts.to_vec(), extensions: Extensions::new() };
-            let purpose = Purpose::Keepalive { sent: now, contracts: contracts.to_vec() };
+            let purpose = Purpose::Keepalive { sent: cx.now, contracts: contracts.to_vec() };
             let deadline = every.min(self.config.answer_within);
-            self.send_request(purpose, to.clone(), Request::Keepalive(keepalive), deadline, Trace::None, out);
+            self.send_request(cx, purpose, to.clone(), Request::Keepalive(keepalive), deadline, Trace::None);
         }
-        self.tasks.set(Task::Keepalive(node), now + every);
+        self.tasks.set(Task::Keepalive(node), cx.now + every);
     }
 
     /// Handles KEEPALIVE: renews the lease of each live contract, and returns those that are not live here.
     pub(crate) fn handle_keepalive(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         contracts: &[ContractId],
-        out: &mut Vec<Effect>,
     ) {
         // While an order to that node is pending, an unknown id may be its contract, with the response still on its
         // way.
@@ -54,28 +53,27 @@ impl Manager {
             contracts.iter().partition(|id| self.contracts.is_shared_with(&from, id));
         let dead = rest.into_iter().filter(|id| !undecided || self.contracts.get(id).is_some()).collect();
         for id in live {
-            self.renew_lease(now, id, now, out);
+            self.renew_lease(cx, id, cx.now);
         }
-        out.push(Effect::Reply { ticket, answer: Response::Dead(dead) });
+        cx.emit(Effect::Reply { ticket, answer: Response::Dead(dead) });
     }
 
     /// Handles the response to KEEPALIVE: closes the contracts that it names as dead, and renews the lease of the
     /// others.
     pub(crate) fn handle_keepalive_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         sent: Time,
         contracts: &[ContractId],
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Ok(Response::Dead(dead)) = answer else { return };
         let dead: BTreeSet<ContractId> = dead.into_iter().collect();
         for id in contracts {
             if dead.contains(id) && !planted::is(Bug::IgnoreDead) {
-                self.close_contract(now, *id, EndReason::Forgotten, Notify::No, out);
+                self.close_contract(cx, *id, EndReason::Forgotten, Notify::No);
             } else {
-                self.renew_lease(now, *id, sent, out);
+                self.renew_lease(cx, *id, sent);
             }
         }
     }
@@ -87,14 +85,14 @@ impl Manager {
     }
 
     /// Renews a lease from `last_seen`, the last time when the other party was certainly alive.
-    fn renew_lease(&mut self, now: Time, id: ContractId, last_seen: Time, out: &mut Vec<Effect>) {
+    fn renew_lease(&mut self, cx: &mut Context<'_>, id: ContractId, last_seen: Time) {
         let Some(entry) = self.contracts.get(&id) else { return };
         let (lease, until) = (Expiry::Lease(id), last_seen + entry.lease(self.config.lease));
         if self.expiries.at(&lease).is_some_and(|at| at < until) {
             self.expiries.set(lease, until);
         }
         if self.contracts.record_reconnect(&id) {
-            self.activated(now, id, out);
+            self.activated(cx, id);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! PURCHASE: turns a hold into a contract.
 
-use kernel::{ContractId, Digest, NodeId, Ticket, Time};
+use kernel::{ContractId, Digest, NodeId, Ticket};
 use rear_proto::{
     Code, Refusal, Response, Trace,
     contract::PurchasedHold,
@@ -9,7 +9,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    messages::Effect,
+    messages::{Context, Effect},
     pending_releases::Notify,
     record::OrderName,
     refusals::{key_reused, lapsed, refuse},
@@ -20,30 +20,29 @@ impl Manager {
     /// Handles PURCHASE.
     pub(crate) fn handle_purchase(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         request: &PurchaseRequest,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
-        match self.purchase(now, ticket, &from, request, trace, out) {
-            Ok(Some(answer)) => out.push(Effect::Reply { ticket, answer }),
+        match self.purchase(cx, ticket, &from, request, trace) {
+            Ok(Some(answer)) => cx.emit(Effect::Reply { ticket, answer }),
             // The response waits for the next hop.
             Ok(None) => {}
-            Err(refusal) => refuse(ticket, refusal, out),
+            Err(refusal) => refuse(cx, ticket, refusal),
         }
     }
 
     fn purchase(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: &NodeId,
         request: &PurchaseRequest,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Result<Option<Response>, Refusal> {
+        let now = cx.now;
         let purchase = request.purchase.open(from).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
         self.check_clock(now, request.now)?;
         self.check_storage()?;
@@ -64,11 +63,11 @@ impl Manager {
                     return Err(key_reused(&name));
                 }
                 if hold.lapses.max(self.no_expiry_before) <= now {
-                    self.end_sale(now, name, EndReason::Expired, Notify::No, None, out);
+                    self.end_sale(cx, name, EndReason::Expired, Notify::No, None);
                     return Err(lapsed(&name, EndReason::Expired));
                 }
                 if relayed {
-                    return self.forward_purchase(now, ticket, name, request, trace, out).map(|()| None);
+                    return self.forward_purchase(cx, ticket, name, request, trace).map(|()| None);
                 }
                 let reserved = hold.reserved.claimed().ok_or_else(not_held)?;
                 let order = reserved.order.claimed().ok_or_else(not_held)?;
@@ -79,10 +78,10 @@ impl Manager {
                     held: Some(held),
                     abroad: hold.abroad,
                 };
-                let answer = self.sign_contract(now, name, draft, reserved.price, trace, out).ok_or_else(|| {
+                let answer = self.sign_contract(cx, name, draft, reserved.price, trace).ok_or_else(|| {
                     Refusal::new(Code::Unavailable, "the seller has no proof of its own membership yet")
                 })?;
-                self.hold_purchased(now, name, out);
+                self.hold_purchased(cx, name);
                 Ok(Some(answer))
             }
         }

@@ -10,7 +10,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     config::LOST_AFTER,
-    messages::Effect,
+    messages::{Context, Effect},
     pending_releases::{Notify, PendingRelease, ReleaseSubject},
     pending_requests::Purpose,
     record::OrderName,
@@ -20,62 +20,59 @@ use crate::{
 
 impl Manager {
     /// Sends RELEASE to the other party until it responds or a lease has passed; see also [`Self::prolong_release`].
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the message")]
     pub(crate) fn start_release(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         peer: Party,
         reason: EndReason,
         awaited: bool,
         about: ReleaseSubject,
-        out: &mut Vec<Effect>,
     ) {
         if self.pending_releases.contains(&name) {
             return;
         }
         self.pending_releases.add(name, PendingRelease::new(peer, reason, awaited, about));
-        self.expiries.set(Expiry::ReleaseRetries(name), now + self.config.lease);
-        self.send_release(now, name, out);
+        self.expiries.set(Expiry::ReleaseRetries(name), cx.now + self.config.lease);
+        self.send_release(cx, name);
     }
 
     /// Sends RELEASE once.
-    pub(crate) fn send_release(&mut self, now: Time, name: OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn send_release(&mut self, cx: &mut Context<'_>, name: OrderName) {
         let Some(pending) = self.pending_releases.get(&name) else { return };
         if pending.expired {
-            return self.finish_release(&name, out);
+            return self.finish_release(cx, &name);
         }
         let deadline = self.config.release_answer_within;
         let release =
             Release { key: name.key, buyer: name.buyer, reason: pending.reason, extensions: Extensions::new() };
         let to = pending.peer.clone();
         let request_id =
-            self.send_request(Purpose::Release(name), to, Request::Release(release), deadline, Trace::None, out);
+            self.send_request(cx, Purpose::Release(name), to, Request::Release(release), deadline, Trace::None);
         if let Some(pending) = self.pending_releases.get_mut(&name) {
             pending.record_sent(request_id);
         }
-        self.tasks.set(Task::Release(name), now + deadline + LOST_AFTER);
+        self.tasks.set(Task::Release(name), cx.now + deadline + LOST_AFTER);
     }
 
     /// Handles the response to RELEASE, or the lack of one.
     pub(crate) fn handle_release_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         request_id: OutgoingRequestId,
         answer: &Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(pending) = self.pending_releases.get_mut(&name) else { return };
         if matches!(answer, Ok(Response::Released)) {
-            return self.finish_release(&name, out);
+            return self.finish_release(cx, &name);
         }
         let Some(failures) = pending.record_timeout(request_id) else { return };
         if pending.expired {
-            return self.finish_release(&name, out);
+            return self.finish_release(cx, &name);
         }
         let is_overdue = pending.is_overdue;
-        self.tasks.set(Task::Release(name), now + self.config.release_again(is_overdue).wait(failures));
+        self.tasks.set(Task::Release(name), cx.now + self.config.release_again(is_overdue).wait(failures));
     }
 
     /// Lets REAR wait for the response to the RELEASE of a contract until `awaited`. If the contract lasts without contact, its
@@ -91,7 +88,8 @@ impl Manager {
     /// without contact. After a lease, REAR waits no longer.
     ///
     /// A pending try may still get a response.
-    pub(crate) fn stop_release_retries(&mut self, now: Time, name: OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn stop_release_retries(&mut self, cx: &mut Context<'_>, name: OrderName) {
+        let now = cx.now;
         if let Some(pending) = self.pending_releases.get_mut(&name)
             && let Some(until) = pending.until.take_if(|until| *until > now)
         {
@@ -99,17 +97,17 @@ impl Manager {
             self.expiries.set(Expiry::ReleaseRetries(name), until);
             if std::mem::take(&mut pending.awaited) && name.buyer == self.me {
                 let reason = pending.reason;
-                self.report_end(&name.key, reason, out);
+                self.report_end(cx, &name.key, reason);
             }
             return;
         }
         if self.pending_releases.get_mut(&name).is_some_and(|pending| !pending.stop()) {
-            self.finish_release(&name, out);
+            self.finish_release(cx, &name);
         }
     }
 
     /// Notes that the other party knows of an end, or that this node stops sending RELEASE.
-    fn finish_release(&mut self, name: &OrderName, out: &mut Vec<Effect>) {
+    fn finish_release(&mut self, cx: &mut Context<'_>, name: &OrderName) {
         let Some(pending) = self.pending_releases.remove(name) else { return };
         self.tasks.cancel(&Task::Release(*name));
         self.expiries.cancel(&Expiry::ReleaseRetries(*name));
@@ -118,38 +116,31 @@ impl Manager {
             ReleaseSubject::Hold => self.holds.end_confirmed(name),
             ReleaseSubject::Contract(id) => self.contracts.end_confirmed(&id),
         };
-        out.extend(row.map(Effect::Keep));
+        cx.emit_all(row.map(Effect::Keep));
         if pending.awaited && name.buyer == self.me {
-            self.report_end(&name.key, pending.reason, out);
+            self.report_end(cx, &name.key, pending.reason);
         }
         if name.buyer == self.me {
-            self.back_release_done(&name.key, out);
+            self.back_release_done(cx, &name.key);
         }
     }
 
     /// Resends all pending RELEASEs to a node that can be reached again.
-    pub(crate) fn resend_releases(&mut self, now: Time, node: &NodeId, out: &mut Vec<Effect>) {
+    pub(crate) fn resend_releases(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         for name in self.pending_releases.to(node) {
-            self.send_release(now, name, out);
+            self.send_release(cx, name);
         }
     }
 
     /// Drops the pending RELEASEs to a node that this node must no longer contact.
-    pub(crate) fn drop_releases(&mut self, node: &NodeId, out: &mut Vec<Effect>) {
+    pub(crate) fn drop_releases(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         for name in self.pending_releases.to(node) {
-            self.finish_release(&name, out);
+            self.finish_release(cx, &name);
         }
     }
 
     /// Handles a RELEASE from the other party; responds when nothing of the order is left here.
-    pub(crate) fn handle_release(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        from: NodeId,
-        release: &Release,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn handle_release(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, release: &Release) {
         let Release { key, buyer, reason, .. } = *release;
         let name = OrderName { buyer, key };
         // The sender knows of the end, so this node's own RELEASE to it is settled. The exception is one whose
@@ -160,23 +151,23 @@ impl Manager {
             .get(&name)
             .is_some_and(|pending| pending.peer.node == from && !pending.awaited && !awaited)
         {
-            self.finish_release(&name, out);
+            self.finish_release(cx, &name);
         }
         if buyer == from && buyer != self.me {
             if self.sales.get(&name).is_some() {
-                return self.end_sale(now, name, reason, Notify::No, Some(ticket), out);
+                return self.end_sale(cx, name, reason, Notify::No, Some(ticket));
             }
-            if self.keys.closed(now, &name).is_none() {
+            if self.keys.closed(cx.now, &name).is_none() {
                 // The RESERVE may still be on its way, and must then be refused.
-                let until = now + self.config.answer_within.times(2);
+                let until = cx.now + self.config.answer_within.times(2);
                 self.keys.release(name, reason, until, self.config.max_refusals_per_buyer);
             }
         } else if buyer == self.me && buyer != from {
-            self.released_by_seller(now, from, key, reason, out);
+            self.released_by_seller(cx, from, key, reason);
         } else {
             let text = format!("reservation {key} of {buyer} is neither the sender's nor this node's");
-            return refuse(ticket, Refusal::new(Code::Malformed, text), out);
+            return refuse(cx, ticket, Refusal::new(Code::Malformed, text));
         }
-        out.push(Effect::Reply { ticket, answer: Response::Released });
+        cx.emit(Effect::Reply { ticket, answer: Response::Released });
     }
 }

@@ -10,7 +10,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     config::LOST_AFTER,
-    messages::Effect,
+    messages::{Context, Effect},
     pending_requests::Purpose,
     refusals::{is_no_response, order_closed, refuse},
     timers::{Expiry, Task},
@@ -20,38 +20,34 @@ impl Manager {
     // -- as a seller ------------------------------------------------------------------------------------
 
     /// Handles RENEW.
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the request")]
     pub(crate) fn handle_renew(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         caller: Caller,
         renew: &Renew,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
-        match self.grant_renewal(now, ticket, &from, &caller, renew, trace, out) {
-            Ok(Some(renewal)) => out.push(Effect::Reply { ticket, answer: Response::Renewed(renewal) }),
+        match self.grant_renewal(cx, ticket, &from, &caller, renew, trace) {
+            Ok(Some(renewal)) => cx.emit(Effect::Reply { ticket, answer: Response::Renewed(renewal) }),
             // The response waits for the next hop.
             Ok(None) => {}
-            Err(refusal) => refuse(ticket, refusal, out),
+            Err(refusal) => refuse(cx, ticket, refusal),
         }
     }
 
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the request")]
     fn grant_renewal(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: &NodeId,
         caller: &Caller,
         renew: &Renew,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Result<Option<Signed<Renewal>>, Refusal> {
         let request = renew.request.open(from).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))?;
-        self.check_clock(now, renew.now)?;
+        self.check_clock(cx.now, renew.now)?;
         self.check_storage()?;
         let id = ContractId::from(request.contract);
         let entry = self
@@ -67,37 +63,31 @@ impl Manager {
             return Ok(Some(before));
         }
         entry.check_renewal(request, self.config.max_term, self.config.max_total_term)?;
-        if self.join_renewal(now, ticket, &id, renew, out)? {
+        if self.join_renewal(cx, ticket, &id, renew)? {
             return Ok(None);
         }
-        self.count_promise(now, from, caller)?;
+        self.count_promise(cx.now, from, caller)?;
         let Some(entry) = self.contracts.get(&id) else { return Ok(None) };
         if entry.record.link.is_some() {
-            return self.forward_renewal(now, ticket, id, renew, trace, out).map(|()| None);
+            return self.forward_renewal(cx, ticket, id, renew, trace).map(|()| None);
         }
         let renewal = Renewal {
             request: renew.request.clone(),
             price: entry.price,
             term: request.term,
-            at: now,
+            at: cx.now,
             extensions: Extensions::new(),
         };
         let signed = Signed::new(renewal, &self.signer);
-        self.store_renewal(id, signed.clone(), request.term, out);
-        out.push(Effect::Changed { contract: id });
+        self.store_renewal(cx, id, signed.clone(), request.term);
+        cx.emit(Effect::Changed { contract: id });
         Ok(Some(signed))
     }
 
     /// Stores a renewal that both parties signed, and extends the contract by its term.
-    pub(crate) fn store_renewal(
-        &mut self,
-        id: ContractId,
-        renewal: Signed<Renewal>,
-        term: Span,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn store_renewal(&mut self, cx: &mut Context<'_>, id: ContractId, renewal: Signed<Renewal>, term: Span) {
         let Some(entry) = self.contracts.get_mut(&id) else { return };
-        out.push(Effect::Keep(entry.renew(renewal, term)));
+        cx.emit(Effect::Keep(entry.renew(renewal, term)));
         self.expiries.set(Expiry::Term(id), entry.ends());
     }
 
@@ -112,7 +102,7 @@ impl Manager {
     }
 
     /// Renews a contract at the operator's request.
-    pub(crate) fn renew_by_hand(&mut self, now: Time, ticket: Ticket, id: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn renew_by_hand(&mut self, cx: &mut Context<'_>, ticket: Ticket, id: ContractId) {
         let relayed = self.is_back(&id);
         let refusal = match self.contracts.get_mut(&id) {
             Some(_) if relayed => {
@@ -128,53 +118,56 @@ impl Manager {
                     let renewing = entry.begin_renewal(&self.signer);
                     renewing.waiters.push(ticket);
                     if renewing.inflight.is_none() {
-                        self.send_renew(now, id, out);
+                        self.send_renew(cx, id);
                     }
                     return;
                 }
             },
         };
-        out.push(Effect::Respond { ticket, result: Err(refusal) });
+        cx.emit(Effect::Respond { ticket, result: Err(refusal) });
     }
 
     /// Requests a renewal, or retries that request.
-    pub(crate) fn renew_due(&mut self, now: Time, id: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn renew_due(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let Some(entry) = self.contracts.live_mut(&id) else { return };
         entry.begin_renewal(&self.signer);
-        self.send_renew(now, id, out);
+        self.send_renew(cx, id);
     }
 
-    fn send_renew(&mut self, now: Time, id: ContractId, out: &mut Vec<Effect>) {
+    fn send_renew(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let Some(entry) = self.contracts.get(&id) else { return };
         let Some(renewing) = &entry.renewing else { return };
         let deadline = self.config.answer_within;
-        let request =
-            Request::Renew(Renew { now, deadline, request: renewing.request.clone(), extensions: Extensions::new() });
+        let request = Request::Renew(Renew {
+            now: cx.now,
+            deadline,
+            request: renewing.request.clone(),
+            extensions: Extensions::new(),
+        });
         let to = entry.record.peer.clone();
-        let request_id = self.send_request(Purpose::Renew(id), to, request, deadline, Trace::None, out);
+        let request_id = self.send_request(cx, Purpose::Renew(id), to, request, deadline, Trace::None);
         if let Some(renewing) = self.contracts.get_mut(&id).and_then(|entry| entry.renewing.as_mut()) {
             renewing.inflight = Some(request_id);
         }
-        self.tasks.set(Task::Renew(id), now + deadline + LOST_AFTER);
+        self.tasks.set(Task::Renew(id), cx.now + deadline + LOST_AFTER);
     }
 
     /// Handles the response to RENEW, or the lack of one.
     pub(crate) fn handle_renew_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         id: ContractId,
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
-        if self.handle_forwarded_renewal(now, id, request_id, &answer, out) {
+        if self.handle_forwarded_renewal(cx, id, request_id, &answer) {
             return;
         }
         let repeat_after = self.config.repeat_after;
         let Some(entry) = self.contracts.live_mut(&id) else { return };
         let Some(renewing) = entry.renewing.as_mut() else { return };
         let (refusal, silence) = match answer {
-            Ok(Response::Renewed(renewal)) => return self.accept_renewal(now, id, renewal, out),
+            Ok(Response::Renewed(renewal)) => return self.accept_renewal(cx, id, renewal),
             Ok(Response::Refused(refusal)) => (refusal, false),
             Err(refusal) => (refusal.clone(), is_no_response(&refusal)),
             Ok(_) => (Refusal::new(Code::Malformed, "unexpected response type"), false),
@@ -183,16 +176,16 @@ impl Manager {
             return;
         }
         if !silence && !is_temporary(&refusal) {
-            return self.not_renewed(id, refusal, out);
+            return self.not_renewed(cx, id, refusal);
         }
         renewing.inflight = None;
         let waiters = std::mem::take(&mut renewing.waiters);
         let pause = entry.term.divided(20).min(Span::secs(10)).max(repeat_after);
-        respond(waiters, &Err(refusal), out);
-        self.tasks.set(Task::Renew(id), now + pause);
+        respond(cx, waiters, &Err(refusal));
+        self.tasks.set(Task::Renew(id), cx.now + pause);
     }
 
-    fn accept_renewal(&mut self, now: Time, id: ContractId, signed: Signed<Renewal>, out: &mut Vec<Effect>) {
+    fn accept_renewal(&mut self, cx: &mut Context<'_>, id: ContractId, signed: Signed<Renewal>) {
         let Some(entry) = self.contracts.get_mut(&id) else { return };
         let Some(renewing) = &entry.renewing else { return };
         let (buyer, seller, n) = (entry.order.buyer, entry.order.seller, entry.next_renewal());
@@ -201,27 +194,27 @@ impl Manager {
             other => {
                 let what = other.map_or_else(|error| error.to_string(), |_| "it belongs to another request".to_owned());
                 let text = format!("the renewal from {seller} is not valid: {what}");
-                out.push(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Failed }));
-                return self.not_renewed(id, Refusal::new(Code::Malformed, text), out);
+                cx.emit(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Failed }));
+                return self.not_renewed(cx, id, Refusal::new(Code::Malformed, text));
             }
         };
         let waiters = entry.end_renewing();
-        self.store_renewal(id, signed, term, out);
+        self.store_renewal(cx, id, signed, term);
         self.tasks.cancel(&Task::Renew(id));
-        self.plan_renewal(now, id);
-        respond(waiters, &Ok(()), out);
-        out.push(Effect::Changed { contract: id });
+        self.plan_renewal(cx.now, id);
+        respond(cx, waiters, &Ok(()));
+        cx.emit(Effect::Changed { contract: id });
     }
 
     /// Notes that the seller will not renew: the contract ends with its current term.
-    fn not_renewed(&mut self, id: ContractId, refusal: Refusal, out: &mut Vec<Effect>) {
+    fn not_renewed(&mut self, cx: &mut Context<'_>, id: ContractId, refusal: Refusal) {
         let Some(entry) = self.contracts.get_mut(&id) else { return };
         let waiters = entry.end_renewing();
         self.tasks.cancel(&Task::Renew(id));
         if entry.record.renew && !std::mem::replace(&mut entry.renewal_refused, true) {
-            out.push(Effect::Rear(ToRear::NotRenewed { key: entry.order.key, refusal: refusal.clone() }));
+            cx.emit(Effect::Rear(ToRear::NotRenewed { key: entry.order.key, refusal: refusal.clone() }));
         }
-        respond(waiters, &Err(refusal), out);
+        respond(cx, waiters, &Err(refusal));
     }
 }
 
@@ -231,6 +224,6 @@ fn is_temporary(refusal: &Refusal) -> bool {
     matches!(refusal.code(), Code::Overloaded | Code::Storage | Code::ClockSkew | Code::Timeout)
 }
 
-fn respond(waiters: Vec<Ticket>, result: &Result<(), Refusal>, out: &mut Vec<Effect>) {
-    out.extend(waiters.into_iter().map(|ticket| Effect::Respond { ticket, result: result.clone() }));
+fn respond(cx: &mut Context<'_>, waiters: Vec<Ticket>, result: &Result<(), Refusal>) {
+    cx.emit_all(waiters.into_iter().map(|ticket| Effect::Respond { ticket, result: result.clone() }));
 }

@@ -18,7 +18,7 @@ use super::Manager;
 use crate::{
     allocation::{forwarding, granted},
     contract_entry::ContractEntry,
-    messages::Effect,
+    messages::{Context, Effect},
     own_orders::{OwnOrder, Stage},
     pending_releases::{Notify, ReleaseSubject},
     record::{ContractRecord, End, HoldRecord, KeyRecord, OrderName, RenewalRecord},
@@ -67,23 +67,25 @@ impl Manager {
     /// Starts the manager. Each live contract gets one fresh lease for its other party to respond and its peering to
     /// reopen.
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         self.started = now;
         for id in self.contracts.restored() {
-            self.restore_contract(now, id, out);
+            self.restore_contract(cx, id);
         }
         let names: Vec<OrderName> = self.holds.iter().map(|(name, _)| *name).collect();
         for name in names {
-            self.restore_hold(now, name, out);
+            self.restore_hold(cx, name);
         }
-        self.restore_links(now, out);
+        self.restore_links(cx);
         // Ends everything that expired while the node was down.
-        self.wake(now, out);
+        self.wake(now, cx.out);
     }
 
-    fn restore_contract(&mut self, now: Time, id: ContractId, out: &mut Vec<Effect>) {
+    fn restore_contract(&mut self, cx: &mut Context<'_>, id: ContractId) {
+        let now = cx.now;
         if let Some(end) = self.contracts.get(&id).and_then(|entry| entry.record.end) {
             if end.untold {
-                self.resume_release(now, &id, end, out);
+                self.resume_release(cx, &id, end);
             }
             return;
         }
@@ -125,41 +127,41 @@ impl Manager {
             return;
         }
         if ends <= now {
-            return self.close_contract(now, id, EndReason::Expired, Notify::Yes, out);
+            return self.close_contract(cx, id, EndReason::Expired, Notify::Yes);
         }
-        out.push(Effect::Network(router));
+        cx.emit(Effect::Network(router));
         match side {
             Side::Provider => {
-                out.push(Effect::Rear(ToRear::Bind { allocation: bought.allocation, contract: id }));
-                out.push(Effect::Vfabric(ToVfabric::Restored { contract: id, customer: name.buyer }));
+                cx.emit(Effect::Rear(ToRear::Bind { allocation: bought.allocation, contract: id }));
+                cx.emit(Effect::Vfabric(ToVfabric::Restored { contract: id, customer: name.buyer }));
             }
-            Side::Consumer => out.push(Effect::Rear(ToRear::Restored { key: name.key, contract: bought })),
+            Side::Consumer => cx.emit(Effect::Rear(ToRear::Restored { key: name.key, contract: bought })),
         }
     }
 
     /// Resumes the RELEASE of a contract that has ended.
-    fn resume_release(&mut self, now: Time, id: &ContractId, end: End, out: &mut Vec<Effect>) {
+    fn resume_release(&mut self, cx: &mut Context<'_>, id: &ContractId, end: End) {
         let Some(entry) = self.contracts.get(id) else { return };
         let (name, peer) = (entry.name(), entry.record.peer.clone());
         let term = entry.away.map(|_| entry.ends());
         if let Some(link) = entry.record.link.filter(|_| entry.record.side == Side::Consumer)
             && let Some(front) = self.contracts.get(&link.other).map(ContractEntry::name)
         {
-            self.restore_ending(now, front, BackOrder::restored(name.key, &link, false));
+            self.restore_ending(cx.now, front, BackOrder::restored(name.key, &link, false));
         }
-        self.start_release(now, name, peer, end.reason, end.awaited, ReleaseSubject::Contract(*id), out);
-        self.prolong_release(name, now + self.config.lease, term);
+        self.start_release(cx, name, peer, end.reason, end.awaited, ReleaseSubject::Contract(*id));
+        self.prolong_release(name, cx.now + self.config.lease, term);
     }
 
-    fn restore_hold(&mut self, now: Time, name: OrderName, out: &mut Vec<Effect>) {
+    fn restore_hold(&mut self, cx: &mut Context<'_>, name: OrderName) {
         let Some(hold) = self.holds.get(&name).filter(|_| !planted::is(Bug::ForgetHolds)) else { return };
         let (peer, lapses, side) = (hold.peer.clone(), hold.lapses, hold.side);
         match hold.end {
             Some(End { reason, untold: true, awaited, .. }) => {
                 if let Some(link) = hold.link.filter(|_| side == Side::Consumer) {
-                    self.restore_ending(now, link.other, BackOrder::restored(name.key, &link, false));
+                    self.restore_ending(cx.now, link.other, BackOrder::restored(name.key, &link, false));
                 }
-                return self.start_release(now, name, peer, reason, awaited, ReleaseSubject::Hold, out);
+                return self.start_release(cx, name, peer, reason, awaited, ReleaseSubject::Hold);
             }
             Some(_) => return,
             None if hold.purchased.is_some() => return,

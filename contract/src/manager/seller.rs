@@ -1,7 +1,7 @@
 //! The seller's side of RESERVE: requests capacity from REAR, and signs holds and contracts.
 
 use kernel::{
-    AllocationId, ContractId, FlavourId, NodeId, Span, Ticket, Time,
+    AllocationId, ContractId, FlavourId, NodeId, Span, Ticket,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -19,7 +19,7 @@ use crate::{
     allocation::{granted, node},
     config::MAX_DEADLINE,
     contract_entry::ContractEntry,
-    messages::Effect,
+    messages::{Context, Effect},
     pending_releases::Notify,
     record::{ContractRecord, HoldRecord, OrderName},
     refusals::{order_closed, refuse},
@@ -33,28 +33,27 @@ const RETURN_PAUSE: Span = Span::secs(1);
 
 impl Manager {
     /// Handles RESERVE.
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the request")]
     pub(crate) fn handle_reserve(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         caller: Caller,
         reserve: &Reserve,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let (order, abroad) = match self.admit(now, &from, &caller, reserve) {
             Ok(admitted) => admitted,
-            Err(refusal) => return refuse(ticket, refusal, out),
+            Err(refusal) => return refuse(cx, ticket, refusal),
         };
         let name = OrderName { buyer: from, key: order.key };
-        if !planted::is(Bug::ForgetRepeats) && self.handle_repeat(now, ticket, &name, reserve, out) {
+        if !planted::is(Bug::ForgetRepeats) && self.handle_repeat(cx, ticket, &name, reserve) {
             return;
         }
         let within = self.within_limits(now, &caller, order);
         if let Err(refusal) = within.and_then(|()| self.count_promise(now, &from, &caller)) {
-            return refuse(ticket, refusal, out);
+            return refuse(cx, ticket, refusal);
         }
         let (allocation, flavour, partition) = (node(&name), order.flavour, order.partition);
         let deadline = reserve.deadline.min(MAX_DEADLINE);
@@ -76,14 +75,14 @@ impl Manager {
         let phase = Phase::Requested(Box::new(pending));
         self.sales.add_pending(name, Sale { order, allocation, phase, relay: None });
         if resolving {
-            out.push(Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, partition, caller }));
+            cx.emit(Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, partition, caller }));
         } else {
-            self.request_capacity(now, &name, flavour, out);
+            self.request_capacity(cx, &name, flavour);
         }
     }
 
     /// Requests the ordered capacity from REAR. `flavour` is the flavour's id on this node.
-    pub(crate) fn request_capacity(&mut self, now: Time, name: &OrderName, flavour: FlavourId, out: &mut Vec<Effect>) {
+    pub(crate) fn request_capacity(&mut self, cx: &mut Context<'_>, name: &OrderName, flavour: FlavourId) {
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get(name) else { return };
         let Some(order) = pending.order.claimed() else { return };
         let (partition, ceiling, allocation) = (order.partition, order.ceiling, granted(order));
@@ -91,99 +90,97 @@ impl Manager {
         let (trace, buyer) = (pending.trace, name.buyer);
         if let Some(earlier) = self.sales.set_allocation(name, allocation) {
             // The buyer has lost contact through its earlier contract, and comes back by another path.
-            return self.replace_sale(now, name, earlier, out);
+            return self.replace_sale(cx, name, earlier);
         }
-        out.push(Effect::StepDone(trace, Action::ContractDrawn));
-        out.push(Effect::Rear(ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, returns, trace }));
+        cx.emit(Effect::StepDone(trace, Action::ContractDrawn));
+        cx.emit(Effect::Rear(ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, returns, trace }));
     }
 
     /// Ends the earlier sale of an allocation. The buyer has to repeat its new order, since two sales never share an allocation.
-    fn replace_sale(&mut self, now: Time, name: &OrderName, earlier: OrderName, out: &mut Vec<Effect>) {
+    fn replace_sale(&mut self, cx: &mut Context<'_>, name: &OrderName, earlier: OrderName) {
         if self.sales.get(&earlier).is_some_and(|sale| matches!(sale.phase, Phase::Live(_))) {
-            self.end_sale(now, earlier, EndReason::Lost, Notify::Yes, None, out);
+            self.end_sale(cx, earlier, EndReason::Lost, Notify::Yes, None);
         }
         let Some(allocation) = self.sales.get(name).map(|sale| sale.allocation) else { return };
         let refusal = Refusal::new(Code::Overloaded, "the buyer's earlier contract for the same data is still ending");
-        self.denied(now, allocation, refusal.retry_after(RETURN_PAUSE), out);
+        self.denied(cx, allocation, refusal.retry_after(RETURN_PAUSE));
     }
 
     /// Handles REAR's grant: signs a hold or a contract, and responds.
-    pub(crate) fn granted(&mut self, now: Time, allocation: AllocationId, price: Rate, out: &mut Vec<Effect>) {
+    pub(crate) fn granted(&mut self, cx: &mut Context<'_>, allocation: AllocationId, price: Rate) {
         let Some(name) = self.sales.of_allocation(&allocation) else {
             // Nobody waits for it any more.
-            return out.push(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released }));
+            return cx.emit(Effect::Rear(ToRear::Close { allocation, reason: EndReason::Released }));
         };
         let Some(pending) = self.sales.get_mut(&name).and_then(Sale::take_request) else { return };
         let PendingReserve { order: signed, abroad, waiters, trace, early_release, .. } = pending;
         let (Some(order), None) = (signed.claimed().cloned(), &early_release) else {
             let (reason, released) = early_release.unwrap_or((EndReason::Released, Waiters::default()));
-            return self.return_grant(now, name, reason, waiters, released, out);
+            return self.return_grant(cx, name, reason, waiters, released);
         };
-        if check_age(now, &order).is_err() || self.credentials.is_none() {
-            return self.return_grant(now, name, EndReason::Expired, waiters, Waiters::default(), out);
+        if check_age(cx.now, &order).is_err() || self.credentials.is_none() {
+            return self.return_grant(cx, name, EndReason::Expired, waiters, Waiters::default());
         }
         let answer = match order.mode {
             Mode::Direct => {
                 let draft = ContractDraft { signed, order, held: None, abroad };
-                self.sign_contract(now, name, draft, price, trace, out)
+                self.sign_contract(cx, name, draft, price, trace)
             }
             Mode::Hold => {
                 let purchase_within = self.config.purchase_within;
                 let (term, extensions) = (order.term.min(self.config.max_term), Extensions::new());
-                let reserved = Reserved { order: signed, price, term, purchase_within, at: now, extensions };
-                Some(self.sign_hold(now, name, reserved, abroad, out))
+                let reserved = Reserved { order: signed, price, term, purchase_within, at: cx.now, extensions };
+                Some(self.sign_hold(cx, name, reserved, abroad))
             }
         };
         match answer {
-            Some(answer) => waiters.respond_all(&answer, out),
-            None => self.return_grant(now, name, EndReason::Released, waiters, Waiters::default(), out),
+            Some(answer) => waiters.respond_all(cx, &answer),
+            None => self.return_grant(cx, name, EndReason::Released, waiters, Waiters::default()),
         }
     }
 
     /// Returns capacity that nobody wants any more. `waiters` wait for the grant, `released` for its end.
     fn return_grant(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         reason: EndReason,
         waiters: Waiters,
         released: Waiters,
-        out: &mut Vec<Effect>,
     ) {
-        waiters.refuse(order_closed(&name, reason), out);
-        self.return_capacity(now, name, reason, out);
+        waiters.refuse(cx, order_closed(&name, reason));
+        self.return_capacity(cx, name, reason);
         if let Some(sale) = self.sales.get_mut(&name) {
             sale.phase = Phase::Ending(released);
         }
     }
 
     /// Refuses an order that REAR can't reserve capacity for, or whose flavour Discovery can't resolve.
-    pub(crate) fn denied(&mut self, now: Time, allocation: AllocationId, refusal: Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn denied(&mut self, cx: &mut Context<'_>, allocation: AllocationId, refusal: Refusal) {
         let Some(name) = self.sales.of_allocation(&allocation) else { return };
         let Some(pending) = self.sales.get_mut(&name).and_then(Sale::take_request) else { return };
         let Some(sale) = self.sales.remove(&name) else { return };
-        self.report_vacated(&name, out);
-        let (until, most) = (now + pending.deadline.times(2), self.config.max_refusals_per_buyer);
+        self.report_vacated(cx, &name);
+        let (until, most) = (cx.now + pending.deadline.times(2), self.config.max_refusals_per_buyer);
         if let Some((reason, released)) = pending.early_release {
             self.keys.release(name, reason, until, most);
-            released.respond_all(&Response::Released, out);
+            released.respond_all(cx, &Response::Released);
         } else if refusal.code() != Code::Overloaded {
             self.keys.refuse(name, sale.order, refusal.clone(), until, most);
         }
-        pending.waiters.refuse(refusal, out);
+        pending.waiters.refuse(cx, refusal);
     }
 
     /// Signs and stores a hold.
     pub(crate) fn sign_hold(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         reserved: Reserved,
         abroad: bool,
-        out: &mut Vec<Effect>,
     ) -> Response {
         let hold = HoldRecord {
-            lapses: now + reserved.purchase_within,
+            lapses: cx.now + reserved.purchase_within,
             reserved: Signed::new(reserved, &self.signer),
             side: Side::Provider,
             peer: Party { node: name.buyer, addresses: Vec::new() },
@@ -195,7 +192,7 @@ impl Manager {
         };
         self.expiries.set(Expiry::Hold(name), hold.lapses);
         let answer = Response::Reserved(hold.reserved.clone());
-        out.push(Effect::Keep(self.holds.add(name, hold)));
+        cx.emit(Effect::Keep(self.holds.add(name, hold)));
         if let Some(sale) = self.sales.get_mut(&name) {
             sale.phase = Phase::Held;
         }
@@ -205,13 +202,13 @@ impl Manager {
     /// Signs a contract over this node's own capacity.
     pub(crate) fn sign_contract(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         draft: ContractDraft,
         price: Rate,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Option<Response> {
+        let now = cx.now;
         let ContractDraft { signed, order, held, abroad } = draft;
         let tunnel_key = tunnel::offered(&self.signer, &order.key);
         let contract = Contract {
@@ -241,28 +238,28 @@ impl Manager {
         let sale = self.sales.get_mut(&name)?;
         sale.phase = Phase::Live(id);
         let allocation = sale.allocation;
-        out.push(Effect::Keep(entry.row()));
-        out.push(Effect::Rear(ToRear::Bind { allocation, contract: id }));
-        self.report_contract(&name, id, out);
-        out.push(Effect::StepDone(trace, Action::ContractAnswered));
-        out.push(Effect::Network(entry.deploy_router(trace)));
+        cx.emit(Effect::Keep(entry.row()));
+        cx.emit(Effect::Rear(ToRear::Bind { allocation, contract: id }));
+        self.report_contract(cx, &name, id);
+        cx.emit(Effect::StepDone(trace, Action::ContractAnswered));
+        cx.emit(Effect::Network(entry.deploy_router(trace)));
         let answer = Response::Contract(entry.record.contract.clone());
         self.start_contract(entry, now, activate_by, now);
-        out.push(Effect::Changed { contract: id });
+        cx.emit(Effect::Changed { contract: id });
         Some(answer)
     }
 
     /// Tells Federation that an order has become a contract; Federation counts the partners' use of their quotas.
-    pub(crate) fn report_contract(&self, name: &OrderName, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn report_contract(&self, cx: &mut Context<'_>, name: &OrderName, contract: ContractId) {
         if self.role == Role::Supernode {
-            out.push(Effect::Federation(ToFederation::ContractMade { order: node(name), contract }));
+            cx.emit(Effect::Federation(ToFederation::ContractMade { order: node(name), contract }));
         }
     }
 
     /// Tells Federation that nothing is left of an order.
-    pub(crate) fn report_vacated(&self, name: &OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn report_vacated(&self, cx: &mut Context<'_>, name: &OrderName) {
         if self.role == Role::Supernode {
-            out.push(Effect::Federation(ToFederation::ReturnQuota { order: node(name) }));
+            cx.emit(Effect::Federation(ToFederation::ReturnQuota { order: node(name) }));
         }
     }
 

@@ -22,7 +22,7 @@ use crate::{
     endpoints::Group as Endpoints,
     fan_out::{FanOut, ListQuery, ResultReceiver, Waiter},
     index::{Offer, OfferKey, OfferScope},
-    messages::{Effect, LocalCaller},
+    messages::{Context, Effect, LocalCaller},
     view::PartnerQueryCounts,
     visibility::Viewer,
 };
@@ -161,7 +161,8 @@ impl Manager {
     }
 
     /// Checks the outlines that are due, and sends the digests that are due.
-    pub(super) fn send_digests(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn send_digests(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         while let Some((rules, viewer)) = self.digests.due_check(now) {
             let content = self.outline(now, viewer);
             self.digests.store_check(now, &rules, self.visibility.home_domain().clone(), content);
@@ -172,7 +173,7 @@ impl Manager {
             let Some((to, digest)) = self.digests.next(now, &pace, request_id) else { break };
             // Without a response within the usual timeout, the digest is sent again.
             let (request, deadline) = (Request::CapacityDigest(digest), self.config.list_deadline);
-            out.push(Effect::SendRequest { request_id, to, request, deadline, trace: Trace::None });
+            cx.emit(Effect::SendRequest { request_id, to, request, deadline, trace: Trace::None });
         }
     }
 
@@ -265,27 +266,22 @@ impl Manager {
     }
 
     /// Skips partners for a query. Drops their candidates that would match, as after a complete response without them.
-    pub(super) fn skip_partners(
-        &mut self,
-        now: Time,
-        query: &ListQuery,
-        skipped: &SkippedPartners,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn skip_partners(&mut self, cx: &mut Context<'_>, query: &ListQuery, skipped: &SkippedPartners) {
         self.partner_queries.saved += skipped.domains.len() as u64;
         for node in &skipped.supernodes {
-            let Some(at) = self.digests.of(now, node).map(|received| received.at) else { continue };
+            let Some(at) = self.digests.of(cx.now, node).map(|received| received.at) else { continue };
             let Some(Realm::Partner(domain)) = self.endpoints.get(node).map(|endpoint| endpoint.realm) else {
                 continue;
             };
-            self.prune_excluded(node, self.query_for(query, Endpoints::Partner(domain)), at, out);
+            self.prune_excluded(cx, node, self.query_for(query, Endpoints::Partner(domain)), at);
         }
     }
 
     /// Queries the skipped partners after all, if the fan-out has found nothing for one of its callers. Digests are at
     /// least some milliseconds old, and minutes old if one was lost: they determine the order of queries, never the
     /// final result.
-    pub(super) fn query_skipped(&mut self, now: Time, id: u64, out: &mut Vec<Effect>) {
+    pub(super) fn query_skipped(&mut self, cx: &mut Context<'_>, id: u64) {
+        let now = cx.now;
         let finds_nothing = |fan_out: &FanOut| {
             !fan_out.skipped_partners.is_empty() && now < fan_out.deadline && self.lacks_candidates(now, fan_out)
         };
@@ -298,14 +294,14 @@ impl Manager {
         fan_out.trusts_digests = false;
         if asked.is_empty() {
             let here = fan_out.waiters().filter(|waiter| matches!(waiter.receiver, ResultReceiver::Here(_)));
-            out.extend(here.map(|waiter| Effect::StepDone(waiter.trace, Action::ListSent)));
+            cx.emit_all(here.map(|waiter| Effect::StepDone(waiter.trace, Action::ListSent)));
         }
         for domain in skipped {
             let group = Endpoints::Partner(domain);
             let Some(party) = self.endpoints.best(group, &asked, &mut self.rng) else { continue };
             self.partner_queries.saved = self.partner_queries.saved.saturating_sub(1);
             self.partner_queries.after_all += 1;
-            self.send_list(now, id, party, group, None, trace, out);
+            self.send_list(cx, id, party, group, None, trace);
         }
     }
 

@@ -19,7 +19,7 @@ use crate::{
     endpoints::Group,
     feeds::{Feed, Item, Kind, Pace, VisibleItem},
     index::{Offer, OfferKey, OfferScope, ScanBudget},
-    messages::Effect,
+    messages::{Context, Effect},
     subscriptions::CATALOGUES,
     visibility::Viewer,
 };
@@ -72,10 +72,10 @@ impl Manager {
     }
 
     /// A node was removed: drops the offers that it has sent.
-    pub(super) fn node_removed(&mut self, now: Time, node: &NodeId, out: &mut Vec<Effect>) {
-        self.node_disconnected(now, node);
+    pub(super) fn node_removed(&mut self, cx: &mut Context<'_>, node: &NodeId) {
+        self.node_disconnected(cx.now, node);
         let offers = self.feed_state.inbox.forget(node);
-        self.drop_received(now, node, offers, out);
+        self.drop_received(cx, node, offers);
     }
 
     /// Returns whether this is a plain node that reaches no supernode: it then publishes its offers at the domain's
@@ -276,7 +276,8 @@ impl Manager {
     }
 
     /// Sends all messages that are due.
-    pub(super) fn send_due(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn send_due(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         if self.feed_state.publishing.due().is_some_and(|at| at <= now) {
             let renewals = self.feed_state.publishing.renewals(now);
             self.feed_state.feeds.mark_changed(now + self.config.feed_every, |feed| match feed.kind {
@@ -302,7 +303,7 @@ impl Manager {
                 let request_id = self.next_request_id();
                 feed.sent(request_id);
                 let (to, deadline) = (feed.to.clone(), self.config.feed_deadline);
-                out.push(Effect::SendRequest { request_id, to, request, deadline, trace: Trace::None });
+                cx.emit(Effect::SendRequest { request_id, to, request, deadline, trace: Trace::None });
             }
             self.feed_state.feeds.put(feed);
         }
@@ -316,7 +317,7 @@ impl Manager {
                 break;
             };
             let deadline = self.config.feed_deadline;
-            out.push(Effect::SendRequest {
+            cx.emit(Effect::SendRequest {
                 request_id,
                 to,
                 request: Request::Subscribe(message),
@@ -360,11 +361,10 @@ impl Manager {
     /// those.
     pub(super) fn handle_feed_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request_id: OutgoingRequestId,
         from: &NodeId,
         answer: &Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) -> bool {
         if let Some(node) = self.feed_state.feeds.receiver_of(&request_id) {
             let next = match answer {
@@ -373,7 +373,7 @@ impl Manager {
             };
             let pace = self.pace();
             if let Some(mut feed) = self.feed_state.feeds.take(&node) {
-                feed.answered(now, next, &pace);
+                feed.answered(cx.now, next, &pace);
                 let is_lost = matches!(feed.kind, Kind::Subscriber { .. }) && feed.failures() >= MAX_FAILURES;
                 if !is_lost {
                     self.feed_state.feeds.put(feed);
@@ -381,15 +381,15 @@ impl Manager {
             }
             return true;
         }
-        if self.handle_digest_response(now, &request_id, answer) {
+        if self.handle_digest_response(cx.now, &request_id, answer) {
             return true;
         }
         let Some(node) = self.feed_state.subscriptions.node_of(&request_id) else { return false };
         let taken = match answer {
-            Ok(Response::Snapshot(snapshot)) if node == *from => self.take_snapshot(now, &node, snapshot.clone(), out),
+            Ok(Response::Snapshot(snapshot)) if node == *from => self.take_snapshot(cx, &node, snapshot.clone()),
             Ok(_) | Err(_) => false,
         };
-        self.feed_state.subscriptions.answered(now, &node, taken, self.config.subscribe_within);
+        self.feed_state.subscriptions.answered(cx.now, &node, taken, self.config.subscribe_within);
         true
     }
 }

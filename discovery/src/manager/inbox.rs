@@ -16,7 +16,7 @@ use crate::{
     config::Config,
     inbox::{MessageOrder, ReceivedOffer},
     index::{OfferKey, Reception},
-    messages::Effect,
+    messages::{Context, Effect},
     offer_checks::OfferSource,
 };
 
@@ -56,34 +56,32 @@ impl Manager {
     /// Responds to a message about offers or to a subscription.
     pub(super) fn respond_to_offer_message(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         caller: Caller,
         request: Request,
-        out: &mut Vec<Effect>,
     ) {
-        let answer = self.handle_offer_message(now, from, caller, request, out).unwrap_or_else(Response::from);
-        out.push(Effect::Reply { ticket, answer });
+        let answer = self.handle_offer_message(cx, from, caller, request).unwrap_or_else(Response::from);
+        cx.emit(Effect::Reply { ticket, answer });
     }
 
     fn handle_offer_message(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         from: NodeId,
         caller: Caller,
         request: Request,
-        out: &mut Vec<Effect>,
     ) -> Result<Response, Refusal> {
         if !matches!(caller, Caller::Member(_)) {
             let weight = if matches!(request, Request::Subscribe(_)) { SUBSCRIBES } else { 1 };
             let most = self.config.told_per_minute;
-            let taken = self.feed_state.messages.check(now, &from, weight, most);
+            let taken = self.feed_state.messages.check(cx.now, &from, weight, most);
             taken.map_err(|after| Config::too_many_messages(most, after))?;
         }
         let message = match request {
-            Request::CapacityDigest(digest) => return self.receive_digest(now, from, &caller, digest),
-            Request::Subscribe(subscription) => return self.accept_subscription(now, from, caller, &subscription),
+            Request::CapacityDigest(digest) => return self.receive_digest(cx.now, from, &caller, digest),
+            Request::Subscribe(subscription) => return self.accept_subscription(cx.now, from, caller, &subscription),
             Request::Advertise(message) => message.into(),
             Request::Refresh(message) => message.into(),
             Request::Withdraw(message) => message.into(),
@@ -95,7 +93,7 @@ impl Manager {
         if !self.feed_state.inbox.accepts_sender(&from, SENDERS) {
             return Err(Refusal::new(Code::Overloaded, format!("{SENDERS} nodes already send their offers here")));
         }
-        let next = self.process(now, from, role, message, out);
+        let next = self.process(cx, from, role, message);
         Ok(Response::Taken(FeedAck { next }))
     }
 
@@ -120,64 +118,51 @@ impl Manager {
     }
 
     /// Handles the response to one of this node's subscriptions; returns whether it started a feed.
-    pub(super) fn take_snapshot(
-        &mut self,
-        now: Time,
-        from: &NodeId,
-        snapshot: Advertise,
-        out: &mut Vec<Effect>,
-    ) -> bool {
+    pub(super) fn take_snapshot(&mut self, cx: &mut Context<'_>, from: &NodeId, snapshot: Advertise) -> bool {
         let role = self.sender_role(from, &Caller::Stranger);
         let Some(role) = role.filter(|_| self.feed_state.inbox.accepts_sender(from, SENDERS)) else { return false };
-        self.process(now, *from, role, snapshot.into(), out) > 0
+        self.process(cx, *from, role, snapshot.into()) > 0
     }
 
     /// Processes a message if it is the expected one, and returns the number of the next expected one.
-    fn process(&mut self, now: Time, from: NodeId, role: SenderRole, message: Message, out: &mut Vec<Effect>) -> u64 {
+    fn process(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, message: Message) -> u64 {
         let Message { feed, number, offers, withdrawn, kind } = message;
         let order = self.feed_state.inbox.classify(from, feed, number, matches!(kind, MessageKind::Advertise { .. }));
         match order {
             MessageOrder::Due => {
-                self.take_offers(now, from, role, offers, out);
+                self.take_offers(cx, from, role, offers);
                 match kind {
                     MessageKind::Advertise { more: true } => {}
-                    MessageKind::Advertise { more: false } => self.complete_snapshot(now, from, role, out),
-                    MessageKind::Refresh => self.prolong(now, from, role),
-                    MessageKind::Withdraw => self.withdraw(now, from, role, &withdrawn, out),
+                    MessageKind::Advertise { more: false } => self.complete_snapshot(cx, from, role),
+                    MessageKind::Refresh => self.prolong(cx.now, from, role),
+                    MessageKind::Withdraw => self.withdraw(cx, from, role, &withdrawn),
                 }
                 self.feed_state.inbox.taken(&from);
             }
             MessageOrder::Repeated => {}
-            MessageOrder::Gap => self.feed_state.subscriptions.gap(now, &from, self.config.feed_every),
+            MessageOrder::Gap => self.feed_state.subscriptions.gap(cx.now, &from, self.config.feed_every),
         }
         self.feed_state.inbox.next(&from, feed)
     }
 
-    fn take_offers(
-        &mut self,
-        now: Time,
-        from: NodeId,
-        role: SenderRole,
-        offers: Vec<FeedOffer>,
-        out: &mut Vec<Effect>,
-    ) {
+    fn take_offers(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, offers: Vec<FeedOffer>) {
         let mut rejected: Vec<(Option<Flavour>, String)> = Vec::new();
         let mut stored_keys = Vec::new();
         for offer in offers {
             match (role, offer) {
                 (SenderRole::Owner(source), FeedOffer::Direct(flavour)) => {
                     match self.rejection_reason(&flavour, &from, source) {
-                        None => self.take_candidate(now, from, *flavour, self.max_offers_of(source), out),
+                        None => self.take_candidate(cx, from, *flavour, self.max_offers_of(source)),
                         Some(why) => rejected.push((Some(*flavour), why)),
                     }
                 }
                 (SenderRole::Catalogue, FeedOffer::Signed(signed)) if !self.is_usable(&signed) => {}
-                (SenderRole::Catalogue, FeedOffer::Signed(signed)) => match self.open_signed(now, &signed) {
-                    Ok(flavour) => self.take_candidate(now, from, flavour, self.config.feed_offers, out),
+                (SenderRole::Catalogue, FeedOffer::Signed(signed)) => match self.open_signed(cx.now, &signed) {
+                    Ok(flavour) => self.take_candidate(cx, from, flavour, self.config.feed_offers),
                     Err(why) => rejected.push((signed.claimed().map(|claimed| claimed.flavour.clone()), why)),
                 },
                 (SenderRole::Publisher(domain), FeedOffer::Signed(signed)) => {
-                    match self.feed_state.catalogue.put(now, &from, &domain, *signed, &self.config) {
+                    match self.feed_state.catalogue.put(cx.now, &from, &domain, *signed, &self.config) {
                         Ok(stored_key) => {
                             self.feed_state.inbox.add_offer(&from, (Some(stored_key.0), stored_key.1));
                             stored_keys.push(stored_key);
@@ -196,16 +181,16 @@ impl Manager {
                 }
             }
         }
-        self.reject_offers(now, from, rejected, false, out);
-        self.catalogue_changed(now, &stored_keys);
+        self.reject_offers(cx, from, rejected, false);
+        self.catalogue_changed(cx.now, &stored_keys);
     }
 
-    fn take_candidate(&mut self, now: Time, from: NodeId, flavour: Flavour, most: usize, out: &mut Vec<Effect>) {
+    fn take_candidate(&mut self, cx: &mut Context<'_>, from: NodeId, flavour: Flavour, most: usize) {
         let key = (flavour.provider.node, flavour.id);
         if !self.feed_state.inbox.has_capacity(&from, &(None, key), most) {
             return;
         }
-        self.store_candidate(now, from, flavour, out);
+        self.store_candidate(cx, from, flavour);
         if self.is_via(&key, &from) {
             self.feed_state.inbox.add_offer(&from, (None, key));
         }
@@ -220,14 +205,14 @@ impl Manager {
     }
 
     /// Completes a snapshot: drops the sender's earlier offers that are not in it.
-    fn complete_snapshot(&mut self, now: Time, from: NodeId, role: SenderRole, out: &mut Vec<Effect>) {
+    fn complete_snapshot(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole) {
         let mut gone: BTreeSet<ReceivedOffer> = self.feed_state.inbox.finish_snapshot(&from).into_iter().collect();
         if matches!(role, SenderRole::Owner(_)) {
             // The sender may also have sent offers before this node's restart, or in a response to a query.
             let received: BTreeSet<ReceivedOffer> = self.feed_state.inbox.all(&from).copied().collect();
             gone.extend(self.index.of_provider(&from).map(|key| (None, key)).filter(|offer| !received.contains(offer)));
         }
-        self.drop_received(now, &from, gone, out);
+        self.drop_received(cx, &from, gone);
     }
 
     /// Extends all offers that a sender has confirmed: each expires after its full lifetime from now.
@@ -269,7 +254,7 @@ impl Manager {
         self.stored_candidates.received(now, key, epoch, &reception, self.config.save_every);
     }
 
-    fn withdraw(&mut self, now: Time, from: NodeId, role: SenderRole, withdrawn: &[Withdrawn], out: &mut Vec<Effect>) {
+    fn withdraw(&mut self, cx: &mut Context<'_>, from: NodeId, role: SenderRole, withdrawn: &[Withdrawn]) {
         let gone: Vec<ReceivedOffer> = match role {
             SenderRole::Owner(_) => {
                 let received = |id: FlavourId| {
@@ -289,16 +274,15 @@ impl Manager {
                 self.feed_state.inbox.all(&from).filter(|(_, (_, id))| names.contains(id)).copied().collect()
             }
         };
-        self.drop_received(now, &from, gone, out);
+        self.drop_received(cx, &from, gone);
     }
 
     /// Drops a sender's offers, unless another node has reported them since.
     pub(super) fn drop_received(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         from: &NodeId,
         received: impl IntoIterator<Item = ReceivedOffer>,
-        out: &mut Vec<Effect>,
     ) {
         let (mut candidates, mut stored_keys) = (Vec::new(), Vec::new());
         for (viewer, key) in received {
@@ -314,8 +298,8 @@ impl Manager {
                 None => {}
             }
         }
-        self.drop_all(candidates, out);
-        self.catalogue_changed(now, &stored_keys);
+        self.drop_all(cx, candidates);
+        self.catalogue_changed(cx.now, &stored_keys);
     }
 
     fn is_via(&self, key: &OfferKey, from: &NodeId) -> bool {

@@ -20,7 +20,7 @@ use crate::{
     config::Config,
     fan_out::{ListQuery, Outcome, QueryRoute, ResultReceiver, Waiter},
     index::{OfferScope, words_of},
-    messages::Effect,
+    messages::{Context, Effect},
     visibility::Viewer,
 };
 
@@ -29,47 +29,45 @@ const WORDS: usize = 256;
 
 impl Manager {
     /// Answers a LIST_FLAVOURS, or lets it wait for responses of other nodes.
-    #[allow(clippy::too_many_arguments, reason = "a query has this many parts")]
     pub(super) fn handle_list(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         caller: Caller,
         list: List,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
-        let refuse = |refusal: Refusal, out: &mut Vec<Effect>| {
-            out.push(Effect::Reply { ticket, answer: Response::Refused(refusal) });
+        let refuse = |refusal: Refusal, cx: &mut Context<'_>| {
+            cx.emit(Effect::Reply { ticket, answer: Response::Refused(refusal) });
         };
-        if let Err(refusal) = self.check_limits(now, from, &caller, &list.selector) {
-            return refuse(refusal, out);
+        if let Err(refusal) = self.check_limits(cx.now, from, &caller, &list.selector) {
+            return refuse(refusal, cx);
         }
         if self.visibility.role() == Role::Catalogue {
-            return self.answer_from_catalogue(now, ticket, &caller, &list, trace, out);
+            return self.answer_from_catalogue(cx, ticket, &caller, &list, trace);
         }
         let viewer = match caller {
             Caller::Member(_) => Viewer::Member,
             Caller::Partner { domain, on: true } if self.visibility.is_supernode() => Viewer::Partner(domain),
             Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => {
-                return refuse(Code::NotAMember.into(), out);
+                return refuse(Code::NotAMember.into(), cx);
             }
         };
-        match self.queries.known(now, &list.query, &from, ticket, trace) {
+        match self.queries.known(cx.now, &list.query, &from, ticket, trace) {
             QueryLookup::Looped if planted::is(Bug::IgnoreLoop) => {
-                self.answer_or_forward(now, ticket, from, viewer, list, trace, out)
+                self.answer_or_forward(cx, ticket, from, viewer, list, trace)
             }
-            QueryLookup::Looped => refuse(answering::looped(&list.query), out),
+            QueryLookup::Looped => refuse(answering::looped(&list.query), cx),
             QueryLookup::Pending => {}
             QueryLookup::Answered(listed) => {
-                out.push(Effect::StepDone(trace, Action::OffersLookedUp));
-                answer(ticket, trace, &listed, out);
+                cx.emit(Effect::StepDone(trace, Action::OffersLookedUp));
+                answer(cx, ticket, trace, &listed);
             }
             QueryLookup::New if list.trail.contains(&answering::trail_mark(&list.query, &self.me)) => {
-                refuse(answering::looped(&list.query), out);
+                refuse(answering::looped(&list.query), cx);
             }
-            QueryLookup::New => self.answer_or_forward(now, ticket, from, viewer, list, trace, out),
+            QueryLookup::New => self.answer_or_forward(cx, ticket, from, viewer, list, trace),
         }
     }
 
@@ -83,50 +81,42 @@ impl Manager {
         has_few_words(selector, WORDS)
     }
 
-    #[allow(clippy::too_many_arguments, reason = "a query has this many parts")]
     fn answer_or_forward(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         viewer: Viewer,
         list: List,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
-        out.push(Effect::StepDone(trace, Action::OffersLookedUp));
+        cx.emit(Effect::StepDone(trace, Action::OffersLookedUp));
         let most = self.max_offers(&list);
-        let own = self.visible_matches(now, viewer, from, &list, &[OfferScope::Own]);
+        let own = self.visible_matches(cx.now, viewer, from, &list, &[OfferScope::Own]);
         let needs_more = self.visibility.is_supernode() && list.scope != Scope::Own && own.0.len() < most;
         let pending = Pending { from, viewer, list, tickets: vec![(ticket, trace)] };
         if !needs_more {
-            return self.respond(now, pending, own, None, out);
+            return self.respond(cx, pending, own, None);
         }
-        out.push(Effect::StepDone(trace, Action::AdvertisedLookedUp));
-        let matches = self.visible_matches(now, viewer, from, &pending.list, scopes(&pending.list));
+        cx.emit(Effect::StepDone(trace, Action::AdvertisedLookedUp));
+        let matches = self.visible_matches(cx.now, viewer, from, &pending.list, scopes(&pending.list));
         let foreign = self.index.count(OfferScope::Foreign);
-        if matches.0.len() < most && self.forward_query(now, matches.0.len(), &pending, trace, out) {
+        if matches.0.len() < most && self.forward_query(cx, matches.0.len(), &pending, trace) {
             return;
         }
         // Candidates that the partners' digests rule out may have been dropped from the result.
         let is_stale = self.index.count(OfferScope::Foreign) < foreign;
         let matches = if is_stale {
-            self.visible_matches(now, viewer, from, &pending.list, scopes(&pending.list))
+            self.visible_matches(cx.now, viewer, from, &pending.list, scopes(&pending.list))
         } else {
             matches
         };
-        self.respond(now, pending, matches, None, out);
+        self.respond(cx, pending, matches, None);
     }
 
     /// Forwards a query to partners and catalogues; returns whether any node was queried.
-    fn forward_query(
-        &mut self,
-        now: Time,
-        found: usize,
-        pending: &Pending,
-        trace: Trace,
-        out: &mut Vec<Effect>,
-    ) -> bool {
+    fn forward_query(&mut self, cx: &mut Context<'_>, found: usize, pending: &Pending, trace: Trace) -> bool {
+        let now = cx.now;
         let Pending { viewer, list, .. } = pending;
         let margin = self.config.relay_margin;
         let may = list.scope == Scope::Partners
@@ -147,7 +137,7 @@ impl Manager {
             let waits = may_wait && !self.all_are_skipped(*viewer, &skipped);
             if to.is_empty() && !waits {
                 let lists = self.partner_queries;
-                self.skip_partners(now, &query, &skipped, out);
+                self.skip_partners(cx, &query, &skipped);
                 if skipped.is_empty() || !self.has_no_match(now, pending) {
                     return false;
                 }
@@ -159,44 +149,44 @@ impl Manager {
         if !self.queries.wait(list.query, until, pending.clone(), self.config.queries) {
             return false;
         }
-        out.push(Effect::StepDone(trace, Action::PartnersAsked));
+        cx.emit(Effect::StepDone(trace, Action::PartnersAsked));
         let (receiver, k) = (ResultReceiver::Query(list.query), self.max_offers(list));
         let selector = answering::for_provider(&list.selector);
         let waiter = Waiter { receiver, selector, ceiling: None, k, trace, found };
         let route = QueryRoute { query: list.query, trail: list.trail.clone(), trace };
         let deadline = list.deadline.minus(margin).min(self.config.list_deadline);
         let limit = u32::try_from(k).unwrap_or(list.limit);
-        self.ask_or_join(now, query, limit, waiter, Some(route), deadline, out);
+        self.ask_or_join(cx, query, limit, waiter, Some(route), deadline);
         true
     }
 
     /// Answers a query that waited for other nodes, from the current index.
-    pub(super) fn answer_query(&mut self, now: Time, query: &QueryId, outcome: Outcome, out: &mut Vec<Effect>) {
+    pub(super) fn answer_query(&mut self, cx: &mut Context<'_>, query: &QueryId, outcome: Outcome) {
         if let Some(pending) = self.queries.take(query) {
             for (_, trace) in &pending.tickets {
-                out.push(Effect::StepDone(*trace, Action::CandidatesPopulated));
+                cx.emit(Effect::StepDone(*trace, Action::CandidatesPopulated));
             }
-            let matches = self.visible_matches(now, pending.viewer, pending.from, &pending.list, scopes(&pending.list));
-            self.respond(now, pending, matches, Some(outcome), out);
+            let matches =
+                self.visible_matches(cx.now, pending.viewer, pending.from, &pending.list, scopes(&pending.list));
+            self.respond(cx, pending, matches, Some(outcome));
         }
     }
 
     fn respond(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         pending: Pending,
         (offers, more): (Vec<Arc<Flavour>>, bool),
         outcome: Option<Outcome>,
-        out: &mut Vec<Effect>,
     ) {
         let Pending { from, list, tickets, .. } = pending;
         let partial = more || outcome.is_some_and(|outcome| outcome.partial);
         let silent = outcome.map_or(0, |outcome| outcome.silent);
         let listed = ListResponse::new(offers, partial, silent);
         for (ticket, trace) in tickets {
-            answer(ticket, trace, &listed, out);
+            answer(cx, ticket, trace, &listed);
         }
-        let until = now + list.deadline.min(MAX_DEADLINE);
+        let until = cx.now + list.deadline.min(MAX_DEADLINE);
         self.queries.remember(list.query, from, until, listed, self.config.queries);
     }
 
@@ -237,9 +227,9 @@ const fn scopes(list: &List) -> &'static [OfferScope] {
     }
 }
 
-fn answer(ticket: Ticket, trace: Trace, listed: &ListResponse, out: &mut Vec<Effect>) {
-    out.push(Effect::StepDone(trace, Action::ListAnswered));
-    out.push(Effect::Reply { ticket, answer: listed.answer() });
+fn answer(cx: &mut Context<'_>, ticket: Ticket, trace: Trace, listed: &ListResponse) {
+    cx.emit(Effect::StepDone(trace, Action::ListAnswered));
+    cx.emit(Effect::Reply { ticket, answer: listed.answer() });
 }
 
 /// Checks the number of words in another domain's selector, since each is compared with each word of an offer.

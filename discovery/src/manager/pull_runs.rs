@@ -14,7 +14,7 @@ use crate::{
     answering,
     endpoints::Group,
     fan_out::ListQuery,
-    messages::{Effect, PullCommand},
+    messages::{Context, Effect, PullCommand},
     offer_checks::OfferSource,
     pulls::{Detail, Failure, Interval, Pull, PullId, Pulls, Run, SHORTEST, Terms},
     record,
@@ -28,52 +28,46 @@ impl Manager {
     }
 
     /// Creates, removes or runs a pull subscription for the operator.
-    pub(super) fn handle_pull_command(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        command: PullCommand,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn handle_pull_command(&mut self, cx: &mut Context<'_>, ticket: Ticket, command: PullCommand) {
         let missing = |id: PullId| Refusal::new(Code::NotFound, format!("subscription {} does not exist", id.0));
         let result = match command {
             PullCommand::Put(_) if !self.visibility.is_supernode() => {
                 let text = "only supernodes subscribe to partners: use a supernode of this domain";
                 Err(Refusal::new(Code::NotAMember, text))
             }
-            PullCommand::Put(pull) => self.subscribe_to(pull, out),
+            PullCommand::Put(pull) => self.subscribe_to(cx, pull),
             PullCommand::Remove(id) => match self.pull_runs.pulls.remove(id) {
                 Some(_) => {
-                    out.push(Effect::Keep(record::drop_pull(id)));
-                    self.respond_to_waiting(id, &Err(missing(id)), out);
+                    cx.emit(Effect::Keep(record::drop_pull(id)));
+                    self.respond_to_waiting(cx, id, &Err(missing(id)));
                     Ok(id)
                 }
                 None => Err(missing(id)),
             },
             PullCommand::Run(id) if self.pull_runs.pulls.trigger(id) => {
                 self.pull_runs.waiting.push((id, ticket));
-                return self.start_due_pulls(now, out);
+                return self.start_due_pulls(cx);
             }
             PullCommand::Run(id) => Err(missing(id)),
         };
-        out.push(Effect::PullCommandDone { ticket, result });
-        self.start_due_pulls(now, out);
+        cx.emit(Effect::PullCommandDone { ticket, result });
+        self.start_due_pulls(cx);
     }
 
     /// Ends the pull subscriptions to former partners, which would refuse the queries.
-    pub(super) fn end_pulls_of_former_partners(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn end_pulls_of_former_partners(&mut self, cx: &mut Context<'_>) {
         let is_stranger = |pull: &Pull| self.visibility.partner(&pull.partner).is_none();
         let pulls = self.pull_runs.pulls.iter().filter(|(_, known)| is_stranger(&known.pull));
         let ended: Vec<PullId> = pulls.map(|(id, _)| *id).collect();
         for id in ended {
             self.pull_runs.pulls.remove(id);
-            out.push(Effect::Keep(record::drop_pull(id)));
+            cx.emit(Effect::Keep(record::drop_pull(id)));
             let text = format!("subscription {} has ended: its domain is no longer a partner", id.0);
-            self.respond_to_waiting(id, &Err(Refusal::new(Code::NotFound, text)), out);
+            self.respond_to_waiting(cx, id, &Err(Refusal::new(Code::NotFound, text)));
         }
     }
 
-    fn subscribe_to(&mut self, pull: Pull, out: &mut Vec<Effect>) -> Result<PullId, Refusal> {
+    fn subscribe_to(&mut self, cx: &mut Context<'_>, pull: Pull) -> Result<PullId, Refusal> {
         pull.selector.validate()?;
         if self.visibility.partner(&pull.partner).is_none() {
             return Err(Refusal::new(Code::NotFound, "the partner does not exist"));
@@ -86,17 +80,17 @@ impl Manager {
         if !self.pull_runs.pulls.put(id, pull.clone()) {
             return Err(Refusal::new(Code::TooLarge, "the maximum number of subscriptions is reached"));
         }
-        out.push(Effect::Keep(record::put_pull(id, &pull, None)));
+        cx.emit(Effect::Keep(record::put_pull(id, &pull, None)));
         Ok(id)
     }
 
     /// Starts all runs that are due.
-    pub(super) fn start_due_pulls(&mut self, now: Time, out: &mut Vec<Effect>) {
-        while let Some((run, pull)) = self.pull_runs.pulls.begin(now) {
+    pub(super) fn start_due_pulls(&mut self, cx: &mut Context<'_>) {
+        while let Some((run, pull)) = self.pull_runs.pulls.begin(cx.now) {
             let group = Group::Partner(pull.partner);
             let Some(to) = self.endpoints.best(group, &Default::default(), &mut self.rng) else {
                 let why = "none of its supernodes can be reached".to_owned();
-                self.run_failed(run, &pull, why, out);
+                self.run_failed(cx, run, &pull, why);
                 continue;
             };
             let selector = answering::filters_for_partners(&pull.selector, Viewer::Me, &self.visibility);
@@ -115,50 +109,41 @@ impl Manager {
                 extensions: only.into_iter().collect(),
             };
             let request_id = self.next_request_id();
-            self.pull_runs.open.insert(request_id, OpenRun { run, pull, to: to.node, asked_at: now });
-            out.push(Effect::SendRequest {
-                request_id,
-                to,
-                request: Request::List(list),
-                deadline,
-                trace: Trace::None,
-            });
+            self.pull_runs.open.insert(request_id, OpenRun { run, pull, to: to.node, asked_at: cx.now });
+            cx.emit(Effect::SendRequest { request_id, to, request: Request::List(list), deadline, trace: Trace::None });
         }
     }
 
     /// Handles the response to a run's request; returns whether the request belongs to a run.
     pub(super) fn handle_pull_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request_id: OutgoingRequestId,
         from: &NodeId,
         answer: &Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) -> bool {
         let Some(OpenRun { run, pull, to, asked_at }) = self.pull_runs.open.remove(&request_id) else { return false };
         match answer {
             Ok(Response::Flavours(flavours)) if *from == to => {
-                self.take_pull_response(now, run, &pull, to, asked_at, flavours, out)
+                self.take_pull_response(cx, run, &pull, to, asked_at, flavours)
             }
-            Ok(_) => self.run_failed(run, &pull, format!("unexpected response type from supernode {to}"), out),
+            Ok(_) => self.run_failed(cx, run, &pull, format!("unexpected response type from supernode {to}")),
             Err(refusal) => {
                 let why = format!("cannot query supernode {to}: {}: {}", refusal.code().name(), refusal.text());
-                self.run_failed(run, &pull, why, out);
+                self.run_failed(cx, run, &pull, why);
             }
         }
         true
     }
 
-    #[allow(clippy::too_many_arguments, reason = "a response has this many parts")]
     fn take_pull_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         run: Run,
         pull: &Pull,
         from: NodeId,
         asked_at: Time,
         answer: &Flavours,
-        out: &mut Vec<Effect>,
     ) {
         let source = OfferSource::of(self.endpoints.get(&from));
         let (mut accepted, mut rejected) = (Vec::<&Flavour>::new(), Vec::new());
@@ -178,39 +163,39 @@ impl Manager {
             let query = ListQuery { viewer, selector, exclude: Default::default(), hops_left: 0 };
             // A response with a single offer says nothing about the others.
             if is_whole && pull.flavour.is_none() {
-                self.prune_named(&from, self.query_for(&query, group), named, asked_at, out);
+                self.prune_named(cx, &from, self.query_for(&query, group), named, asked_at);
             }
             for flavour in accepted {
-                self.store_candidate(now, from, flavour.clone(), out);
+                self.store_candidate(cx, from, flavour.clone());
             }
         }
-        self.reject_offers(now, from, rejected, false, out);
+        self.reject_offers(cx, from, rejected, false);
         if self.pull_runs.pulls.found(run, &offers, is_whole).is_none() {
             return;
         }
         let known = self.pull_runs.pulls.get(run.id).map(|known| (known.pull.clone(), known.answered));
         if let Some((pull, answered)) = known.filter(|(pull, _)| pull.interval == Interval::Once) {
-            out.push(Effect::Keep(record::put_pull(run.id, &pull, answered)));
+            cx.emit(Effect::Keep(record::put_pull(run.id, &pull, answered)));
         }
-        self.respond_to_waiting(run.id, &Ok(run.id), out);
+        self.respond_to_waiting(cx, run.id, &Ok(run.id));
     }
 
-    fn run_failed(&mut self, run: Run, pull: &Pull, why: String, out: &mut Vec<Effect>) {
+    fn run_failed(&mut self, cx: &mut Context<'_>, run: Run, pull: &Pull, why: String) {
         let partner = self.visibility.partner(&pull.partner);
         let name = partner.map_or_else(|| pull.partner.to_string(), |partner| partner.name.clone());
         let what = pull.flavour.map_or_else(|| format!("'{}'", pull.selector), |flavour| format!("offer {flavour}"));
         let failure = Failure(vec![format!("cannot update the subscription to {what} of {name}"), why]);
         let refusal = Refusal::new(Code::Unavailable, failure.to_string());
         if self.pull_runs.pulls.failed(run, failure) {
-            self.respond_to_waiting(run.id, &Err(refusal), out);
+            self.respond_to_waiting(cx, run.id, &Err(refusal));
         }
     }
 
     /// Responds to the operators that wait for a run.
-    fn respond_to_waiting(&mut self, id: PullId, result: &Result<PullId, Refusal>, out: &mut Vec<Effect>) {
+    fn respond_to_waiting(&mut self, cx: &mut Context<'_>, id: PullId, result: &Result<PullId, Refusal>) {
         self.pull_runs.waiting.retain(|(waits_for, ticket)| {
             if *waits_for == id {
-                out.push(Effect::PullCommandDone { ticket: *ticket, result: result.clone() });
+                cx.emit(Effect::PullCommandDone { ticket: *ticket, result: result.clone() });
             }
             *waits_for != id
         });

@@ -17,7 +17,7 @@ use crate::{
     endpoints::Group,
     fan_out::ListQuery,
     index::{Offer, OfferScope},
-    messages::Effect,
+    messages::{Context, Effect},
     visibility::Viewer,
 };
 
@@ -61,52 +61,45 @@ impl Manager {
     }
 
     /// Queries all endpoints in parallel.
-    pub(super) fn ask_targets(&mut self, now: Time, id: u64, targets: Vec<(Party, Group)>, out: &mut Vec<Effect>) {
+    pub(super) fn ask_targets(&mut self, cx: &mut Context<'_>, id: u64, targets: Vec<(Party, Group)>) {
         let Some(trace) = self.fan_outs.get(&id).map(|fan_out| fan_out.route.trace) else { return };
         let supernode = targets.iter().find(|(_, group)| *group == Group::Supernode).map(|(party, _)| party.node);
         for (to, group) in targets {
             // If a supernode is queried, only its steps are added to the trace.
             let trace = if supernode.is_some() && group == Group::Neighbour { Trace::None } else { trace };
-            self.send_list(now, id, to, group, None, trace, out);
+            self.send_list(cx, id, to, group, None, trace);
         }
         if let Some(supernode) = supernode {
             let usual = self.endpoints.p95_response_time(&supernode);
             let wait = usual.unwrap_or_else(|| self.config.list_deadline.divided(4)).max(self.config.hedge_least);
-            self.second_queries.set(id, now + wait);
+            self.second_queries.set(id, cx.now + wait);
         }
     }
 
     /// Queries a second supernode if the first is slower than usual, and the skipped partners if the others have not
     /// returned enough yet.
-    pub(super) fn send_second_query(&mut self, now: Time, id: u64, out: &mut Vec<Effect>) {
+    pub(super) fn send_second_query(&mut self, cx: &mut Context<'_>, id: u64) {
         let Some(fan_out) = self.fan_outs.get(&id) else { return };
         if !fan_out.skipped_partners.is_empty() {
-            return self.query_skipped(now, id, out);
+            return self.query_skipped(cx, id);
         }
-        if !fan_out.waits_for_supernode() || fan_out.deadline <= now {
+        if !fan_out.waits_for_supernode() || fan_out.deadline <= cx.now {
             return;
         }
         let second = self.endpoints.best(Group::Supernode, &fan_out.asked, &mut self.rng);
         if let Some(second) = second {
             let query = QueryId(self.rng.bytes());
-            self.send_list(now, id, second, Group::Supernode, Some(query), Trace::None, out);
+            self.send_list(cx, id, second, Group::Supernode, Some(query), Trace::None);
         }
     }
 
     /// Queries another endpoint of the same group after a failure, if there is one and enough time.
-    pub(super) fn query_replacement(
-        &mut self,
-        now: Time,
-        id: u64,
-        failed: &NodeId,
-        group: Option<Group>,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn query_replacement(&mut self, cx: &mut Context<'_>, id: u64, failed: &NodeId, group: Option<Group>) {
         self.endpoints.failed(failed);
         let Some(group @ (Group::Supernode | Group::Partner(_))) = group else { return };
         let Some(fan_out) = self.fan_outs.get(&id) else { return };
         let is_asked = fan_out.open.values().any(|open| *open == group);
-        if is_asked || now.until(fan_out.deadline) <= self.config.relay_margin {
+        if is_asked || cx.now.until(fan_out.deadline) <= self.config.relay_margin {
             return;
         }
         let trace = fan_out.route.trace;
@@ -116,25 +109,23 @@ impl Manager {
         {
             let wanted =
                 answering::filters_for_partners(&fan_out.query.selector, fan_out.query.viewer, &self.visibility);
-            excluded.extend(self.supernodes_without_match(now, domain, &wanted, !fan_out.query.exclude.is_empty()));
+            excluded.extend(self.supernodes_without_match(cx.now, domain, &wanted, !fan_out.query.exclude.is_empty()));
         }
         if let Some(other) = self.endpoints.best(group, &excluded, &mut self.rng) {
             let query = QueryId(self.rng.bytes());
-            self.send_list(now, id, other, group, Some(query), trace, out);
+            self.send_list(cx, id, other, group, Some(query), trace);
         }
     }
 
     /// Sends a query, with the fan-out's id or another one.
-    #[allow(clippy::too_many_arguments, reason = "a query has this many parts")]
     pub(super) fn send_list(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         id: u64,
         to: Party,
         group: Group,
         query: Option<QueryId>,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
         let Some(fan_out) = self.fan_outs.get(&id) else { return };
         let (query, mut trail) = match query {
@@ -147,7 +138,7 @@ impl Manager {
             Group::Supernode | Group::Partner(_) => (Scope::Partners, fan_out.query.hops_left),
         };
         let ListQuery { selector, exclude, .. } = self.query_for(&fan_out.query, group);
-        let deadline: Span = now.until(fan_out.deadline);
+        let deadline: Span = cx.now.until(fan_out.deadline);
         let list = List {
             query,
             selector,
@@ -166,7 +157,7 @@ impl Manager {
             fan_out.open.insert(request_id, group);
             fan_out.asked.insert(to.node);
         }
-        out.push(Effect::SendRequest { request_id, to, request: Request::List(list), deadline, trace });
+        cx.emit(Effect::SendRequest { request_id, to, request: Request::List(list), deadline, trace });
     }
 
     /// Returns a query in the form for a group: selector and excluded ids are translated across the border, and ids

@@ -14,19 +14,13 @@ use crate::{
     deferred::DeferredQuery,
     fan_out::{DiscoveryRequest, FanOut, ListQuery, Outcome, QueryRoute, ResultReceiver, Waiter},
     index::{Offer, OfferScope},
-    messages::{Discovered, Effect, LocalCaller, Why},
+    messages::{Context, Discovered, Effect, LocalCaller, Why},
     visibility::Viewer,
 };
 
 impl Manager {
     /// Queries other nodes for a caller; equal queries at the same time share one fan-out.
-    pub(super) fn discover(
-        &mut self,
-        now: Time,
-        caller: LocalCaller,
-        request: DiscoveryRequest,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn discover(&mut self, cx: &mut Context<'_>, caller: LocalCaller, request: DiscoveryRequest) {
         let DiscoveryRequest { selector, ceiling, k, exclude, trace } = request;
         let explain = matches!(caller, LocalCaller::Operator { explain: true, .. });
         // To explain the mismatches, the query must return all offers.
@@ -37,7 +31,7 @@ impl Manager {
         let most = self.config.answer_limit.clamp(1, MAX_LIST);
         let limit = if explain { most } else { u32::try_from(k).unwrap_or(most).clamp(1, most) };
         let waiter = Waiter { receiver: ResultReceiver::Here(caller), selector, ceiling, k, trace, found: 0 };
-        self.ask_or_join(now, query, limit, waiter, None, self.config.list_deadline, out);
+        self.ask_or_join(cx, query, limit, waiter, None, self.config.list_deadline);
     }
 
     /// Returns a fan-out with the same query that requests at least as many offers.
@@ -47,26 +41,24 @@ impl Manager {
     }
 
     /// Joins a fan-out with the same query, or starts one.
-    #[allow(clippy::too_many_arguments, reason = "a query has this many parts")]
     pub(super) fn ask_or_join(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         query: ListQuery,
         limit: u32,
         waiter: Waiter,
         route: Option<QueryRoute>,
         deadline: Span,
-        out: &mut Vec<Effect>,
     ) {
-        match self.joinable(now, &query, limit) {
+        match self.joinable(cx.now, &query, limit) {
             Some(id) if self.fan_outs.get(&id).is_some_and(|fan_out| fan_out.is_for(&waiter.receiver)) => {}
-            Some(id) => self.join(now, id, waiter, out),
-            None => self.fan_out(now, query, limit, waiter, route, deadline, out),
+            Some(id) => self.join(cx, id, waiter),
+            None => self.fan_out(cx, query, limit, waiter, route, deadline),
         }
     }
 
     /// Adds a caller to a fan-out, with the offers that it has already found.
-    fn join(&mut self, now: Time, id: u64, mut waiter: Waiter, out: &mut Vec<Effect>) {
+    fn join(&mut self, cx: &mut Context<'_>, id: u64, mut waiter: Waiter) {
         let Some(fan_out) = self.fan_outs.get(&id) else { return };
         if matches!(waiter.receiver, ResultReceiver::Here(_)) {
             let has_arrived = |offer: &Offer| {
@@ -74,26 +66,25 @@ impl Manager {
                     && !fan_out.query.exclude.contains(&offer.flavour.id)
             };
             waiter.found = self.matching(&waiter.selector, waiter.k, has_arrived).len();
-            out.push(Effect::StepDone(waiter.trace, Action::ListSent));
+            cx.emit(Effect::StepDone(waiter.trace, Action::ListSent));
         }
         if let Some(fan_out) = self.fan_outs.get_mut(&id) {
             fan_out.join(waiter);
         }
-        self.return_results(now, id, out);
+        self.return_results(cx, id);
     }
 
     /// Queries all endpoints in parallel; without endpoints, the result is returned at once.
-    #[allow(clippy::too_many_arguments, reason = "a query has this many parts")]
     fn fan_out(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         query: ListQuery,
         limit: u32,
         waiter: Waiter,
         route: Option<QueryRoute>,
         deadline: Span,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let Targets { to: targets, partial, skipped } = self.targets(now, &query);
         let may_come = self.deferred.is_open(now) && !self.all_are_skipped(query.viewer, &skipped);
         if targets.is_empty() && may_come {
@@ -104,14 +95,14 @@ impl Manager {
             };
             return self.deferred.put(DeferredQuery { query, limit, waiter, route, deadline: until, reserve });
         }
-        self.skip_partners(now, &query, &skipped, out);
+        self.skip_partners(cx, &query, &skipped);
         if targets.is_empty() && skipped.is_empty() {
             let nobody = Outcome { asked: 0, silent: 0, partial: false };
-            return self.return_result(now, &waiter, &query.exclude, nobody, out);
+            return self.return_result(cx, &waiter, &query.exclude, nobody);
         }
         let trace = waiter.trace;
         if matches!(waiter.receiver, ResultReceiver::Here(_)) && !targets.is_empty() {
-            out.push(Effect::StepDone(trace, Action::ListSent));
+            cx.emit(Effect::StepDone(trace, Action::ListSent));
         }
         let id = self.next_fan_out;
         self.next_fan_out += 1;
@@ -125,30 +116,30 @@ impl Manager {
         }
         self.deadlines.set(id, fan_out.until);
         self.fan_outs.insert(id, fan_out);
-        self.ask_targets(now, id, targets, out);
-        self.return_results(now, id, out);
+        self.ask_targets(cx, id, targets);
+        self.return_results(cx, id);
     }
 
     /// Sends the deferred queries.
-    pub(super) fn send_deferred(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn send_deferred(&mut self, cx: &mut Context<'_>) {
         for DeferredQuery { query, limit, waiter, route, deadline, .. } in self.deferred.take() {
-            let left = now.until(deadline).min(self.config.list_deadline);
-            self.fan_out(now, query, limit, waiter, route, left, out);
+            let left = cx.now.until(deadline).min(self.config.list_deadline);
+            self.fan_out(cx, query, limit, waiter, route, left);
         }
     }
 
     /// Returns the results to callers that need not wait any longer, and removes a finished fan-out.
-    pub(super) fn return_results(&mut self, now: Time, id: u64, out: &mut Vec<Effect>) {
+    pub(super) fn return_results(&mut self, cx: &mut Context<'_>, id: u64) {
         if self.fan_outs.get(&id).is_some_and(|fan_out| fan_out.open.is_empty()) {
-            self.query_skipped(now, id, out);
+            self.query_skipped(cx, id);
         }
         let Some(fan_out) = self.fan_outs.get_mut(&id) else { return };
-        let done = fan_out.done(now);
+        let done = fan_out.done(cx.now);
         let is_over = fan_out.open.is_empty();
         if !done.is_empty() {
             let exclude = fan_out.query.exclude.clone();
             for (waiter, outcome) in &done {
-                self.return_result(now, waiter, &exclude, *outcome, out);
+                self.return_result(cx, waiter, &exclude, *outcome);
             }
         }
         if is_over {
@@ -180,24 +171,24 @@ impl Manager {
 
     fn return_result(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         waiter: &Waiter,
         exclude: &BTreeSet<FlavourId>,
         outcome: Outcome,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let Waiter { receiver, selector, k, trace, .. } = waiter;
         let Outcome { asked, silent, partial } = outcome;
         let caller = match receiver {
             ResultReceiver::Here(caller) => *caller,
-            ResultReceiver::Query(query) => return self.answer_query(now, query, outcome, out),
+            ResultReceiver::Query(query) => return self.answer_query(cx, query, outcome),
         };
         if asked > 0 {
-            out.push(Effect::StepDone(*trace, Action::CandidatesPopulated));
+            cx.emit(Effect::StepDone(*trace, Action::CandidatesPopulated));
         }
-        out.push(Effect::StepDone(*trace, Action::DiscoveryOver));
+        cx.emit(Effect::StepDone(*trace, Action::DiscoveryOver));
         match caller {
-            LocalCaller::Rear(request) => out.push(Effect::Rear(ToRear::Discovered { request, partial, silent })),
+            LocalCaller::Rear(request) => cx.emit(Effect::Rear(ToRear::Discovered { request, partial, silent })),
             LocalCaller::Operator { ticket, explain } => {
                 let is_live = |offer: &Offer| {
                     offer.reception.is_none_or(|reception| reception.expires > now)
@@ -210,7 +201,7 @@ impl Manager {
                 let ruled_out = if explain { self.ruled_out(now, selector, is_live) } else { Vec::new() };
                 let remarks = if explain { self.no_match_remarks(now, selector) } else { Vec::new() };
                 let found = Discovered { candidates, ruled_out, partial, silent, asked, remarks };
-                out.push(Effect::Respond { ticket, found });
+                cx.emit(Effect::Respond { ticket, found });
             }
         }
     }

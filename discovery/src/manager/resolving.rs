@@ -12,7 +12,7 @@ use super::Manager;
 use crate::{
     endpoints::Group,
     index::{Offer, OfferScope},
-    messages::Effect,
+    messages::{Context, Effect},
     visibility::Viewer,
 };
 
@@ -26,20 +26,18 @@ struct Found {
 }
 
 impl Manager {
-    #[allow(clippy::too_many_arguments, reason = "they are the fields of one order")]
     pub(super) fn resolve(
         &self,
-        now: Time,
+        cx: &mut Context<'_>,
         allocation: AllocationId,
         flavour: FlavourId,
         partition: Resources,
         caller: Caller,
-        out: &mut Vec<Effect>,
     ) {
         let mut quota_order = None;
         let route = match caller {
-            Caller::Member(_) => self.route_for_member(now, flavour),
-            Caller::Partner { domain, on: true } => match self.route_for_partner(now, flavour, domain) {
+            Caller::Member(_) => self.route_for_member(cx.now, flavour),
+            Caller::Partner { domain, on: true } => match self.route_for_partner(cx.now, flavour, domain) {
                 Some(Found { route, zone: Some(zone), most }) => {
                     quota_order = Some(Box::new(QuotaOrder { partner: domain, free: most, zone, partition }));
                     Some(route)
@@ -48,7 +46,7 @@ impl Manager {
                 Some(Found { most: Some(most), .. }) if most.holds(&partition).is_err() => {
                     let text = format!("only {most} of flavour {flavour} is available: other partners have guarantees");
                     let route = Err(Refusal::new(Code::Unavailable, text));
-                    return out.push(Effect::Resolved { allocation, quota_order, route });
+                    return cx.emit(Effect::Resolved { allocation, quota_order, route });
                 }
                 found => found.map(|found| found.route),
             },
@@ -56,7 +54,7 @@ impl Manager {
         };
         // The refusal is the same for missing and for hidden flavours, so that the caller learns nothing from it.
         let route = route.ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")));
-        out.push(Effect::Resolved { allocation, quota_order, route });
+        cx.emit(Effect::Resolved { allocation, quota_order, route });
     }
 
     fn route_for_member(&self, now: Time, id: FlavourId) -> Option<OrderRoute> {

@@ -17,7 +17,7 @@ use crate::{
     endpoints::Group,
     fan_out::{FanOut, ListQuery},
     index::{Offer, OfferKey, Reception, ScanBudget},
-    messages::Effect,
+    messages::{Context, Effect},
     offer_checks::{self, OfferSource},
     visibility::Viewer,
 };
@@ -34,15 +34,15 @@ impl Manager {
     /// Handles an endpoint's response or its failure.
     pub(super) fn handle_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request_id: OutgoingRequestId,
         from: NodeId,
         answer: Result<Response, Refusal>,
         took: Span,
-        out: &mut Vec<Effect>,
     ) {
-        if self.handle_feed_response(now, request_id, &from, &answer, out)
-            || self.handle_pull_response(now, request_id, &from, &answer, out)
+        let now = cx.now;
+        if self.handle_feed_response(cx, request_id, &from, &answer)
+            || self.handle_pull_response(cx, request_id, &from, &answer)
         {
             return;
         }
@@ -53,28 +53,28 @@ impl Manager {
             // The offers of an unreachable node are not used, so its response must not count as a complete one.
             (Ok(_), _) if self.endpoints.get(&from).is_none_or(|endpoint| !endpoint.up) => {
                 self.record_timeout(id, request_id);
-                self.query_replacement(now, id, &from, group, out);
+                self.query_replacement(cx, id, &from, group);
             }
             (Ok(Response::Published(answer)), Some(Group::Catalogue)) => {
                 self.endpoints.answered(now, &from, took);
-                self.take_published(now, id, request_id, from, answer, out);
+                self.take_published(cx, id, request_id, from, answer);
             }
             (Ok(Response::Flavours(answer)), Some(group)) if group != Group::Catalogue => {
                 self.endpoints.answered(now, &from, took);
-                self.accept_response(now, id, request_id, from, group, answer, out);
+                self.accept_response(cx, id, request_id, from, group, answer);
             }
             // The response has the wrong type.
             (Ok(_), _) => {
                 self.record_timeout(id, request_id);
-                self.query_replacement(now, id, &from, group, out);
-                out.push(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Failed }));
+                self.query_replacement(cx, id, &from, group);
+                cx.emit(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Failed }));
             }
             (Err(refusal), _) => match refusal.code() {
                 code @ (Code::Timeout | Code::Unavailable) => {
                     self.record_timeout(id, request_id);
-                    self.query_replacement(now, id, &from, group, out);
+                    self.query_replacement(cx, id, &from, group);
                     if code == Code::Timeout {
-                        out.push(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Silent }));
+                        cx.emit(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Silent }));
                     }
                 }
                 // A partner has suspended this domain, or a federation bars it: its offers are of no use.
@@ -84,14 +84,14 @@ impl Manager {
                         fan_out.answered(request_id, false, 0);
                     }
                     let stale = self.index.of_provider(&from).collect();
-                    self.drop_all(stale, out);
-                    self.query_replacement(now, id, &from, group, out);
+                    self.drop_all(cx, stale);
+                    self.query_replacement(cx, id, &from, group);
                 }
                 // The endpoint does not know this node. That may change once HELLO is complete.
                 Code::NotAMember => {
                     if !self.schedule_retry(now, id, request_id, &from) {
                         self.record_timeout(id, request_id);
-                        self.query_replacement(now, id, &from, group, out);
+                        self.query_replacement(cx, id, &from, group);
                     }
                 }
                 code => {
@@ -102,12 +102,12 @@ impl Manager {
                         if is_complete { fan_out.answered(request_id, false, 0) } else { fan_out.refused(request_id) }
                     }
                     if code != Code::LoopDetected {
-                        self.query_replacement(now, id, &from, group, out);
+                        self.query_replacement(cx, id, &from, group);
                     }
                 }
             },
         }
-        self.return_results(now, id, out);
+        self.return_results(cx, id);
     }
 
     /// Returns whether a node has connected so recently that it may not know this one yet.
@@ -129,24 +129,24 @@ impl Manager {
     }
 
     /// Repeats queries to nodes that did not know this node yet.
-    pub(super) fn retry_unknown(&mut self, now: Time, out: &mut Vec<Effect>) {
-        while let Some((id, request_id, node)) = self.retries.due(now) {
+    pub(super) fn retry_unknown(&mut self, cx: &mut Context<'_>) {
+        while let Some((id, request_id, node)) = self.retries.due(cx.now) {
             let open = self.fan_outs.get_mut(&id).and_then(|fan_out| fan_out.open.remove(&request_id));
             let Some(group) = open else { continue };
             let endpoint = self.endpoints.get(&node).filter(|endpoint| endpoint.up);
             let party = endpoint.map(|endpoint| Party { node, addresses: endpoint.addresses.clone() });
             let trace = self.fan_outs.get(&id).map(|fan_out| fan_out.route.trace);
             match (party, trace) {
-                (Some(party), Some(trace)) => self.send_list(now, id, party, group, None, trace, out),
+                (Some(party), Some(trace)) => self.send_list(cx, id, party, group, None, trace),
                 (None, _) | (_, None) => {
                     if let Some(fan_out) = self.fan_outs.get_mut(&id) {
                         fan_out.open.insert(request_id, group);
                     }
                     self.record_timeout(id, request_id);
-                    self.query_replacement(now, id, &node, Some(group), out);
+                    self.query_replacement(cx, id, &node, Some(group));
                 }
             }
-            self.return_results(now, id, out);
+            self.return_results(cx, id);
         }
     }
 
@@ -157,16 +157,14 @@ impl Manager {
     }
 
     /// Stores the acceptable offers of a response.
-    #[allow(clippy::too_many_arguments, reason = "a response has this many parts")]
     fn accept_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         id: u64,
         request_id: OutgoingRequestId,
         from: NodeId,
         group: Group,
         answer: Flavours,
-        out: &mut Vec<Effect>,
     ) {
         let Some(mut fan_out) = self.fan_outs.remove(&id) else { return };
         let Flavours { flavours, partial, silent, .. } = answer;
@@ -191,12 +189,12 @@ impl Manager {
         if !partial && !over && silent == 0 {
             let own_domain = (group == Group::Supernode).then(|| self.visibility.own_domain());
             let response = CompleteResponse { query: self.query_for(&fan_out.query, group), own_domain, named };
-            self.prune(&from, &response, fan_out.asked_at, out);
+            self.prune(cx, &from, &response, fan_out.asked_at);
         }
-        let stored = accepted.into_iter().map(|flavour| self.store_and_key(now, from, flavour, out)).collect();
-        self.count_matches(now, &mut fan_out, stored);
+        let stored = accepted.into_iter().map(|flavour| self.store_and_key(cx, from, flavour)).collect();
+        self.count_matches(cx.now, &mut fan_out, stored);
         self.fan_outs.insert(id, fan_out);
-        self.reject_offers(now, from, rejected, over, out);
+        self.reject_offers(cx, from, rejected, over);
     }
 
     /// Returns the reason to reject an offer from this sender; `None` if it is acceptable.
@@ -217,12 +215,11 @@ impl Manager {
     /// Stores the acceptable offers of a catalogue's response; each is checked by its signature.
     fn take_published(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         id: u64,
         request_id: OutgoingRequestId,
         from: NodeId,
         answer: PublishedFlavours,
-        out: &mut Vec<Effect>,
     ) {
         let Some(mut fan_out) = self.fan_outs.remove(&id) else { return };
         let PublishedFlavours { offers, partial, .. } = answer;
@@ -230,7 +227,7 @@ impl Manager {
         if !offers.is_empty() && !fan_out.checked {
             fan_out.checked = true;
             for waiter in fan_out.waiters_mut() {
-                out.push(Effect::StepDone(waiter.trace, Action::SignaturesChecked));
+                cx.emit(Effect::StepDone(waiter.trace, Action::SignaturesChecked));
             }
         }
         fan_out.answered(request_id, partial || over, 0);
@@ -239,14 +236,14 @@ impl Manager {
             if !self.is_usable(signed) {
                 continue;
             }
-            match self.open_signed(now, signed) {
-                Ok(flavour) => stored.extend([self.store_and_key(now, from, flavour, out)]),
+            match self.open_signed(cx.now, signed) {
+                Ok(flavour) => stored.extend([self.store_and_key(cx, from, flavour)]),
                 Err(why) => rejected.push((signed.claimed().map(|claimed| claimed.flavour.clone()), why)),
             }
         }
-        self.count_matches(now, &mut fan_out, stored);
+        self.count_matches(cx.now, &mut fan_out, stored);
         self.fan_outs.insert(id, fan_out);
-        self.reject_offers(now, from, rejected, over, out);
+        self.reject_offers(cx, from, rejected, over);
     }
 
     /// Returns whether this node may use a catalogue's offer: a plain node those of its own domain, a supernode those of
@@ -268,13 +265,14 @@ impl Manager {
     }
 
     /// Stores an offer, and returns its key and whether it was known before.
-    fn store_and_key(&mut self, now: Time, via: NodeId, flavour: Flavour, out: &mut Vec<Effect>) -> (OfferKey, bool) {
+    fn store_and_key(&mut self, cx: &mut Context<'_>, via: NodeId, flavour: Flavour) -> (OfferKey, bool) {
+        let now = cx.now;
         let key = (flavour.provider.node, flavour.id);
         let known = self
             .index
             .offer(&key)
             .is_some_and(|offer| offer.reception.is_some_and(|reception| reception.expires > now));
-        self.store_candidate(now, via, flavour, out);
+        self.store_candidate(cx, via, flavour);
         (key, known)
     }
 
@@ -301,11 +299,10 @@ impl Manager {
     /// Records rejected offers and their sender.
     pub(super) fn reject_offers(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         from: NodeId,
         rejected: Vec<(Option<Flavour>, String)>,
         over: bool,
-        out: &mut Vec<Effect>,
     ) {
         if rejected.is_empty() && !over {
             return;
@@ -313,7 +310,7 @@ impl Manager {
         self.endpoints.add_rejected(&from, rejected.len() as u64);
         for (flavour, why) in rejected {
             if let Some(flavour) = flavour {
-                self.rejected_offers.push_back((Candidate { flavour, seen: now, via: from }, why));
+                self.rejected_offers.push_back((Candidate { flavour, seen: cx.now, via: from }, why));
             }
         }
         while self.rejected_offers.len() > self.config.disbelieved {
@@ -321,11 +318,12 @@ impl Manager {
         }
         // A catalogue has no contracts, and unlimited numbers of visitors could flood the ratings table.
         if self.visibility.role() != Role::Catalogue {
-            out.push(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Failed }));
+            cx.emit(Effect::Rear(ToRear::PeerObserved { peer: from, outcome: PeerOutcome::Failed }));
         }
     }
 
-    pub(super) fn store_candidate(&mut self, now: Time, via: NodeId, mut flavour: Flavour, out: &mut Vec<Effect>) {
+    pub(super) fn store_candidate(&mut self, cx: &mut Context<'_>, via: NodeId, mut flavour: Flavour) {
+        let now = cx.now;
         flavour.domain.name = self.visibility.name_of(&flavour.domain);
         let key = (flavour.provider.node, flavour.id);
         let epoch = flavour.epoch;
@@ -349,12 +347,12 @@ impl Manager {
         }
         if self.index.put_candidate(flavour, reception) {
             self.stored_candidates.received(now, key, epoch, &reception, self.config.save_every);
-            self.enforce_limits(Some(&key.0), out);
+            self.enforce_limits(cx, Some(&key.0));
         }
     }
 
     /// Drops a provider's offers that its response should have contained but did not.
-    fn prune(&mut self, node: &NodeId, response: &CompleteResponse, asked_at: Time, out: &mut Vec<Effect>) {
+    fn prune(&mut self, cx: &mut Context<'_>, node: &NodeId, response: &CompleteResponse, asked_at: Time) {
         let CompleteResponse { query, own_domain, named } = response;
         // Offers beyond the scan budget expire by themselves.
         let mut budget = ScanBudget::of(&query.selector);
@@ -371,24 +369,24 @@ impl Manager {
                 })
             })
             .collect();
-        self.drop_all(stale, out);
+        self.drop_all(cx, stale);
     }
 
     /// Drops a provider's offers that are missing in its complete response to a query.
     pub(super) fn prune_named(
         &mut self,
+        cx: &mut Context<'_>,
         node: &NodeId,
         query: ListQuery,
         named: BTreeSet<OfferKey>,
         asked_at: Time,
-        out: &mut Vec<Effect>,
     ) {
-        self.prune(node, &CompleteResponse { query, own_domain: None, named }, asked_at, out);
+        self.prune(cx, node, &CompleteResponse { query, own_domain: None, named }, asked_at);
     }
 
     /// Drops a provider's offers that its digest has ruled out, if they are older than the digest.
-    pub(super) fn prune_excluded(&mut self, node: &NodeId, query: ListQuery, at: Time, out: &mut Vec<Effect>) {
-        self.prune(node, &CompleteResponse { query, own_domain: None, named: BTreeSet::new() }, at, out);
+    pub(super) fn prune_excluded(&mut self, cx: &mut Context<'_>, node: &NodeId, query: ListQuery, at: Time) {
+        self.prune(cx, node, &CompleteResponse { query, own_domain: None, named: BTreeSet::new() }, at);
     }
 }
 

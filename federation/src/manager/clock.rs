@@ -5,7 +5,7 @@ use kernel::{ClockCorrection, NodeId, Rebase as _, Span, Time};
 use super::{Manager, requests::PendingRequest};
 use crate::{
     clocks::{ClockProblem, Offset},
-    messages::Effect,
+    messages::{Context, Effect},
     record,
     timers::Timer,
 };
@@ -17,7 +17,7 @@ const GRACE_PERIOD: Span = Span::secs(15 * 60);
 
 impl Manager {
     /// Adjusts all times to the new clock, and stores the rows that this changes.
-    pub(super) fn rebase_times(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
+    pub(super) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
         self.timers.rebase_except(set, Timer::is_expiry);
         self.members.rebase(set);
         self.sharing.rebase(set);
@@ -40,7 +40,7 @@ impl Manager {
         self.duplicate.rebase(set);
         for domain in self.partners.rebase_times(set) {
             let Some(partner) = self.partners.get(&domain) else { continue };
-            out.push(Effect::Keep(record::partner(&domain, Some(partner.record()))));
+            cx.emit(Effect::Keep(record::partner(&domain, Some(partner.record()))));
             if let Some(ends) = partner.ends() {
                 self.timers.set(Timer::PartnerEnds(domain), ends);
             }
@@ -66,17 +66,17 @@ impl Manager {
 
     /// Compares clocks with all peers again after a jump of this node's clock. Nodes whose certificates were invalid by
     /// the old time may be members now.
-    pub(super) fn compare_clocks_anew(&mut self, now: Time, out: &mut Vec<Effect>) {
-        self.delay_expiries(now);
+    pub(super) fn compare_clocks_anew(&mut self, cx: &mut Context<'_>) {
+        self.delay_expiries(cx.now);
         self.clock_trouble = None;
         let connected: Vec<NodeId> = self.peers.keys().copied().collect();
         for node in connected {
             if let Some(peer) = self.peers.get_mut(&node) {
                 peer.clock = None;
             }
-            self.send_hello(now, node, out);
+            self.send_hello(cx, node);
         }
-        self.keep_supernodes(out);
+        self.keep_supernodes(cx);
     }
 
     /// Delays the expiry of certificates and removals until the grace period is over.

@@ -7,7 +7,7 @@ use rear_proto::{door::MAX_SUPERNODES, flavour::Party, membership::Role, signed:
 use super::{Manager, peer::limit_addresses};
 use crate::{
     member_table::{Addresses, Member},
-    messages::Effect,
+    messages::{Context, Effect},
 };
 
 /// Maximum number of supernodes of one partner to dial by its description: any of them will do, and a few may be off.
@@ -39,7 +39,7 @@ impl Manager {
     }
 
     /// Keeps a connection to a node, within the limit of its group.
-    pub(super) fn keep_connected(&mut self, party: Party, out: &mut Vec<Effect>) {
+    pub(super) fn keep_connected(&mut self, cx: &mut Context<'_>, party: Party) {
         let Party { node, addresses } = party;
         if addresses.is_empty() || node == self.me || self.is_blocked(&node) || self.is_revoked(&node) {
             return;
@@ -63,7 +63,7 @@ impl Manager {
         let addresses = connection.addresses.to_vec();
         self.kept.insert(node, connection);
         if !has_same_addresses {
-            out.push(Effect::KeepConnected(Party { node, addresses }));
+            cx.emit(Effect::KeepConnected(Party { node, addresses }));
         }
     }
 
@@ -79,15 +79,15 @@ impl Manager {
     }
 
     /// Keeps connections to the supernodes in the domain's description.
-    pub(super) fn keep_supernodes(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn keep_supernodes(&mut self, cx: &mut Context<'_>) {
         let Some(descriptor) = self.trust.as_ref().and_then(|trust| trust.described()) else { return };
         for party in descriptor.supernodes.clone() {
-            self.keep_connected(Party { addresses: limit_addresses(party.addresses), ..party }, out);
+            self.keep_connected(cx, Party { addresses: limit_addresses(party.addresses), ..party });
         }
     }
 
     /// Keeps connections to the catalogues in this supernode's configuration.
-    pub(super) fn keep_catalogues(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn keep_catalogues(&mut self, cx: &mut Context<'_>) {
         if self.role != Role::Supernode {
             return;
         }
@@ -96,7 +96,7 @@ impl Manager {
             catalogues.entry(catalogue.node).or_default().push(catalogue.address.clone());
         }
         for (node, addresses) in catalogues {
-            self.keep_connected(Party { node, addresses: limit_addresses(addresses) }, out);
+            self.keep_connected(cx, Party { node, addresses: limit_addresses(addresses) });
         }
     }
 
@@ -111,7 +111,7 @@ impl Manager {
     }
 
     /// Keeps connections to a partner's supernodes.
-    pub(super) fn keep_partner(&mut self, domain: &DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn keep_partner(&mut self, cx: &mut Context<'_>, domain: &DomainKey) {
         if self.role != Role::Supernode {
             return;
         }
@@ -121,7 +121,7 @@ impl Manager {
         // Supernodes with verified credentials come first.
         supernodes.sort_by_key(|party| !self.foreign.contains_key(&party.node));
         for party in supernodes.into_iter().take(MAX_DIALLED_SUPERNODES) {
-            self.keep_connected(party, out);
+            self.keep_connected(cx, party);
         }
     }
 }

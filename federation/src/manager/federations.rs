@@ -29,7 +29,7 @@ use crate::{
     governance::{
         ActingIssuer, EndedFederation, FederationStatus, FormerMember, GovernanceChanges, GovernanceState, Membership,
     },
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     record::{self, GovernanceRecord},
     timers::{RoundLimit, Timer},
 };
@@ -122,17 +122,13 @@ impl Manager {
 
     // -- operator commands ------------------------------------------------------------------------------
 
-    pub(super) fn govern(&mut self, now: Time, ticket: Ticket, action: FederationAction, out: &mut Vec<Effect>) {
-        let result = self.execute_action(now, action, out).map(CommandResponse::Governed);
-        out.push(Effect::Respond { ticket, result });
+    pub(super) fn govern(&mut self, cx: &mut Context<'_>, ticket: Ticket, action: FederationAction) {
+        let result = self.execute_action(cx, action).map(CommandResponse::Governed);
+        cx.emit(Effect::Respond { ticket, result });
     }
 
-    fn execute_action(
-        &mut self,
-        now: Time,
-        action: FederationAction,
-        out: &mut Vec<Effect>,
-    ) -> Result<Digest, Refusal> {
+    fn execute_action(&mut self, cx: &mut Context<'_>, action: FederationAction) -> Result<Digest, Refusal> {
+        let now = cx.now;
         let domain = self.acting_domain()?.key;
         let nonce = self.rng.bytes();
         let (Some(trust), Some(governance)) = (&self.trust, &mut self.federations.governance) else {
@@ -154,58 +150,58 @@ impl Manager {
                 done.map(|()| Digest(federation.0))
             }
         };
-        self.apply_changes(now, changed, out);
+        self.apply_changes(cx, changed);
         if let Some((federation, parties)) = deleted {
             // Disconnected members learn of it when they sync the federation again.
             for (node, domain) in self.sync_peers(now).into_iter().filter(|(_, domain)| parties.contains(domain)) {
-                self.send_sync(node, &domain, federation, false, Vec::new(), out);
+                self.send_sync(cx, node, &domain, federation, false, Vec::new());
             }
         }
         done
     }
 
     /// Handles another domain's report that it has deleted a federation.
-    fn handle_deletion(&mut self, now: Time, domain: &DomainKey, id: &FederationId, out: &mut Vec<Effect>) {
+    fn handle_deletion(&mut self, cx: &mut Context<'_>, domain: &DomainKey, id: &FederationId) {
         let mut changed = GovernanceChanges::default();
         if let Some(governance) = &mut self.federations.governance {
-            governance.handle_deletion(now, domain, id, &mut changed);
+            governance.handle_deletion(cx.now, domain, id, &mut changed);
         }
-        self.apply_changes(now, changed, out);
+        self.apply_changes(cx, changed);
     }
 
     // -- changes ----------------------------------------------------------------------------------------
 
     /// Stores changed messages, applies their effects on business with partners, and passes them on.
-    fn apply_changes(&mut self, now: Time, changed: GovernanceChanges, out: &mut Vec<Effect>) {
+    fn apply_changes(&mut self, cx: &mut Context<'_>, changed: GovernanceChanges) {
         let GovernanceChanges { messages: new_messages, obsolete, forgotten } = changed;
         for (federation, forgotten) in &forgotten {
-            out.push(Effect::Keep(record::interconnect(record::FORGOTTEN, federation.as_bytes(), forgotten.as_ref())));
+            cx.emit(Effect::Keep(record::interconnect(record::FORGOTTEN, federation.as_bytes(), forgotten.as_ref())));
         }
         for (federation, id) in &obsolete {
-            out.push(Effect::Keep(record::governance_message(federation, id, None)));
+            cx.emit(Effect::Keep(record::governance_message(federation, id, None)));
         }
         for (federation, message) in &new_messages {
             let id = message.id();
             // Some messages are obsolete as soon as they arrive.
             if !obsolete.contains(&(*federation, id)) {
-                out.push(Effect::Keep(record::governance_message(federation, &id, Some(message))));
+                cx.emit(Effect::Keep(record::governance_message(federation, &id, Some(message))));
             }
             self.federations.unsent.entry(*federation).or_default().insert(id);
         }
         if new_messages.iter().any(|(_, message)| matches!(message, GovernanceMessage::Decided(_))) {
-            self.end_contracts(&new_messages, out);
-            self.announce(out);
+            self.end_contracts(cx, &new_messages);
+            self.announce(cx);
             // Partners must learn whether they may use this domain's offers.
-            self.send_news(now, out);
+            self.send_news(cx);
         }
         if !new_messages.is_empty() {
-            self.send_new_messages(now, out);
+            self.send_new_messages(cx);
         }
-        self.next_count(now);
+        self.next_count(cx.now);
     }
 
     /// Ends all contracts between this domain and others, if one was removed from a federation with immediate effect.
-    fn end_contracts(&self, messages: &[(FederationId, GovernanceMessage)], out: &mut Vec<Effect>) {
+    fn end_contracts(&self, cx: &mut Context<'_>, messages: &[(FederationId, GovernanceMessage)]) {
         let me = self.own_domain();
         for (_, message) in messages {
             let GovernanceMessage::Decided(decision) = message else { continue };
@@ -220,7 +216,7 @@ impl Manager {
             let is_over =
                 |domain: &DomainKey| (domain == member || Some(*member) == me) && self.business_ban(domain).is_some();
             let nodes = self.foreign.iter().filter(|(_, foreign)| is_over(&foreign.domain));
-            out.extend(nodes.map(|(node, _)| Effect::Contract(ToContract::MemberGone { node: *node })));
+            cx.emit_all(nodes.map(|(node, _)| Effect::Contract(ToContract::MemberGone { node: *node })));
         }
     }
 
@@ -232,14 +228,14 @@ impl Manager {
     }
 
     /// Counts the votes on proposals whose time is over, after consenting to those where silence is consent.
-    pub(super) fn count_votes(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn count_votes(&mut self, cx: &mut Context<'_>) {
         let mut changed = GovernanceChanges::default();
         if let (Some(trust), Some(governance)) = (&self.trust, &mut self.federations.governance) {
             let by = ActingIssuer { domain: trust.domain().key, signer: &self.signer, list: trust.list() };
-            governance.cast_silent_votes(now, &by, &mut changed);
-            governance.count(now, &self.signer, &mut changed);
+            governance.cast_silent_votes(cx.now, &by, &mut changed);
+            governance.count(cx.now, &self.signer, &mut changed);
         }
-        self.apply_changes(now, changed, out);
+        self.apply_changes(cx, changed);
     }
 
     // -- sync -------------------------------------------------------------------------------------------
@@ -259,12 +255,17 @@ impl Manager {
     }
 
     /// Sends new messages to all peers that may see them; at most one round per `spread_every`.
-    pub(super) fn send_new_messages(&mut self, now: Time, out: &mut Vec<Effect>) {
-        if !self.federations.sync_rounds.begin(now, self.config.spread_every, Timer::GovernanceSync, &mut self.timers) {
+    pub(super) fn send_new_messages(&mut self, cx: &mut Context<'_>) {
+        if !self.federations.sync_rounds.begin(
+            cx.now,
+            self.config.spread_every,
+            Timer::GovernanceSync,
+            &mut self.timers,
+        ) {
             return;
         }
         let unsent = std::mem::take(&mut self.federations.unsent);
-        for (node, domain) in self.sync_peers(now) {
+        for (node, domain) in self.sync_peers(cx.now) {
             for (federation, ids) in &unsent {
                 let Some(governance) = &self.federations.governance else { return };
                 let known = governance.message_ids(federation, &domain);
@@ -273,32 +274,32 @@ impl Manager {
                 }
                 let old = known.difference(ids).copied().collect();
                 let messages = governance.missing_messages(federation, &domain, &old, MAX_BYTES);
-                self.send_sync(node, &domain, *federation, false, messages, out);
+                self.send_sync(cx, node, &domain, *federation, false, messages);
             }
         }
         for node in std::mem::take(&mut self.federations.retry) {
-            self.sync_with(now, node, out);
+            self.sync_with(cx, node);
         }
     }
 
     /// Syncs all federations that concern a peer's domain.
-    pub(super) fn sync_with(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
-        let Some(domain) = self.sync_domain(now, &node).filter(|_| !planted::is(Bug::MissMinutes)) else { return };
+    pub(super) fn sync_with(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        let Some(domain) = self.sync_domain(cx.now, &node).filter(|_| !planted::is(Bug::MissMinutes)) else { return };
         let Some(governance) = &self.federations.governance else { return };
         let federations: Vec<FederationId> = governance.visible_federations(&domain).collect();
         for federation in federations {
-            self.send_sync(node, &domain, federation, false, Vec::new(), out);
+            self.send_sync(cx, node, &domain, federation, false, Vec::new());
         }
     }
 
     fn send_sync(
         &mut self,
+        cx: &mut Context<'_>,
         node: NodeId,
         domain: &DomainKey,
         federation: FederationId,
         names_all: bool,
         messages: Vec<GovernanceMessage>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(governance) = &self.federations.governance else { return };
         if let Some(exchange) = self.federations.exchanges.get_mut(&(node, federation)) {
@@ -309,34 +310,33 @@ impl Manager {
         let sync = sync_message(governance, federation, &known, names_all, messages);
         let to = self.peer_party(node);
         self.federations.exchanges.insert((node, federation), SyncExchange::default());
-        self.send_request(PendingRequest::Minutes(node, federation), to, Request::Minutes(sync), out);
+        self.send_request(cx, PendingRequest::Minutes(node, federation), to, Request::Minutes(sync));
     }
 
     /// Handles a peer's response about a federation, or the failure to get one.
     pub(super) fn handle_sync_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         node: NodeId,
         federation: FederationId,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(SyncExchange { theirs, is_outdated }) = self.federations.exchanges.remove(&(node, federation)) else {
             return;
         };
-        let Some(domain) = self.sync_domain(now, &node) else { return };
+        let Some(domain) = self.sync_domain(cx.now, &node) else { return };
         let answer = match answer {
             Ok(Response::Minutes(answer)) if answer.federation == federation => answer,
             Ok(_) | Err(_) => {
                 self.federations.retry.insert(node);
-                self.timers.set_later(Timer::GovernanceSync, now, now + self.config.hello_retry.times(8));
+                self.timers.set_later(Timer::GovernanceSync, cx.now, cx.now + self.config.hello_retry.times(8));
                 return;
             }
         };
         if answer.extensions.contains_key(&DELETED) {
-            return self.handle_deletion(now, &domain, &federation, out);
+            return self.handle_deletion(cx, &domain, &federation);
         }
-        let is_news = self.apply_messages(now, answer.minutes, out);
+        let is_news = self.apply_messages(cx, answer.minutes);
         if planted::is(Bug::MissMinutes) {
             return;
         }
@@ -353,52 +353,45 @@ impl Manager {
         if is_stuck && !is_outdated {
             return;
         }
-        self.send_sync(node, &domain, federation, true, missing, out);
+        self.send_sync(cx, node, &domain, federation, true, missing);
         if let Some(exchange) = self.federations.exchanges.get_mut(&(node, federation)) {
             exchange.theirs = Some(answer.summary);
         }
     }
 
     /// Applies messages from a peer. Returns whether any of them was new.
-    fn apply_messages(&mut self, now: Time, messages: Vec<GovernanceMessage>, out: &mut Vec<Effect>) -> bool {
+    fn apply_messages(&mut self, cx: &mut Context<'_>, messages: Vec<GovernanceMessage>) -> bool {
         let mut changed = GovernanceChanges::default();
         if let Some(governance) = self.federations.governance.as_mut().filter(|_| !messages.is_empty()) {
             for (domain, partner) in self.partners.live() {
                 governance.update_issuer_list(*domain, partner.trust.list().claimed().map_or(0, |list| list.number));
             }
-            governance.add_messages(now, messages, &mut changed);
+            governance.add_messages(cx.now, messages, &mut changed);
             let is_news = !changed.messages.is_empty();
-            governance.count(now, &self.signer, &mut changed);
-            self.apply_changes(now, changed, out);
+            governance.count(cx.now, &self.signer, &mut changed);
+            self.apply_changes(cx, changed);
             return is_news;
         }
         false
     }
 
     /// Handles MINUTES: applies a peer's messages of a federation, and responds with those that it lacks.
-    pub(super) fn handle_sync(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        from: NodeId,
-        sync: GovernanceSync,
-        out: &mut Vec<Effect>,
-    ) {
-        let Some(domain) = self.sync_domain(now, &from).filter(|_| self.federations.governance.is_some()) else {
-            out.push(Effect::Reply { ticket, answer: not_a_member().into() });
+    pub(super) fn handle_sync(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, sync: GovernanceSync) {
+        let Some(domain) = self.sync_domain(cx.now, &from).filter(|_| self.federations.governance.is_some()) else {
+            cx.emit(Effect::Reply { ticket, answer: not_a_member().into() });
             return;
         };
         if self.foreign.contains_key(&from)
-            && let Some(refusal) = self.check_message_rate(now, &domain)
+            && let Some(refusal) = self.check_message_rate(cx.now, &domain)
         {
-            out.push(Effect::Reply { ticket, answer: refusal.into() });
+            cx.emit(Effect::Reply { ticket, answer: refusal.into() });
             return;
         }
         let GovernanceSync { federation, summary: theirs, have, minutes: messages, extensions } = sync;
         if extensions.contains_key(&DELETED) {
-            self.handle_deletion(now, &domain, &federation, out);
+            self.handle_deletion(cx, &domain, &federation);
         }
-        self.apply_messages(now, messages, out);
+        self.apply_messages(cx, messages);
         let Some(governance) = &self.federations.governance else { return };
         let known = governance.message_ids(&federation, &domain);
         let is_alike = summary(&known) == theirs;
@@ -408,7 +401,7 @@ impl Manager {
             false => governance.missing_messages(&federation, &domain, &names, MAX_BYTES),
         };
         let answer = Response::Minutes(sync_message(governance, federation, &known, !is_alike, missing));
-        out.push(Effect::Reply { ticket, answer });
+        cx.emit(Effect::Reply { ticket, answer });
     }
 
     // -- restart ----------------------------------------------------------------------------------------
@@ -432,7 +425,7 @@ impl Manager {
     }
 
     /// Restores the federations at the start.
-    pub(super) fn restore_federations(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn restore_federations(&mut self, cx: &mut Context<'_>) {
         let restored = std::mem::take(&mut self.federations.restored);
         let forgotten = std::mem::take(&mut self.federations.restored_forgotten);
         let Some(domain) = self.own_domain() else { return };
@@ -443,13 +436,13 @@ impl Manager {
         forgotten.into_iter().for_each(|(federation, it)| governance.restore_ended(federation, it));
         let ids: Vec<(FederationId, Digest)> = restored.iter().map(|(federation, id, _)| (*federation, *id)).collect();
         let messages = restored.into_iter().map(|(.., message)| message).collect();
-        governance.add_messages(now, messages, &mut GovernanceChanges::default());
+        governance.add_messages(cx.now, messages, &mut GovernanceChanges::default());
         governance.mark_timely();
         let known = governance.all_message_ids();
         let obsolete = ids.into_iter().filter(|id| !known.contains(id));
-        out.extend(obsolete.map(|(federation, id)| Effect::Keep(record::governance_message(&federation, &id, None))));
+        cx.emit_all(obsolete.map(|(federation, id)| Effect::Keep(record::governance_message(&federation, &id, None))));
         self.federations.governance = Some(governance);
-        self.count_votes(now, out);
+        self.count_votes(cx);
     }
 }
 

@@ -18,7 +18,7 @@ use rear_proto::{
 use super::{Manager, peer::limit_addresses};
 use crate::{
     member_table::Addresses,
-    messages::{Effect, PartnerView},
+    messages::{Context, Effect, PartnerView},
     partners::{self, Partner},
     record::{self, ForeignRecord},
     timers::Timer,
@@ -127,7 +127,7 @@ impl Manager {
     }
 
     /// Handles the HELLO of a node that is not a member.
-    pub(super) fn handle_foreign_hello(&mut self, now: Time, from: NodeId, hello: &Hello, out: &mut Vec<Effect>) {
+    pub(super) fn handle_foreign_hello(&mut self, cx: &mut Context<'_>, from: NodeId, hello: &Hello) {
         let Some(credentials) = &hello.credentials else { return };
         let Some(domain) = credentials.list.claimed().map(|list| list.domain.key) else { return };
         let is_own = self.trust.as_ref().is_some_and(|trust| trust.domain().key == domain);
@@ -140,21 +140,21 @@ impl Manager {
                 // Visitors are removed when they disconnect, so only connected nodes are added.
                 if self.peers.contains_key(&from) {
                     let descriptor = hello.descriptor.as_ref();
-                    self.visitors.update(now, from, credentials, descriptor, self.config.visitors);
+                    self.visitors.update(cx.now, from, credentials, descriptor, self.config.visitors);
                 }
             }
             Role::Supernode => {
                 let proven = if self.partners.get_live(&domain).is_some() {
-                    self.learn_partner(now, &from, &domain, hello, out)
+                    self.learn_partner(cx, &from, &domain, hello)
                 } else if self.is_configured(&from) {
-                    credentials.verify(&domain, &from, now).ok()
+                    credentials.verify(&domain, &from, cx.now).ok()
                 } else {
                     None
                 };
                 if let Some(proven) = proven {
                     let addresses = limit_addresses(hello.addresses.clone());
-                    self.admit_foreign(now, from, &credentials.certificate, &proven, addresses, out);
-                    self.apply_partner_report(now, &from, &hello.extensions, out);
+                    self.admit_foreign(cx, from, &credentials.certificate, &proven, addresses);
+                    self.apply_partner_report(cx, &from, &hello.extensions);
                 }
             }
         }
@@ -163,12 +163,12 @@ impl Manager {
     /// Applies a partner's issuer list and description from a HELLO. Returns the sender's verified identity.
     fn learn_partner(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         from: &NodeId,
         domain: &DomainKey,
         hello: &Hello,
-        out: &mut Vec<Effect>,
     ) -> Option<membership::Member> {
+        let now = cx.now;
         let credentials = hello.credentials.as_ref()?;
         let trust = &mut self.partners.get_mut(domain)?.trust;
         let is_known = credentials.list == *trust.list()
@@ -184,16 +184,16 @@ impl Manager {
             is_news |= partners::learn_descriptor(trust, descriptor, now);
         }
         if is_news {
-            self.partner_changed(now, *domain, out);
+            self.partner_changed(cx, *domain);
         }
         proven
     }
 
     /// Applies the report of a partner's supernode on the partnership.
-    fn apply_partner_report(&mut self, now: Time, from: &NodeId, extensions: &Extensions, out: &mut Vec<Effect>) {
+    fn apply_partner_report(&mut self, cx: &mut Context<'_>, from: &NodeId, extensions: &Extensions) {
         let Some(foreign) = self.foreign.get(from).filter(|foreign| foreign.role == Role::Supernode) else { return };
         let Some(partner) = self.partners.get_mut(&foreign.domain) else { return };
-        partner.last_heard = Some(now);
+        partner.last_heard = Some(cx.now);
         match extensions.get(&GRANTS_ACCESS).map(Vec::as_slice) {
             Some([1]) => partner.grants_access = Some(true),
             Some([0 | HAS_ENDED]) => partner.grants_access = Some(false),
@@ -201,11 +201,11 @@ impl Manager {
         }
         let domain = foreign.domain;
         if extensions.get(&GRANTS_ACCESS).map(Vec::as_slice) == Some(&[HAS_ENDED]) {
-            self.partner_left(now, domain, out);
+            self.partner_left(cx, domain);
         } else if let Some(number) = extensions.get(&LAST_RECEIVED).and_then(|bytes| codec::decode(bytes).ok()) {
-            self.statement_received(now, domain, number, out);
+            self.statement_received(cx, domain, number);
         }
-        self.sync_with(now, *from, out);
+        self.sync_with(cx, *from);
     }
 
     /// Records the time of a message from a partner; the agent calls this for each of them.
@@ -220,12 +220,11 @@ impl Manager {
     /// Admits another domain's node, whose credentials the caller has verified.
     pub(super) fn admit_foreign(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         node: NodeId,
         certificate: &Signed<Certificate>,
         proven: &membership::Member,
         addresses: Vec<String>,
-        out: &mut Vec<Effect>,
     ) {
         let domain = proven.domain.key;
         let is_revoked = self.partners.get(&domain).is_some_and(|partner| partner.trust.is_revoked(&node));
@@ -236,18 +235,18 @@ impl Manager {
             expires: proven.expires,
             addresses: Addresses::default(),
         };
-        if is_revoked || self.is_live(now, &node) {
+        if is_revoked || self.is_live(cx.now, &node) {
             return;
         }
-        if self.realm(now, &node, &presented).is_none() {
+        if self.realm(cx.now, &node, &presented).is_none() {
             // Its newer certificate may give it another role.
             if self.foreign.get(&node).is_some_and(|known| known.expires < presented.expires) {
-                self.forget_foreign(&node, out);
-                self.announce(out);
+                self.forget_foreign(cx, &node);
+                self.announce(cx);
             }
             return;
         }
-        if !self.foreign.contains_key(&node) && !self.make_room_for_foreign(&domain, out) {
+        if !self.foreign.contains_key(&node) && !self.make_room_for_foreign(cx, &domain) {
             return;
         }
         if let Some(known) = self.foreign.get(&node) {
@@ -266,24 +265,24 @@ impl Manager {
         let (is_partner, expires) = (presented.role == Role::Supernode, presented.expires);
         let party = Party { node, addresses: presented.addresses.to_vec() };
         if is_new && is_partner {
-            out.push(Effect::Keep(record::foreign(&node, Some(&presented.record()))));
+            cx.emit(Effect::Keep(record::foreign(&node, Some(&presented.record()))));
         }
         self.foreign.insert(node, presented);
         self.timers.set(Timer::ForeignEnds(node), expires);
-        self.announce_peer(now, node, out);
+        self.announce_peer(cx, node);
         if !is_new {
             return;
         }
         if is_partner {
-            self.announce(out);
-            self.keep_partner(&domain, out);
+            self.announce(cx);
+            self.keep_partner(cx, &domain);
         } else {
-            self.keep_connected(party, out);
+            self.keep_connected(cx, party);
         }
     }
 
     /// Makes space for another supernode of a partner; `false` if all known ones are connected.
-    fn make_room_for_foreign(&mut self, domain: &DomainKey, out: &mut Vec<Effect>) -> bool {
+    fn make_room_for_foreign(&mut self, cx: &mut Context<'_>, domain: &DomainKey) -> bool {
         let known = || self.nodes_of(domain);
         if known().count() < MAX_SUPERNODES {
             return true;
@@ -296,16 +295,16 @@ impl Manager {
         self.foreign.remove(&node);
         self.kept.remove(&node);
         self.timers.cancel(&Timer::ForeignEnds(node));
-        out.push(Effect::Keep(record::foreign(&node, None)));
+        cx.emit(Effect::Keep(record::foreign(&node, None)));
         true
     }
 
     /// Verifies the known nodes of another domain again, after its issuer list, description or state has changed.
-    pub(super) fn reverify_foreign(&mut self, now: Time, domain: &DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn reverify_foreign(&mut self, cx: &mut Context<'_>, domain: &DomainKey) {
         let nodes: Vec<NodeId> = self.nodes_of(domain).map(|(node, _)| *node).collect();
         for node in nodes {
-            if !self.is_valid_foreign(now, &node) {
-                self.forget_foreign(&node, out);
+            if !self.is_valid_foreign(cx.now, &node) {
+                self.forget_foreign(cx, &node);
             }
         }
     }
@@ -322,10 +321,10 @@ impl Manager {
         is_certified && !self.is_blocked(node) && self.realm(now, node, foreign).is_some()
     }
 
-    fn forget_foreign(&mut self, node: &NodeId, out: &mut Vec<Effect>) {
+    fn forget_foreign(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         let Some(foreign) = self.foreign.remove(node) else { return };
         if foreign.role == Role::Supernode {
-            out.push(Effect::Keep(record::foreign(node, None)));
+            cx.emit(Effect::Keep(record::foreign(node, None)));
         }
         self.kept.remove(node);
         self.timers.cancel(&Timer::ForeignEnds(*node));
@@ -333,29 +332,29 @@ impl Manager {
             peer.announced = None;
         }
         // Only its own domain can remove a node permanently; here it may present new credentials.
-        out.push(Effect::MemberGone { node: *node, removed: false });
+        cx.emit(Effect::MemberGone { node: *node, removed: false });
     }
 
     /// Handles an expired certificate of another domain's node, which may have a new one.
-    pub(super) fn foreign_ends(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
-        if !self.is_valid_foreign(now, &node) {
-            self.forget_foreign(&node, out);
-            self.announce(out);
-            self.send_hello(now, node, out);
+    pub(super) fn foreign_ends(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        if !self.is_valid_foreign(cx.now, &node) {
+            self.forget_foreign(cx, &node);
+            self.announce(cx);
+            self.send_hello(cx, node);
         }
     }
 
     /// Verifies the stored nodes of other domains at the start.
-    pub(super) fn resume_foreign(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn resume_foreign(&mut self, cx: &mut Context<'_>) {
         let nodes: Vec<NodeId> = self.foreign.keys().copied().collect();
         for node in nodes {
-            if self.is_valid_foreign(now, &node) {
+            if self.is_valid_foreign(cx.now, &node) {
                 if let Some(foreign) = self.foreign.get(&node) {
                     self.timers.set(Timer::ForeignEnds(node), foreign.expires);
                 }
             } else {
                 self.foreign.remove(&node);
-                out.push(Effect::Keep(record::foreign(&node, None)));
+                cx.emit(Effect::Keep(record::foreign(&node, None)));
             }
         }
     }

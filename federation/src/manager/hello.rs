@@ -11,7 +11,7 @@ use super::{Manager, peer::limit_addresses, peer_exchange::KNOWN_MEMBERS, reques
 use crate::{
     authorise::not_a_member,
     commands::CommandResult,
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     record,
     timers::Timer,
 };
@@ -27,7 +27,7 @@ const NUMBER: u16 = 7;
 const UNANSWERED: u16 = 5;
 
 impl Manager {
-    pub(super) fn peer_up(&mut self, now: Time, party: Party, out: &mut Vec<Effect>) {
+    pub(super) fn peer_up(&mut self, cx: &mut Context<'_>, party: Party) {
         let Party { node, addresses } = party;
         if node == self.me || self.is_blocked(&node) {
             return;
@@ -36,13 +36,13 @@ impl Manager {
         let peer = self.peers.entry(node).or_default();
         peer.addresses = alike::list(limit_addresses(addresses));
         // Membership that was proven before counts at once: the connection authenticates the node's key.
-        self.announce_peer(now, node, out);
+        self.announce_peer(cx, node);
         if is_new {
-            self.send_hello(now, node, out);
+            self.send_hello(cx, node);
         }
     }
 
-    pub(super) fn peer_down(&mut self, now: Time, node: &NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn peer_down(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         self.timers.cancel(&Timer::Hello(*node));
         self.timers.cancel(&Timer::ShareWith(*node));
         self.visitors.forget(node);
@@ -50,10 +50,10 @@ impl Manager {
         if peer.is_some()
             && let Some(member) = self.members.get_mut(node)
         {
-            member.record_contact(now);
+            member.record_contact(cx.now);
         }
         if peer.is_some_and(|peer| peer.announced.is_some()) {
-            out.push(Effect::Discovery(ToDiscovery::EndpointDown { node: *node }));
+            cx.emit(Effect::Discovery(ToDiscovery::EndpointDown { node: *node }));
         }
         if self.clock_trouble.is_some() {
             self.find_clock_trouble();
@@ -61,7 +61,7 @@ impl Manager {
     }
 
     /// Sends HELLO to a connected node.
-    pub(super) fn send_hello(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn send_hello(&mut self, cx: &mut Context<'_>, node: NodeId) {
         self.timers.cancel(&Timer::Hello(node));
         let Some(peer) = self.peers.get_mut(&node) else { return };
         let to = Party { node, addresses: peer.addresses.to_vec() };
@@ -69,8 +69,8 @@ impl Manager {
             // The members named in the pending HELLO may never arrive.
             peer.sent_members = false;
         }
-        let hello = self.hello(now, &node);
-        let request_id = self.send_request(PendingRequest::Hello(node), to, Request::Hello(hello), out);
+        let hello = self.hello(cx.now, &node);
+        let request_id = self.send_request(cx, PendingRequest::Hello(node), to, Request::Hello(hello));
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.hello = Some(request_id);
         }
@@ -104,35 +104,27 @@ impl Manager {
     }
 
     /// Responds to a HELLO with this node's own; strangers get one too.
-    pub(super) fn handle_hello(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        from: NodeId,
-        hello: &Hello,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn handle_hello(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, hello: &Hello) {
         let answer = if self.is_blocked(&from) {
             not_a_member().into()
-        } else if let Err(after) = self.hellos.check(now, &from, 1, self.config.hellos) {
+        } else if let Err(after) = self.hellos.check(cx.now, &from, 1, self.config.hellos) {
             let text = format!("more than {} HELLO requests in {}", self.config.hellos, self.config.rate_window);
             Refusal::new(Code::Overloaded, text).retry_after(after).into()
         } else {
-            let elsewhere = self.apply_hello(now, from, hello, out);
-            let mut answer = self.hello(now, &from);
+            let elsewhere = self.apply_hello(cx, from, hello);
+            let mut answer = self.hello(cx.now, &from);
             self.add_members(&mut answer, &elsewhere);
             Response::Hello(answer)
         };
-        out.push(Effect::Reply { ticket, answer });
+        cx.emit(Effect::Reply { ticket, answer });
     }
 
     pub(super) fn handle_hello_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request_id: OutgoingRequestId,
         from: NodeId,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
         let is_last = peer.hello == Some(request_id);
@@ -142,8 +134,8 @@ impl Manager {
         if let Ok(Response::Hello(hello)) = answer {
             peer.unanswered = 0;
             self.timers.cancel(&Timer::Hello(from));
-            self.apply_hello(now, from, &hello, out);
-            self.retry_sharing(now, from, out);
+            self.apply_hello(cx, from, &hello);
+            self.retry_sharing(cx, from);
         } else if is_last {
             let wait = self.config.backoff().wait(peer.unanswered);
             let wait = match answer {
@@ -153,57 +145,51 @@ impl Manager {
             peer.unanswered = peer.unanswered.saturating_add(1);
             // The members named in it may not have arrived.
             peer.sent_members = false;
-            self.timers.set_later(Timer::Hello(from), now, now + wait);
+            self.timers.set_later(Timer::Hello(from), cx.now, cx.now + wait);
         }
     }
 
     /// Sends HELLO to a partner, to tell the operator its response time.
-    pub(super) fn ping(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        partner: DomainKey,
-        out: &mut Vec<Effect>,
-    ) -> Result<(), Refusal> {
+    pub(super) fn ping(&mut self, cx: &mut Context<'_>, ticket: Ticket, partner: DomainKey) -> Result<(), Refusal> {
         let supernode = self.connected_nodes_of(&partner).next();
         let Some((node, addresses)) = supernode.map(|(node, foreign)| (*node, foreign.addresses.to_vec())) else {
             return Err(Refusal::new(Code::Unavailable, "no supernode of the partner is connected"));
         };
-        let hello = self.hello(now, &node);
+        let hello = self.hello(cx.now, &node);
         self.send_request(
-            PendingRequest::Ping(node, ticket, now),
+            cx,
+            PendingRequest::Ping(node, ticket, cx.now),
             Party { node, addresses },
             Request::Hello(hello),
-            out,
         );
         Ok(())
     }
 
     pub(super) fn handle_ping_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         asked_at: Time,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let result = match answer {
             Ok(Response::Hello(hello)) => {
-                self.apply_hello(now, from, &hello, out);
-                Ok(CommandResponse::Operated(CommandResult::Pong(now.since(asked_at))))
+                self.apply_hello(cx, from, &hello);
+                Ok(CommandResponse::Operated(CommandResult::Pong(cx.now.since(asked_at))))
             }
             Ok(_) => Err(Refusal::new(Code::Malformed, format!("unexpected response type from supernode {from}"))),
             Err(refusal) => Err(refusal),
         };
-        out.push(Effect::Respond { ticket, result });
+        cx.emit(Effect::Respond { ticket, result });
     }
 
     /// Handles the content of a HELLO. Only facts that signatures prove are accepted.
     ///
     /// The credentials come first: a description is long, and only those of certified nodes are read. Returns the
     /// connected members that the sender reports at other addresses.
-    fn apply_hello(&mut self, now: Time, from: NodeId, hello: &Hello, out: &mut Vec<Effect>) -> Vec<NodeId> {
+    fn apply_hello(&mut self, cx: &mut Context<'_>, from: NodeId, hello: &Hello) -> Vec<NodeId> {
+        let now = cx.now;
         let lasting;
         let hello = if self.is_outdated(&from, &hello.extensions) {
             lasting = without_state(hello);
@@ -217,10 +203,10 @@ impl Manager {
             && trust.learn_list(&credentials.list, now)
         {
             is_news = true;
-            self.store_credentials(out);
+            self.store_credentials(cx);
             let members: Vec<NodeId> = self.members.iter().map(|(node, _)| *node).collect();
             for node in members {
-                self.reverify(now, node, out);
+                self.reverify(cx, node);
             }
         }
         let before = self.members.get(&from).map(|member| Arc::clone(&member.addresses));
@@ -228,36 +214,36 @@ impl Manager {
         if let (Some(trust), Some(credentials)) = (&self.trust, credentials) {
             // A removed node may still know of other removals.
             is_certified = trust.verify(&credentials.certificate, &from, now).is_ok();
-            self.admit(now, from, &credentials.certificate, limit_addresses(addresses.clone()), out);
+            self.admit(cx, from, &credentials.certificate, limit_addresses(addresses.clone()));
         }
         if is_certified && let (Some(trust), Some(descriptor)) = (&mut self.trust, descriptor) {
             let news = trust.learn_descriptor(descriptor, now);
             if news.adopted {
                 is_news = true;
-                out.push(Effect::Keep(record::descriptor(descriptor)));
+                cx.emit(Effect::Keep(record::descriptor(descriptor)));
                 self.schedule_reissue(now);
-                self.keep_supernodes(out);
+                self.keep_supernodes(cx);
             }
             for (node, until) in news.revoked {
                 is_news = true;
-                self.handle_removal(now, node, until, out);
+                self.handle_removal(cx, node, until);
             }
         }
         if !is_certified && !self.is_live(now, &from) {
-            self.handle_foreign_hello(now, from, hello, out);
+            self.handle_foreign_hello(cx, from, hello);
         }
         let has_moved = before.is_some_and(|before| {
             !before.is_empty() && self.members.get(&from).is_some_and(|member| member.addresses != before)
         });
         if has_moved {
-            self.announce_move(now, from, out);
+            self.announce_move(cx, from);
         }
         self.compare_clock(now, &from, *theirs);
         if self.is_live(now, &from) {
             self.learn_name(from, extensions);
         }
-        let elsewhere = self.apply_known_members(now, &from, extensions, out);
-        self.detect_restart(now, from, extensions, out);
+        let elsewhere = self.apply_known_members(cx, &from, extensions);
+        self.detect_restart(cx, from, extensions);
         if extensions.contains_key(&UNANSWERED)
             && let Some(peer) = self.peers.get_mut(&from)
         {
@@ -267,16 +253,16 @@ impl Manager {
             member.record_contact(now);
         }
         if is_news {
-            self.send_news(now, out);
+            self.send_news(cx);
         }
         if is_certified {
-            self.sync_with(now, from, out);
+            self.sync_with(cx, from);
             self.schedule_full_update(now, from);
             if let Some(descriptor) = descriptor {
-                self.update_fences(from, descriptor, out);
+                self.update_fences(cx, from, descriptor);
             }
         }
-        self.update_description(now, out);
+        self.update_description(cx);
         elsewhere
     }
 
@@ -293,34 +279,34 @@ impl Manager {
 
     /// Announces a restarted node to the other managers again, even if its old connections have not timed out yet: it
     /// may have forgotten their messages.
-    fn detect_restart(&mut self, now: Time, node: NodeId, extensions: &Extensions, out: &mut Vec<Effect>) {
+    fn detect_restart(&mut self, cx: &mut Context<'_>, node: NodeId, extensions: &Extensions) {
         let run = extensions.get(&RUN).and_then(|run| <[u8; 4]>::try_from(run.as_slice()).ok());
         let (Some(run), Some(peer)) = (run, self.peers.get_mut(&node)) else { return };
         if peer.run.replace(run).is_some_and(|before| before != run) {
             peer.announced = None;
             peer.sent_members = false;
-            self.announce_peer(now, node, out);
+            self.announce_peer(cx, node);
         }
     }
 
     /// Passes on news in a HELLO to every connected member, partner and catalogue; at most one round per
     /// `spread_every`.
-    pub(super) fn send_news(&mut self, now: Time, out: &mut Vec<Effect>) {
-        if !self.news_rounds.begin(now, self.config.spread_every, Timer::SendNews, &mut self.timers) {
+    pub(super) fn send_news(&mut self, cx: &mut Context<'_>) {
+        if !self.news_rounds.begin(cx.now, self.config.spread_every, Timer::SendNews, &mut self.timers) {
             return;
         }
         for node in self.announced_peers().collect::<Vec<_>>() {
-            self.send_hello(now, node, out);
+            self.send_hello(cx, node);
         }
     }
 
     /// Handles new addresses of this node: members and partners receive them.
-    pub(super) fn addresses_changed(&mut self, now: Time, addresses: Vec<String>, out: &mut Vec<Effect>) {
+    pub(super) fn addresses_changed(&mut self, cx: &mut Context<'_>, addresses: Vec<String>) {
         let addresses = limit_addresses(addresses);
         if addresses != self.addresses {
             self.addresses = addresses;
-            self.send_news(now, out);
-            self.update_description(now, out);
+            self.send_news(cx);
+            self.update_description(cx);
         }
     }
 }

@@ -12,7 +12,7 @@ use rear_proto::{
 };
 
 use super::Manager;
-use crate::{interconnect::PartnerLink, messages::Effect};
+use crate::{interconnect::PartnerLink, messages::Context};
 
 /// Extension of a statement, without content: the sender may be named to other partners.
 const MAY_BE_NAMED: u16 = 1;
@@ -75,14 +75,14 @@ impl Manager {
     }
 
     /// Updates the introductions to all other partners after one partner has changed.
-    pub(super) fn update_introductions(&mut self, now: kernel::Time, but: &DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn update_introductions(&mut self, cx: &mut Context<'_>, but: &DomainKey) {
         if self.config.introductions {
             let others: Vec<DomainKey> =
                 self.interconnect().links().map(|(domain, _)| *domain).filter(|domain| domain != but).collect();
             for domain in others {
                 let introductions = self.introductions(&domain);
                 if self.interconnect().link(&domain).is_some_and(|link| !link.has_introductions(&introductions)) {
-                    self.link_changed(now, domain, out);
+                    self.link_changed(cx, domain);
                 }
             }
         }

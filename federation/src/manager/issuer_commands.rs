@@ -1,6 +1,6 @@
 //! Operator commands at an issuer: join tokens, and removals.
 
-use kernel::{Digest, NodeId, Span, Time};
+use kernel::{Digest, NodeId, Span};
 use rear_proto::{
     Code, Refusal,
     flavour::Party,
@@ -9,7 +9,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     record::{self, TokenRecord},
     timers::Timer,
     tokens::NO_SECRET,
@@ -17,13 +17,7 @@ use crate::{
 
 impl Manager {
     /// Creates a token for one new node.
-    pub(super) fn invite(
-        &mut self,
-        now: Time,
-        role: Role,
-        ttl: Span,
-        out: &mut Vec<Effect>,
-    ) -> Result<CommandResponse, Refusal> {
+    pub(super) fn invite(&mut self, cx: &mut Context<'_>, role: Role, ttl: Span) -> Result<CommandResponse, Refusal> {
         let domain = self.authority("invite nodes")?;
         self.check_invitation("a new node", ttl)?;
         if self.tokens.count() >= self.config.tokens {
@@ -36,9 +30,9 @@ impl Manager {
         }
         let secret = std::iter::repeat_with(|| self.rng.bytes()).find(|secret| *secret != NO_SECRET);
         let secret = secret.unwrap_or([1; 16]);
-        let (digest, expires) = (Digest::of(&secret), now + ttl);
+        let (digest, expires) = (Digest::of(&secret), cx.now + ttl);
         let token = TokenRecord { role, expires, used: None };
-        out.push(Effect::Keep(record::token(&digest, &token)));
+        cx.emit(Effect::Keep(record::token(&digest, &token)));
         self.timers.set(Timer::TokenEnds(digest), expires);
         self.tokens.put(digest, token);
         let issuer = Party { node: self.me, addresses: self.addresses.clone() };
@@ -59,12 +53,7 @@ impl Manager {
     }
 
     /// Removes a node from the domain, for as long as its certificate could be valid.
-    pub(super) fn remove(
-        &mut self,
-        now: Time,
-        node: NodeId,
-        out: &mut Vec<Effect>,
-    ) -> Result<CommandResponse, Refusal> {
+    pub(super) fn remove(&mut self, cx: &mut Context<'_>, node: NodeId) -> Result<CommandResponse, Refusal> {
         let domain = self.authority("remove nodes")?;
         if node == self.me {
             let text = format!("node {node} is this node, which cannot remove itself from domain {}", domain.name);
@@ -78,14 +67,14 @@ impl Manager {
             return Err(Refusal::new(Code::NotFound, text));
         };
         // Another issuer may just have renewed its certificate.
-        let until = member.expires.max(now + self.config.certificate_life);
+        let until = member.expires.max(cx.now + self.config.certificate_life);
         let is_new = self.trust.as_mut().is_some_and(|trust| trust.revoke(node, until));
         if !is_new {
             return Err(Refusal::new(Code::TooLarge, "too many removed nodes: wait until some certificates expire"));
         }
         // The description comes first: it tells the node about its removal.
-        let is_described = self.sign_description(now, out);
-        self.handle_removal(now, node, until, out);
+        let is_described = self.sign_description(cx);
+        self.handle_removal(cx, node, until);
         if !is_described {
             let text = "the domain's description cannot be updated: sign a new issuer list with the domain's key";
             return Err(Refusal::new(Code::Unavailable, text));

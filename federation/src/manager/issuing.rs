@@ -16,7 +16,7 @@ use crate::{
     authorise::not_a_member,
     genesis,
     member_table::Member,
-    messages::Effect,
+    messages::{Context, Effect},
     record,
     timers::Timer,
     tokens::{Admission, NO_SECRET},
@@ -28,22 +28,22 @@ impl Manager {
     }
 
     /// Handles JOIN: admits a new node, or renews a member's certificate.
-    pub(super) fn handle_join(&mut self, now: Time, ticket: Ticket, from: NodeId, join: &Join, out: &mut Vec<Effect>) {
-        let answer = match self.certify_node(now, from, join, out) {
-            Ok(certificate) => self.joined(now, &from, certificate),
+    pub(super) fn handle_join(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, join: &Join) {
+        let answer = match self.certify_node(cx, from, join) {
+            Ok(certificate) => self.joined(cx.now, &from, certificate),
             Err(refusal) => refusal.into(),
         };
-        out.push(Effect::Reply { ticket, answer });
+        cx.emit(Effect::Reply { ticket, answer });
     }
 
     /// Certifies a node that is entitled to it. Strangers get no reason for a refusal.
     fn certify_node(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         from: NodeId,
         join: &Join,
-        out: &mut Vec<Effect>,
     ) -> Result<Signed<Certificate>, Refusal> {
+        let now = cx.now;
         if self.is_blocked(&from) {
             return Err(not_a_member());
         }
@@ -62,22 +62,22 @@ impl Manager {
             return Err(not_a_member());
         }
         if join.secret == NO_SECRET {
-            return if is_member { self.renew_for(now, from, out) } else { Err(not_a_member()) };
+            return if is_member { self.renew_for(cx, from) } else { Err(not_a_member()) };
         }
         match self.tokens.admission(&join.secret, &from, now) {
             None => Err(not_a_member()),
             Some(Admission::Repeat(certificate)) => Ok(certificate),
             Some(Admission::Fresh(token, role)) => {
                 let certificate = self.certify(now, from, role).ok_or_else(not_a_member)?;
-                if !self.admit(now, from, &certificate, Vec::new(), out) {
+                if !self.admit(cx, from, &certificate, Vec::new()) {
                     let text = format!("too many members: the limit of this issuer is {}", self.config.members);
                     return Err(Refusal::new(Code::Overloaded, text));
                 }
                 if let Some(used) = self.tokens.use_up(&token, from, &certificate) {
-                    out.push(Effect::Keep(record::token(&token, used)));
+                    cx.emit(Effect::Keep(record::token(&token, used)));
                 }
                 if role == Role::Supernode {
-                    self.sign_description(now, out);
+                    self.sign_description(cx);
                 }
                 Ok(certificate)
             }
@@ -85,14 +85,15 @@ impl Manager {
     }
 
     /// Renews a member's certificate; in the first half of its lifetime the same one is returned.
-    fn renew_for(&mut self, now: Time, from: NodeId, out: &mut Vec<Effect>) -> Result<Signed<Certificate>, Refusal> {
+    fn renew_for(&mut self, cx: &mut Context<'_>, from: NodeId) -> Result<Signed<Certificate>, Refusal> {
+        let now = cx.now;
         let member = self.members.get(&from).ok_or_else(not_a_member)?;
         let (role, known) = (member.role(), member.certificate().clone());
         if known.claimed().is_some_and(|certificate| now < super::renewal::half_life(certificate)) {
             return Ok(known);
         }
         let certificate = self.certify(now, from, role).ok_or_else(not_a_member)?;
-        self.admit(now, from, &certificate, Vec::new(), out);
+        self.admit(cx, from, &certificate, Vec::new());
         Ok(certificate)
     }
 
@@ -134,17 +135,18 @@ impl Manager {
     }
 
     /// Signs a new description of the domain, if this node is an issuer and the current one is outdated.
-    pub(super) fn update_description(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn update_description(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         if self.is_issuer()
             && let Some(trust) = &self.trust
         {
             if trust.is_outdated(now) {
-                self.sign_description(now, out);
+                self.sign_description(cx);
             } else if !trust.describes(&self.supernodes(now)) {
                 match self.last_described.map(|last| last + self.config.describe_every) {
                     Some(next) if next > now => self.timers.set(Timer::Describe, next),
                     Some(_) | None => {
-                        self.sign_description(now, out);
+                        self.sign_description(cx);
                     }
                 }
             }
@@ -153,7 +155,8 @@ impl Manager {
     }
 
     /// Signs a new description of the domain and passes it on; `false` if this node can't.
-    pub(super) fn sign_description(&mut self, now: Time, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn sign_description(&mut self, cx: &mut Context<'_>) -> bool {
+        let now = cx.now;
         if !self.is_issuer() {
             return false;
         }
@@ -165,9 +168,9 @@ impl Manager {
         trust.learn_descriptor(&descriptor, now);
         self.last_described = Some(now);
         self.timers.cancel(&Timer::Describe);
-        out.push(Effect::Keep(record::descriptor(&descriptor)));
+        cx.emit(Effect::Keep(record::descriptor(&descriptor)));
         self.schedule_reissue(now);
-        self.send_news(now, out);
+        self.send_news(cx);
         true
     }
 
@@ -228,7 +231,7 @@ impl Manager {
         }
     }
 
-    pub(super) fn reissue(&mut self, now: Time, out: &mut Vec<Effect>) {
-        self.sign_description(now, out);
+    pub(super) fn reissue(&mut self, cx: &mut Context<'_>) {
+        self.sign_description(cx);
     }
 }

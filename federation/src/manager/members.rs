@@ -14,7 +14,7 @@ use rear_proto::{
 use super::{Manager, peer::AnnouncedPeer};
 use crate::{
     member_table::{Addresses, Member},
-    messages::Effect,
+    messages::{Context, Effect},
     record,
     timers::Timer,
 };
@@ -23,18 +23,17 @@ impl Manager {
     /// Accepts a certificate and the addresses of a node. Returns whether the node is a valid member.
     pub(super) fn admit(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         node: NodeId,
         certificate: &Signed<Certificate>,
         addresses: Vec<String>,
-        out: &mut Vec<Effect>,
     ) -> bool {
         let Some(trust) = &self.trust else { return false };
         if node == self.me || trust.is_revoked(&node) || self.is_blocked(&node) {
             return false;
         }
-        let Ok(proven) = trust.verify(certificate, &node, now) else { return self.is_live(now, &node) };
-        if !self.members.contains(&node) && !self.make_room(out) {
+        let Ok(proven) = trust.verify(certificate, &node, cx.now) else { return self.is_live(cx.now, &node) };
+        if !self.members.contains(&node) && !self.make_room(cx) {
             return false;
         }
         let is_new = !self.members.contains(&node);
@@ -53,15 +52,15 @@ impl Manager {
             member.addresses = alike::list(addresses);
         }
         if is_new || is_fresher || has_moved {
-            out.push(Effect::Keep(record::member(&node, member.certificate(), &member.addresses)));
+            cx.emit(Effect::Keep(record::member(&node, member.certificate(), &member.addresses)));
             self.timers.set_earlier(Timer::MembersEnd, member.expires);
         }
-        self.announce_peer(now, node, out);
+        self.announce_peer(cx, node);
         true
     }
 
     /// Makes space for another member; `false` if all known members are connected.
-    fn make_room(&mut self, out: &mut Vec<Effect>) -> bool {
+    fn make_room(&mut self, cx: &mut Context<'_>) -> bool {
         if self.members.count() < self.config.members {
             return true;
         }
@@ -70,19 +69,20 @@ impl Manager {
         else {
             return false;
         };
-        self.forget(&node, out);
+        self.forget(cx, &node);
         true
     }
 
-    fn forget(&mut self, node: &NodeId, out: &mut Vec<Effect>) {
+    fn forget(&mut self, cx: &mut Context<'_>, node: &NodeId) {
         self.members.remove(node);
         self.names.remove(node);
         self.kept.remove(node);
-        out.push(Effect::Keep(Row::drop(Table::Members, node.as_bytes())));
+        cx.emit(Effect::Keep(Row::drop(Table::Members, node.as_bytes())));
     }
 
     /// Tells the other managers about a connected node: its addresses, role and realm. Repeats nothing.
-    pub(super) fn announce_peer(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn announce_peer(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        let now = cx.now;
         let (known_addresses, role, realm) = match (self.members.get(&node), self.foreign.get(&node)) {
             (Some(member), _) if self.is_live(now, &node) => {
                 let realm = if member.role() == Role::Catalogue { Realm::Catalogue } else { Realm::Own };
@@ -108,23 +108,23 @@ impl Manager {
         let is_new = peer.announced.is_none();
         let party = Party { node, addresses: current.addresses.to_vec() };
         peer.announced = Some(current);
-        out.push(Effect::MemberUp { party: party.clone(), role, realm });
+        cx.emit(Effect::MemberUp { party: party.clone(), role, realm });
         if matches!(realm, Realm::Partner(_)) || !self.is_live(now, &node) {
             return;
         }
         if is_dialable {
-            self.keep_connected(party, out);
+            self.keep_connected(cx, party);
         }
         self.issuer_connected(now, &node);
         if is_new {
-            self.share_with(now, node, out);
+            self.share_with(cx, node);
         }
     }
 
     /// Verifies a member's certificate again, under the newest issuer list.
-    pub(super) fn reverify(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn reverify(&mut self, cx: &mut Context<'_>, node: NodeId) {
         let (Some(trust), Some(member)) = (&self.trust, self.members.get(&node)) else { return };
-        match trust.verify(member.certificate(), &node, now) {
+        match trust.verify(member.certificate(), &node, cx.now) {
             Ok(proven) => {
                 self.timers.set_earlier(Timer::MembersEnd, proven.expires);
                 if let Some(member) = self.members.get_mut(&node) {
@@ -133,23 +133,24 @@ impl Manager {
             }
             Err(_) => {
                 let was_live = !trust.is_revoked(&node);
-                self.forget(&node, out);
+                self.forget(cx, &node);
                 if let Some(peer) = self.peers.get_mut(&node) {
                     peer.announced = None;
                 }
                 if was_live {
-                    out.push(Effect::MemberGone { node, removed: false });
+                    cx.emit(Effect::MemberGone { node, removed: false });
                 }
             }
         }
     }
 
     /// Checks the members whose certificates have expired; they may have been renewed.
-    pub(super) fn check_expired(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn check_expired(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         let ended = self.members.iter().filter(|(_, member)| member.expires <= now);
         let ended: Vec<NodeId> = ended.map(|(node, _)| *node).collect();
         for node in ended {
-            self.reverify(now, node, out);
+            self.reverify(cx, node);
         }
         if let Some(next) = self.members.iter().map(|(_, member)| member.expires).min() {
             self.timers.set_later(Timer::MembersEnd, now, next);
@@ -157,31 +158,31 @@ impl Manager {
     }
 
     /// Records the removal of a node, until its certificate would have expired.
-    pub(super) fn handle_removal(&mut self, now: Time, node: NodeId, until: Time, out: &mut Vec<Effect>) {
-        out.push(Effect::Keep(record::revoked(&node, Some(until))));
+    pub(super) fn handle_removal(&mut self, cx: &mut Context<'_>, node: NodeId, until: Time) {
+        cx.emit(Effect::Keep(record::revoked(&node, Some(until))));
         self.timers.set(Timer::RevocationEnds(node), until);
         if node == self.me {
             return;
         }
         self.kept.remove(&node);
         // The last message to the node: the description that lists its removal.
-        self.send_hello(now, node, out);
+        self.send_hello(cx, node);
         if let Some(peer) = self.peers.get_mut(&node) {
             peer.announced = None;
         }
-        out.push(Effect::MemberGone { node, removed: true });
+        cx.emit(Effect::MemberGone { node, removed: true });
         // Partners no longer see the zones that it managed.
         if self.replication.replicas.contains_key(&node) {
-            self.update_visible_zones(out);
+            self.update_visible_zones(cx);
         }
     }
 
-    pub(super) fn revocation_ends(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn revocation_ends(&mut self, cx: &mut Context<'_>, node: NodeId) {
         if let Some(trust) = &mut self.trust {
             trust.forget(&node);
-            out.push(Effect::Keep(record::revoked(&node, None)));
+            cx.emit(Effect::Keep(record::revoked(&node, None)));
         }
         // Its certificate has expired too, so it can come back only with a new one.
-        self.reverify(now, node, out);
+        self.reverify(cx, node);
     }
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, Time};
+use kernel::NodeId;
 use rear_proto::{Extensions, wire::codec};
 
 use super::Manager;
-use crate::messages::Effect;
+use crate::messages::Context;
 
 /// HELLO extension: the sender's name.
 const NAME: u16 = 8;
@@ -23,10 +23,10 @@ pub fn is_node_name(name: &str) -> bool {
 
 impl Manager {
     /// Sets this node's own name, and tells the members.
-    pub(super) fn rename(&mut self, now: Time, name: String, out: &mut Vec<Effect>) {
+    pub(super) fn rename(&mut self, cx: &mut Context<'_>, name: String) {
         if self.name != name && (name.is_empty() || is_node_name(&name)) {
             self.name = name;
-            self.send_news(now, out);
+            self.send_news(cx);
         }
     }
 

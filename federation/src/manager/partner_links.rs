@@ -14,7 +14,7 @@ use rear_proto::{
 use super::{Manager, introductions::may_be_named, requests::PendingRequest, waiting::WaitingOperator};
 use crate::{
     interconnect::{Interconnect, PartnerLink},
-    messages::Effect,
+    messages::{Context, Effect},
     quota_use::QuotaTable,
     record::{self, FederatorRecord, PartnerLinkRecord, ZoneRecord},
     timers::Timer,
@@ -111,20 +111,13 @@ impl Manager {
 
     /// Creates the link to a new partner, unless there is one here or at another supernode. `registers`: whether to
     /// request access to its zones.
-    pub(super) fn create_link(
-        &mut self,
-        now: Time,
-        partner: DomainKey,
-        name: &str,
-        registers: bool,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn create_link(&mut self, cx: &mut Context<'_>, partner: DomainKey, name: &str, registers: bool) {
         if self.check_home(&partner).is_err() {
             return;
         }
         let request = self.new_request_number();
         let interconnect = &mut self.links.interconnect;
-        if interconnect.link(&partner).is_none() && interconnect.plan(partner, name, run_number(now)).is_err() {
+        if interconnect.link(&partner).is_none() && interconnect.plan(partner, name, run_number(cx.now)).is_err() {
             return;
         }
         let _ = interconnect.dial(&partner, None);
@@ -132,7 +125,7 @@ impl Manager {
             // It is no error if access was requested before.
             let _ = interconnect.register(&partner, request);
         }
-        self.link_changed(now, partner, out);
+        self.link_changed(cx, partner);
     }
 
     pub(super) fn new_request_number(&mut self) -> ZoneRequestNumber {
@@ -141,42 +134,42 @@ impl Manager {
 
     /// Handles a changed partner link: stores it, sends the partner a statement, and updates Discovery, waiting
     /// operators and the domain's other supernodes.
-    pub(super) fn link_changed(&mut self, now: Time, partner: DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn link_changed(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
         let introductions = self.introductions(&partner);
         let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
         if let Ok(link) = interconnect.link_mut(&partner) {
-            let (decide, is_used) = request_rules(self.me, now, link, &partner, quota_uses);
+            let (decide, is_used) = request_rules(self.me, cx.now, link, &partner, quota_uses);
             link.set_introductions(introductions);
             link.answer_requests(decide, is_used);
-            out.push(link_row(&partner, link));
+            cx.emit(link_row(&partner, link));
         }
-        self.update_visible_zones(out);
-        self.send_statement(partner, out);
-        self.answer_waiting(now, out);
-        self.schedule_update(now, Some(partner));
+        self.update_visible_zones(cx);
+        self.send_statement(cx, partner);
+        self.answer_waiting(cx);
+        self.schedule_update(cx.now, Some(partner));
     }
 
     /// Cleans up after the link to a former partner was deleted.
-    pub(super) fn link_removed(&mut self, now: Time, partner: &DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn link_removed(&mut self, cx: &mut Context<'_>, partner: &DomainKey) {
         self.links.deliveries.remove(partner);
         self.replication.oversized.remove(partner);
         self.timers.cancel(&Timer::Statement(*partner));
-        out.push(Effect::Keep(record::interconnect::<PartnerLinkRecord>(
+        cx.emit(Effect::Keep(record::interconnect::<PartnerLinkRecord>(
             record::PARTNER_LINK,
             partner.as_bytes(),
             None,
         )));
-        self.update_visible_zones(out);
-        self.answer_waiting(now, out);
-        self.schedule_update(now, None);
-        self.update_introductions(now, partner, out);
+        self.update_visible_zones(cx);
+        self.answer_waiting(cx);
+        self.schedule_update(cx.now, None);
+        self.update_introductions(cx, partner);
     }
 
     // -- sending ----------------------------------------------------------------------------------------
 
     /// Sends a partner the current statement, if it has not received it. Retries rotate through the partner's connected
     /// supernodes, since only one of them manages the link to this domain.
-    pub(super) fn send_statement(&mut self, partner: DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn send_statement(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
         let Some(statement) = self.links.interconnect.link(&partner).and_then(PartnerLink::pending_statement).cloned()
         else {
             return;
@@ -195,10 +188,10 @@ impl Manager {
         let to = self.peer_party(node);
         let number = statement.number;
         let request_id = self.send_request(
+            cx,
             PendingRequest::Statement(node, partner, number),
             to,
             Request::Statement(Box::new(statement)),
-            out,
         );
         self.links.deliveries.entry(partner).or_default().pending = Some(request_id);
     }
@@ -206,11 +199,10 @@ impl Manager {
     /// Handles the response to a statement, or the failure to get one.
     pub(super) fn handle_statement_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         partner: DomainKey,
         number: Epoch,
         answer: &Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(delivery) = self.links.deliveries.get_mut(&partner) else { return };
         delivery.pending = None;
@@ -219,41 +211,35 @@ impl Manager {
             if let Ok(link) = self.links.interconnect.link_mut(&partner) {
                 link.acknowledged(number);
             }
-            self.send_statement(partner, out);
-            self.answer_waiting(now, out);
+            self.send_statement(cx, partner);
+            self.answer_waiting(cx);
             return;
         }
         let wait = self.config.backoff().wait(delivery.failures);
         delivery.failures = delivery.failures.saturating_add(1);
         delivery.failure = answer.as_ref().err().map(Refusal::text);
-        self.timers.set_later(Timer::Statement(partner), now, now + wait);
+        self.timers.set_later(Timer::Statement(partner), cx.now, cx.now + wait);
     }
 
     /// Handles a partner's report of the last statement that it has received from this domain.
-    pub(super) fn statement_received(
-        &mut self,
-        now: Time,
-        partner: DomainKey,
-        number: Option<Epoch>,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn statement_received(&mut self, cx: &mut Context<'_>, partner: DomainKey, number: Option<Epoch>) {
         if planted::is(Bug::BelieveHeard) {
             return;
         }
         let Ok(link) = self.links.interconnect.link_mut(&partner) else { return };
         let before = link.statement().number;
-        link.handle_receipt(number, run_number(now));
+        link.handle_receipt(number, run_number(cx.now));
         if link.statement().number == before {
-            self.send_statement(partner, out);
+            self.send_statement(cx, partner);
         } else {
-            self.link_changed(now, partner, out);
+            self.link_changed(cx, partner);
         }
     }
 
     /// Handles a partner's report that it has ended the partnership.
-    pub(super) fn partner_left(&mut self, now: Time, partner: DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn partner_left(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
         if self.links.interconnect.link_mut(&partner).is_ok_and(PartnerLink::handle_leave) {
-            self.link_changed(now, partner, out);
+            self.link_changed(cx, partner);
         }
     }
 
@@ -270,22 +256,22 @@ impl Manager {
     /// Handles STATEMENT: the partner's shared zones, requests and grants.
     pub(super) fn handle_statement(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         from: NodeId,
         statement: Statement,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let partner = self.foreign.get(&from).map(|foreign| foreign.domain);
         if let Some(refusal) = partner.and_then(|partner| self.check_message_rate(now, &partner)) {
-            out.push(Effect::Reply { ticket, answer: refusal.into() });
+            cx.emit(Effect::Reply { ticket, answer: refusal.into() });
             return;
         }
         let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
         let link = partner.and_then(|partner| Some((partner, interconnect.link_mut(&partner).ok()?)));
         let Some((partner, link)) = link else {
             let text = "another supernode of this domain manages the partnership with your domain";
-            out.push(Effect::Reply { ticket, answer: Refusal::new(Code::Unavailable, text).into() });
+            cx.emit(Effect::Reply { ticket, answer: Refusal::new(Code::Unavailable, text).into() });
             return;
         };
         let (decide, is_used) = request_rules(self.me, now, link, &partner, quota_uses);
@@ -293,12 +279,12 @@ impl Manager {
         link.apply_statement(statement, decide, is_used);
         let is_named_anew = may_be_named(link) != may_be_named(&before);
         if *link != before {
-            self.link_changed(now, partner, out);
+            self.link_changed(cx, partner);
         }
         if is_named_anew {
-            self.update_introductions(now, &partner, out);
+            self.update_introductions(cx, &partner);
         }
-        out.push(Effect::Reply { ticket, answer: Response::Noted });
+        cx.emit(Effect::Reply { ticket, answer: Response::Noted });
     }
 
     // -- restart ----------------------------------------------------------------------------------------
@@ -329,7 +315,7 @@ impl Manager {
 
     /// Resumes the partner links at the start. If a partner has no link, the supernode that last decided about the
     /// partner creates one.
-    pub(super) fn resume_links(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn resume_links(&mut self, cx: &mut Context<'_>) {
         if self.role != rear_proto::membership::Role::Supernode {
             return;
         }
@@ -342,9 +328,9 @@ impl Manager {
         let unknown: Vec<(DomainKey, String)> =
             unknown.map(|(domain, partner)| (*domain, partner.name.clone())).collect();
         for (domain, name) in unknown {
-            self.create_link(now, domain, &name, true, out);
+            self.create_link(cx, domain, &name, true);
         }
-        self.update_visible_zones(out);
+        self.update_visible_zones(cx);
     }
 }
 

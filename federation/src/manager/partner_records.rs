@@ -16,7 +16,7 @@ use rear_proto::{
 use super::{Manager, peer::limit_addresses};
 use crate::{
     domain_trust::DomainTrust,
-    messages::{CommandResponse, Effect, PartnerView},
+    messages::{CommandResponse, Context, Effect, PartnerView},
     partners::Partner,
     record::{self, InvitationRecord},
     timers::Timer,
@@ -28,43 +28,31 @@ impl Manager {
     /// Suspends or resumes a partner's access to this domain.
     pub(super) fn set_partner_access(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: &str,
         on: bool,
-        out: &mut Vec<Effect>,
     ) -> Result<CommandResponse, Refusal> {
-        self.set_state(now, name, if on { PartnerState::On } else { PartnerState::Suspended }, out)
+        self.set_state(cx, name, if on { PartnerState::On } else { PartnerState::Suspended })
     }
 
-    pub(super) fn end_partnership(
-        &mut self,
-        now: Time,
-        name: &str,
-        out: &mut Vec<Effect>,
-    ) -> Result<CommandResponse, Refusal> {
-        self.set_state(now, name, PartnerState::Removed, out)
+    pub(super) fn end_partnership(&mut self, cx: &mut Context<'_>, name: &str) -> Result<CommandResponse, Refusal> {
+        self.set_state(cx, name, PartnerState::Removed)
     }
 
-    fn set_state(
-        &mut self,
-        now: Time,
-        name: &str,
-        state: PartnerState,
-        out: &mut Vec<Effect>,
-    ) -> Result<CommandResponse, Refusal> {
+    fn set_state(&mut self, cx: &mut Context<'_>, name: &str, state: PartnerState) -> Result<CommandResponse, Refusal> {
         self.acting_domain()?;
         let domain = self.connected_partner(name)?;
         let me = self.me;
         let Some(partner) = self.partners.get_mut(&domain) else { return Err(Code::NotFound.into()) };
         if partner.state != state {
             partner.state = state;
-            partner.decided = (next_decision_time(now, Some(partner.decided)), me);
+            partner.decided = (next_decision_time(cx.now, Some(partner.decided)), me);
             let nodes: Vec<NodeId> = self.nodes_of(&domain).map(|(node, _)| *node).collect();
-            self.partner_changed(now, domain, out);
+            self.partner_changed(cx, domain);
             // Its supernodes must learn whether it may use this domain's offers.
-            self.send_news(now, out);
+            self.send_news(cx);
             if state == PartnerState::Removed {
-                nodes.into_iter().for_each(|node| self.send_hello(now, node, out));
+                nodes.into_iter().for_each(|node| self.send_hello(cx, node));
             }
         }
         self.changed(&domain)
@@ -140,89 +128,88 @@ impl Manager {
     /// Makes a domain a partner, or restores a removed partner.
     pub(super) fn add_partner(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         domain: DomainKey,
         name: String,
         trust: DomainTrust,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let before = self.partners.get(&domain);
         let (theirs, last_heard) = before.map_or((None, None), |partner| (partner.grants_access, partner.last_heard));
         let before = before.map(|partner| partner.decided);
-        if before.is_none() && !self.make_room_for_partner(out) {
+        if before.is_none() && !self.make_room_for_partner(cx) {
             let text = format!("too many partners: the limit is {}", self.config.partners);
             return Err(Refusal::new(Code::Overloaded, text));
         }
-        let decided = (next_decision_time(now, before), self.me);
+        let decided = (next_decision_time(cx.now, before), self.me);
         let partner = Partner { name, state: PartnerState::On, decided, trust, grants_access: theirs, last_heard };
         self.partners.put(domain, partner);
-        self.partner_changed(now, domain, out);
+        self.partner_changed(cx, domain);
         Ok(())
     }
 
     /// Forgets the partner that was removed longest ago, if there are too many; `false` if none was removed.
-    pub(super) fn make_room_for_partner(&mut self, out: &mut Vec<Effect>) -> bool {
+    pub(super) fn make_room_for_partner(&mut self, cx: &mut Context<'_>) -> bool {
         match self.partners.make_room(self.config.partners) {
             Ok(None) => true,
             Ok(Some(domain)) => {
-                self.forget_partner(&domain, out);
+                self.forget_partner(cx, &domain);
                 true
             }
             Err(()) => false,
         }
     }
 
-    pub(super) fn forget_partner(&mut self, domain: &DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn forget_partner(&mut self, cx: &mut Context<'_>, domain: &DomainKey) {
         if self.partners.remove(domain) {
             self.unsent_partners.remove(domain);
             self.timers.cancel(&Timer::PartnerEnds(*domain));
-            out.push(Effect::Keep(record::partner(domain, None)));
+            cx.emit(Effect::Keep(record::partner(domain, None)));
         }
     }
 
     /// Admits the supernode whose domain has just become a partner, and sends it this node's HELLO.
     pub(super) fn admit_partner_node(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         node: NodeId,
         domain: &DomainKey,
         credentials: &Credentials,
         addresses: Vec<String>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(partner) = self.partners.get_mut(domain) else { return };
-        partner.last_heard = Some(now);
-        if let Ok(proven) = partner.trust.verify(&credentials.certificate, &node, now) {
-            self.admit_foreign(now, node, &credentials.certificate, &proven, limit_addresses(addresses), out);
+        partner.last_heard = Some(cx.now);
+        if let Ok(proven) = partner.trust.verify(&credentials.certificate, &node, cx.now) {
+            self.admit_foreign(cx, node, &credentials.certificate, &proven, limit_addresses(addresses));
         }
-        self.send_news(now, out);
+        self.send_news(cx);
     }
 
     /// Stores a changed partner, and informs all nodes and managers that it concerns.
-    pub(super) fn partner_changed(&mut self, now: Time, domain: DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn partner_changed(&mut self, cx: &mut Context<'_>, domain: DomainKey) {
         let Some(partner) = self.partners.get_mut(&domain) else { return };
-        partner.trust.purge(now);
-        out.push(Effect::Keep(record::partner(&domain, Some(partner.record()))));
+        partner.trust.purge(cx.now);
+        cx.emit(Effect::Keep(record::partner(&domain, Some(partner.record()))));
         match partner.ends() {
-            Some(ends) => self.timers.set_later(Timer::PartnerEnds(domain), now, ends),
+            Some(ends) => self.timers.set_later(Timer::PartnerEnds(domain), cx.now, ends),
             None => self.timers.cancel(&Timer::PartnerEnds(domain)),
         }
         if self.partners.get_live(&domain).is_none() {
             self.forget_partner_connections(&domain);
             if self.links.interconnect.link(&domain).is_some() {
                 self.links.interconnect.drop_link(&domain);
-                self.link_removed(now, &domain, out);
+                self.link_removed(cx, &domain);
             }
         }
-        self.reverify_foreign(now, &domain, out);
-        self.announce(out);
-        self.keep_partner(&domain, out);
-        self.send_hello_to_partner(now, &domain, out);
-        self.schedule_sharing(now, domain, out);
+        self.reverify_foreign(cx, &domain);
+        self.announce(cx);
+        self.keep_partner(cx, &domain);
+        self.send_hello_to_partner(cx, &domain);
+        self.schedule_sharing(cx, domain);
     }
 
     /// Sends HELLO to a partner's connected supernodes whose credentials have not been verified yet.
-    fn send_hello_to_partner(&mut self, now: Time, domain: &DomainKey, out: &mut Vec<Effect>) {
+    fn send_hello_to_partner(&mut self, cx: &mut Context<'_>, domain: &DomainKey) {
+        let now = cx.now;
         if self.role != Role::Supernode {
             return;
         }
@@ -235,12 +222,12 @@ impl Manager {
             .filter(|node| unknown(node) && !self.is_live(now, node))
             .collect();
         for node in nodes {
-            self.send_hello(now, node, out);
+            self.send_hello(cx, node);
         }
     }
 
     /// Sends the partners to the other managers, if anything has changed.
-    pub(super) fn announce(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn announce(&mut self, cx: &mut Context<'_>) {
         let partners = self
             .partners
             .live()
@@ -254,28 +241,28 @@ impl Manager {
         let partners = alike::slice(partners);
         if self.announced.as_ref() != Some(&partners) {
             self.announced = Some(Arc::clone(&partners));
-            out.push(Effect::Partners(partners));
+            cx.emit(Effect::Partners(partners));
         }
     }
 
     /// Resumes the partnerships at the start.
-    pub(super) fn resume_partners(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn resume_partners(&mut self, cx: &mut Context<'_>) {
         let domains: Vec<DomainKey> = self.partners.iter().map(|(domain, _)| *domain).collect();
         for domain in domains {
             let Some(partner) = self.partners.get_mut(&domain) else { continue };
-            partner.trust.purge(now);
+            partner.trust.purge(cx.now);
             if let Some(ends) = partner.ends() {
-                self.timers.set_later(Timer::PartnerEnds(domain), now, ends);
+                self.timers.set_later(Timer::PartnerEnds(domain), cx.now, ends);
             }
         }
-        self.resume_foreign(now, out);
-        self.resume_links(now, out);
-        self.announce(out);
+        self.resume_foreign(cx);
+        self.resume_links(cx);
+        self.announce(cx);
         let live: Vec<DomainKey> = self.partners.live().map(|(domain, _)| *domain).collect();
         for domain in live {
-            self.keep_partner(&domain, out);
+            self.keep_partner(cx, &domain);
         }
-        self.keep_catalogues(out);
+        self.keep_catalogues(cx);
     }
 
     pub(super) fn restore_partners(&mut self, key: &[u8], value: &[u8]) -> Result<(), rear_proto::RecordError> {

@@ -20,7 +20,7 @@ use crate::{
     commands::CommandResult,
     domain_trust::DomainTrust,
     interconnect::{PartnerContact, PartnerLink},
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context},
     timers::Timer,
     tokens::NO_SECRET,
 };
@@ -96,22 +96,21 @@ impl Manager {
     /// first response.
     pub(super) fn contact_planned(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Option<Ticket>,
         domain: DomainKey,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let planned = self.interconnect().link(&domain).filter(|link| is_wanted(link));
         let planned = planned.and_then(|link| Some((link.name().to_owned(), link.dial()?.clone())));
         let Some((name, PartnerContact { at, secret, message })) = planned else { return Ok(()) };
         self.partner_requests.rejections.remove(&domain);
-        self.timers.set(Timer::Apply(domain), now + REPEAT_INTERVAL);
-        let (domain, expires) = (Domain { key: domain, name: name.clone() }, now + REPEAT_INTERVAL);
+        self.timers.set(Timer::Apply(domain), cx.now + REPEAT_INTERVAL);
+        let (domain, expires) = (Domain { key: domain, name: name.clone() }, cx.now + REPEAT_INTERVAL);
         let is_planned = secret != NO_SECRET;
         let message = (!is_planned).then(|| (MESSAGE, message.into_bytes()));
         let token = Box::new(PartnerToken { domain, inviter: at, secret, expires });
         let accepting = PendingAcceptance { ticket, token, name, is_planned };
-        self.send_accept(now, accepting, message.into_iter().collect(), out)
+        self.send_accept(cx, accepting, message.into_iter().collect())
     }
 
     /// Returns whether this domain still waits for a planned one, to which it presents this secret.
@@ -209,10 +208,9 @@ impl Manager {
     /// Approves a domain's request to become a partner.
     pub(super) fn approve(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         domain: &str,
         name: String,
-        out: &mut Vec<Effect>,
     ) -> Result<CommandResponse, Refusal> {
         let domain = self.requesting_domain(domain)?;
         self.check_name(&name, Some(&domain))?;
@@ -220,9 +218,9 @@ impl Manager {
             return Err(Code::NotFound.into());
         };
         let PartnerRequest { trust, from, credentials, addresses, .. } = request;
-        self.add_partner(now, domain, name.clone(), trust, out)?;
-        self.create_link(now, domain, &name, true, out);
-        self.admit_partner_node(now, from, &domain, &credentials, addresses, out);
+        self.add_partner(cx, domain, name.clone(), trust)?;
+        self.create_link(cx, domain, &name, true);
+        self.admit_partner_node(cx, from, &domain, &credentials, addresses);
         self.changed(&domain)
     }
 

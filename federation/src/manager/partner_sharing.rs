@@ -11,19 +11,24 @@ use super::{
     Manager,
     requests::{MAX_CONTENT, PendingRequest},
 };
-use crate::{authorise::not_a_member, messages::Effect, timers::Timer};
+use crate::{
+    authorise::not_a_member,
+    messages::{Context, Effect},
+    timers::Timer,
+};
 
 impl Manager {
     /// Sends a changed partner to this domain's nodes; at most one round per `spread_every`.
-    pub(super) fn schedule_sharing(&mut self, now: Time, domain: DomainKey, out: &mut Vec<Effect>) {
+    pub(super) fn schedule_sharing(&mut self, cx: &mut Context<'_>, domain: DomainKey) {
         if self.role == Role::Supernode {
             self.unsent_partners.insert(domain);
-            self.share(now, out);
+            self.share(cx);
         }
     }
 
     /// Sends all changed partners to this domain's connected nodes.
-    pub(super) fn share(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn share(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         if !self.sharing.begin(now, self.config.spread_every, Timer::Share, &mut self.timers) {
             return;
         }
@@ -32,33 +37,33 @@ impl Manager {
             changed.iter().filter_map(|domain| self.partners.get(domain)).map(|partner| partner.record()).collect();
         let members: Vec<NodeId> = self.announced_peers().filter(|node| self.is_live(now, node)).collect();
         for node in members {
-            self.send_partners(node, &records, out);
+            self.send_partners(cx, node, &records);
         }
     }
 
     /// Sends all partners to a member.
-    pub(super) fn share_with(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn share_with(&mut self, cx: &mut Context<'_>, node: NodeId) {
         self.timers.cancel(&Timer::ShareWith(node));
-        if self.role != Role::Supernode || !self.is_announced(&node) || !self.is_live(now, &node) {
+        if self.role != Role::Supernode || !self.is_announced(&node) || !self.is_live(cx.now, &node) {
             return;
         }
         let records: Vec<PartnerRecord> = self.partners.iter().map(|(_, partner)| partner.record()).collect();
-        self.send_partners(node, &records, out);
+        self.send_partners(cx, node, &records);
     }
 
     /// Repeats the partners at once to a member that refused them because it did not know this node's credentials yet.
-    pub(super) fn retry_sharing(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn retry_sharing(&mut self, cx: &mut Context<'_>, node: NodeId) {
         if self.peers.get(&node).is_some_and(|peer| peer.unacknowledged > 0) {
-            self.share_with(now, node, out);
+            self.share_with(cx, node);
         }
     }
 
-    fn send_partners(&mut self, node: NodeId, records: &[PartnerRecord], out: &mut Vec<Effect>) {
+    fn send_partners(&mut self, cx: &mut Context<'_>, node: NodeId, records: &[PartnerRecord]) {
         let Some(peer) = self.peers.get(&node) else { return };
         let to = Party { node, addresses: peer.addresses.to_vec() };
         for partners in split_messages(records) {
             let request = Request::Partners(Partners { partners, extensions: Extensions::new() });
-            self.send_request(PendingRequest::Partners(node), to.clone(), request, out);
+            self.send_request(cx, PendingRequest::Partners(node), to.clone(), request);
         }
     }
 
@@ -75,34 +80,27 @@ impl Manager {
     }
 
     /// Merges partners from another supernode of this domain; the latest decision on each is valid.
-    pub(super) fn handle_partners(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        from: NodeId,
-        shared: Partners,
-        out: &mut Vec<Effect>,
-    ) {
-        if !self.is_own_supernode(now, &from) {
-            out.push(Effect::Reply { ticket, answer: not_a_member().into() });
+    pub(super) fn handle_partners(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, shared: Partners) {
+        if !self.is_own_supernode(cx.now, &from) {
+            cx.emit(Effect::Reply { ticket, answer: not_a_member().into() });
             return;
         }
         let own = self.own_domain();
         for record in shared.partners.into_iter().take(MAX_PARTNERS) {
             let Some(domain) = record.list.claimed().map(|list| list.domain.key) else { continue };
-            if Some(domain) == own || (self.partners.get(&domain).is_none() && !self.make_room_for_partner(out)) {
+            if Some(domain) == own || (self.partners.get(&domain).is_none() && !self.make_room_for_partner(cx)) {
                 continue;
             }
             let before = self.partners.get(&domain).map(|partner| partner.state);
-            if let Some(domain) = self.partners.merge(record, now) {
-                self.partner_changed(now, domain, out);
+            if let Some(domain) = self.partners.merge(record, cx.now) {
+                self.partner_changed(cx, domain);
                 // Its supernodes must learn whether it may use this domain's offers.
                 if self.partners.get(&domain).map(|partner| partner.state) != before {
-                    self.send_news(now, out);
+                    self.send_news(cx);
                 }
             }
         }
-        out.push(Effect::Reply { ticket, answer: Response::Noted });
+        cx.emit(Effect::Reply { ticket, answer: Response::Noted });
     }
 }
 

@@ -15,7 +15,7 @@ use super::{Manager, peer::limit_addresses, requests::PendingRequest, waiting::A
 use crate::{
     authorise::not_a_member,
     domain_trust::DomainTrust,
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     partners,
     record::{self, InvitationRecord},
     timers::Timer,
@@ -43,10 +43,9 @@ impl Manager {
     /// Creates a token for another domain.
     pub(super) fn partner_invite(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: String,
         ttl: Span,
-        out: &mut Vec<Effect>,
     ) -> Result<CommandResponse, Refusal> {
         let domain = self.acting_domain()?;
         self.check_invitation("a partner", ttl)?;
@@ -55,7 +54,7 @@ impl Manager {
         for digest in self.invitations.unused(&name) {
             self.invitations.remove(&digest);
             self.timers.cancel(&Timer::InvitationEnds(digest));
-            out.push(Effect::Keep(record::invitation(&digest, None)));
+            cx.emit(Effect::Keep(record::invitation(&digest, None)));
         }
         if self.invitations.count() >= self.config.invitations {
             let text = format!(
@@ -66,9 +65,9 @@ impl Manager {
             return Err(Refusal::new(Code::Overloaded, text));
         }
         let secret: [u8; 16] = self.rng.bytes();
-        let (digest, expires) = (Digest::of(&secret), now + ttl);
+        let (digest, expires) = (Digest::of(&secret), cx.now + ttl);
         let invitation = InvitationRecord { name, expires, used: None };
-        out.push(Effect::Keep(record::invitation(&digest, Some(&invitation))));
+        cx.emit(Effect::Keep(record::invitation(&digest, Some(&invitation))));
         self.timers.set(Timer::InvitationEnds(digest), expires);
         self.invitations.put(digest, invitation);
         let inviter = Party { node: self.me, addresses: self.addresses.clone() };
@@ -78,27 +77,25 @@ impl Manager {
     /// Accepts another domain's invitation. The operator gets the result when that domain has responded.
     pub(super) fn partner_accept(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         token: Box<PartnerToken>,
         name: String,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let accepting = PendingAcceptance { ticket: Some(ticket), token, name, is_planned: false };
-        self.send_accept(now, accepting, Extensions::new(), out)
+        self.send_accept(cx, accepting, Extensions::new())
     }
 
     pub(super) fn send_accept(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         accepting: PendingAcceptance,
         extensions: Extensions,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let PendingAcceptance { token, name, .. } = &accepting;
         let own = self.acting_domain()?;
         let credentials = self.credentials().ok_or_else(not_a_member)?;
-        if token.expires <= now {
+        if token.expires <= cx.now {
             let text = format!(
                 "the token of domain {} has expired by this node's clock: ask for a new one, or correct the clock",
                 display_name(&token.domain)
@@ -126,7 +123,7 @@ impl Manager {
         let to = Party { node, addresses: limit_addresses(addresses) };
         let deadline = self.config.accept_deadline;
         let request_id =
-            self.send_request_within(PendingRequest::Accept(node), to, Request::Accept(accept), deadline, out);
+            self.send_request_within(cx, PendingRequest::Accept(node), to, Request::Accept(accept), deadline);
         self.accepting.insert(request_id, accepting);
         Ok(())
     }
@@ -134,29 +131,17 @@ impl Manager {
     // -- requests from other domains --------------------------------------------------------------------
 
     /// Handles ACCEPT: another domain's supernode accepts an invitation of this node, or asks to become a partner.
-    pub(super) fn handle_accept(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        from: NodeId,
-        accept: Accept,
-        out: &mut Vec<Effect>,
-    ) {
-        let answer = match self.accept_domain(now, from, accept, out) {
+    pub(super) fn handle_accept(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, accept: Accept) {
+        let answer = match self.accept_domain(cx, from, accept) {
             Ok(accepted) => Response::Accepted(accepted),
             Err(refusal) => refusal.into(),
         };
-        out.push(Effect::Reply { ticket, answer });
+        cx.emit(Effect::Reply { ticket, answer });
     }
 
     /// Nodes without a valid secret and credentials get no reason for a refusal.
-    fn accept_domain(
-        &mut self,
-        now: Time,
-        from: NodeId,
-        accept: Accept,
-        out: &mut Vec<Effect>,
-    ) -> Result<Accepted, Refusal> {
+    fn accept_domain(&mut self, cx: &mut Context<'_>, from: NodeId, accept: Accept) -> Result<Accepted, Refusal> {
+        let now = cx.now;
         if self.is_blocked(&from) {
             return Err(not_a_member());
         }
@@ -197,18 +182,18 @@ impl Manager {
                 }
                 // A second invitation does not resume a partner that the operator has suspended.
                 if self.partners.get_live(&domain).is_none() {
-                    self.add_partner(now, domain, invitation.name, trust, out)?;
+                    self.add_partner(cx, domain, invitation.name, trust)?;
                 }
                 if let Some(digest) = digest
                     && let Some(used) = self.invitations.use_up(&digest, domain)
                 {
-                    out.push(Effect::Keep(record::invitation(&digest, Some(used))));
+                    cx.emit(Effect::Keep(record::invitation(&digest, Some(used))));
                 }
             }
         }
         let name = self.partners.get(&domain).map(|partner| partner.name.clone()).unwrap_or_default();
-        self.create_link(now, domain, &name, is_first, out);
-        self.admit_partner_node(now, from, &domain, &credentials, addresses, out);
+        self.create_link(cx, domain, &name, is_first);
+        self.admit_partner_node(cx, from, &domain, &credentials, addresses);
         let credentials = self.credentials().ok_or_else(not_a_member)?;
         Ok(Accepted {
             credentials,
@@ -255,10 +240,9 @@ impl Manager {
     /// Handles the inviter's response, or the failure to get one.
     pub(super) fn handle_accept_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(PendingAcceptance { ticket, token, name, is_planned }) = self.accepting.remove(&request_id) else {
             return;
@@ -269,37 +253,36 @@ impl Manager {
             // The operator has given this up meanwhile, or the other domain has connected first.
             let Some(ticket) = ticket else { return };
             if self.partners.get_live(&domain).is_some() {
-                return self.wait_for(now, ticket, domain, AwaitedEvent::Registered, out);
+                return self.wait_for(cx, ticket, domain, AwaitedEvent::Registered);
             }
             let refusal = Refusal::new(Code::Closed, "the partnership was given up while the other domain was asked");
-            return out.push(Effect::Respond { ticket, result: Err::<CommandResponse, _>(refusal) });
+            return cx.emit(Effect::Respond { ticket, result: Err::<CommandResponse, _>(refusal) });
         }
-        let mut result = self.accepted(now, &token, is_planned, name, answer, out);
+        let mut result = self.accepted(cx, &token, is_planned, name, answer);
         if token.secret == NO_SECRET {
-            result = self.handle_request_response(now, token.domain.key, result);
+            result = self.handle_request_response(cx.now, token.domain.key, result);
         } else if is_planned {
             match result {
                 Ok(_) => {
                     if let Some(ticket) = ticket {
-                        self.wait_for(now, ticket, token.domain.key, AwaitedEvent::Registered, out);
+                        self.wait_for(cx, ticket, token.domain.key, AwaitedEvent::Registered);
                     }
                     return;
                 }
-                Err(refusal) => result = self.retry_planned(now, token.domain.key, &refusal),
+                Err(refusal) => result = self.retry_planned(cx.now, token.domain.key, &refusal),
             }
         }
         let Some(ticket) = ticket else { return };
-        out.push(Effect::Respond { ticket, result });
+        cx.emit(Effect::Respond { ticket, result });
     }
 
     fn accepted(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         token: &PartnerToken,
         is_planned: bool,
         name: String,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) -> Result<CommandResponse, Refusal> {
         let (domain_name, node) = (display_name(&token.domain), token.inviter.node);
         let accepted = match answer {
@@ -314,7 +297,7 @@ impl Manager {
         };
         let Accepted { credentials, descriptor, addresses, extensions: _ } = accepted;
         let domain = token.domain.key;
-        let Some(trust) = self.verify_supernode(now, &node, &domain, &credentials, descriptor.as_ref()) else {
+        let Some(trust) = self.verify_supernode(cx.now, &node, &domain, &credentials, descriptor.as_ref()) else {
             let text = format!("node {node} has not proved that it is a supernode of domain {domain_name}");
             return Err(Refusal::new(Code::NotAMember, text));
         };
@@ -322,11 +305,11 @@ impl Manager {
         self.acting_domain()?;
         self.check_name(&name, Some(&domain))?;
         self.check_known(&domain, &name)?;
-        self.add_partner(now, domain, name.clone(), trust, out)?;
-        self.create_link(now, domain, &name, true, out);
+        self.add_partner(cx, domain, name.clone(), trust)?;
+        self.create_link(cx, domain, &name, true);
         let reported = limit_addresses(addresses);
         let addresses = if reported.is_empty() { limit_addresses(token.inviter.addresses.clone()) } else { reported };
-        self.admit_partner_node(now, node, &domain, &credentials, addresses, out);
+        self.admit_partner_node(cx, node, &domain, &credentials, addresses);
         self.changed(&domain)
     }
 }

@@ -21,7 +21,7 @@ use super::{
     peer::{Peer, limit_addresses},
     requests::PendingRequest,
 };
-use crate::messages::Effect;
+use crate::messages::{Context, Effect};
 
 /// Number of the HELLO extension.
 pub(super) const KNOWN_MEMBERS: u16 = 1;
@@ -90,7 +90,7 @@ impl Manager {
 
     /// Looks for a member at reported addresses that differ from the known ones. Returns whether the member is
     /// connected here, too.
-    fn try_addresses(&mut self, node: NodeId, mut hints: Vec<String>, out: &mut Vec<Effect>) -> bool {
+    fn try_addresses(&mut self, cx: &mut Context<'_>, node: NodeId, mut hints: Vec<String>) -> bool {
         let Some(member) = self.members.get(&node) else { return false };
         hints.retain(|address| !member.addresses.contains(address));
         let is_contradicted = !hints.is_empty() && !member.addresses.is_empty();
@@ -99,14 +99,14 @@ impl Manager {
             Some(peer) => {
                 let hints = alike::list(hints);
                 if peer.checked_addresses.as_ref() != Some(&hints) {
-                    out.push(Effect::CheckDuplicate(Party { node, addresses: hints.to_vec() }));
+                    cx.emit(Effect::CheckDuplicate(Party { node, addresses: hints.to_vec() }));
                     peer.checked_addresses = Some(hints);
                 }
                 true
             }
             None => {
                 hints.extend(member.addresses.iter().cloned());
-                self.keep_connected(Party { node, addresses: hints }, out);
+                self.keep_connected(cx, Party { node, addresses: hints });
                 false
             }
         }
@@ -121,7 +121,8 @@ impl Manager {
 
     /// Sends a moved member's new addresses to a few peers: not all of them may have heard from it, and a peer that
     /// can't be dialled itself keeps waiting for it at the old addresses.
-    pub(super) fn announce_move(&mut self, now: Time, moved: NodeId, out: &mut Vec<Effect>) {
+    pub(super) fn announce_move(&mut self, cx: &mut Context<'_>, moved: NodeId) {
+        let now = cx.now;
         let is_one = |node: &NodeId, peer: &Peer| *node != moved && peer.announced.is_some() && self.is_live(now, node);
         let mut others: Vec<NodeId> =
             self.peers.iter().filter(|(node, peer)| is_one(node, peer)).map(|(node, _)| *node).collect();
@@ -131,7 +132,7 @@ impl Manager {
             let mut hello = self.hello(now, &node);
             self.add_members(&mut hello, &[moved]);
             let to = self.peer_party(node);
-            self.send_request(PendingRequest::Hello(node), to, Request::Hello(hello), out);
+            self.send_request(cx, PendingRequest::Hello(node), to, Request::Hello(hello));
         }
     }
 
@@ -139,13 +140,12 @@ impl Manager {
     /// that the peer reports at other addresses.
     pub(super) fn apply_known_members(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         from: &NodeId,
         extensions: &Extensions,
-        out: &mut Vec<Effect>,
     ) -> Vec<NodeId> {
         let mut elsewhere = Vec::new();
-        if !self.is_live(now, from) {
+        if !self.is_live(cx.now, from) {
             return elsewhere;
         }
         let Some(bytes) = extensions.get(&KNOWN_MEMBERS) else { return elsewhere };
@@ -159,7 +159,7 @@ impl Manager {
             let has_addresses = match self.members.get(&node) {
                 Some(known) if !known.addresses.is_empty() && known.expires >= claimed.expires => {
                     let may_look = node != *from && elsewhere.len() < MAX_DUPLICATE_CHECKS;
-                    if may_look && self.try_addresses(node, limit_addresses(addresses), out) {
+                    if may_look && self.try_addresses(cx, node, limit_addresses(addresses)) {
                         elsewhere.push(node);
                     }
                     continue;
@@ -168,11 +168,11 @@ impl Manager {
                 None => false,
             };
             let hints = if has_addresses { Vec::new() } else { limit_addresses(addresses) };
-            if self.admit(now, node, &certificate, hints, out)
+            if self.admit(cx, node, &certificate, hints)
                 && let Some(member) = self.members.get(&node)
             {
                 let addresses = member.addresses.to_vec();
-                self.keep_connected(Party { node, addresses }, out);
+                self.keep_connected(cx, Party { node, addresses });
             }
         }
         self.learn_known_names(&nodes.unwrap_or_default(), extensions);

@@ -14,7 +14,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     interconnect::{PartnerLink, Phase, Role},
-    messages::Effect,
+    messages::{Context, Effect},
     quota_use::QuotaUse,
     record,
 };
@@ -28,25 +28,25 @@ impl Manager {
     /// Handles a partner's order for a zone: takes its part of the quota, or refuses the order.
     pub(super) fn take_quota(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         order: AllocationId,
         quota_order: QuotaOrder,
         route: Result<OrderRoute, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let route = route.and_then(|route| {
             let quota =
                 self.quota(&quota_order.partner, &quota_order.zone).ok_or_else(|| Refusal::from(Code::NotShared))?;
             let overlapping = quota_order.free.map(|_| self.overlapping_zones(&quota_order.zone)).unwrap_or_default();
             let quota_use =
                 self.links.quota_uses.take(now, order, quota_order, &quota, |zone| overlapping.contains(zone))?;
-            out.push(Effect::Keep(record::interconnect(record::QUOTA_USE, order.as_bytes(), Some(&quota_use))));
+            cx.emit(Effect::Keep(record::interconnect(record::QUOTA_USE, order.as_bytes(), Some(&quota_use))));
             Ok(route)
         });
         if route.is_ok() {
-            self.update_visible_zones(out);
+            self.update_visible_zones(cx);
         }
-        out.push(Effect::Contract(ToContract::Resolved { allocation: order, route }));
+        cx.emit(Effect::Contract(ToContract::Resolved { allocation: order, route }));
     }
 
     /// Returns a partner's quota in a zone that it can see.
@@ -55,30 +55,31 @@ impl Manager {
         link.is_visible(zone).then(|| link.quota(zone))
     }
 
-    pub(super) fn contract_made(&mut self, order: AllocationId, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(super) fn contract_made(&mut self, cx: &mut Context<'_>, order: AllocationId, contract: ContractId) {
         let Some(quota_use) = self.links.quota_uses.get(&order) else { return };
         let quota_use = QuotaUse { contract: Some(contract), ..quota_use.clone() };
-        out.push(Effect::Keep(record::interconnect(record::QUOTA_USE, order.as_bytes(), Some(&quota_use))));
+        cx.emit(Effect::Keep(record::interconnect(record::QUOTA_USE, order.as_bytes(), Some(&quota_use))));
         self.links.quota_uses.put(order, quota_use);
     }
 
-    pub(super) fn return_quota(&mut self, now: Time, order: AllocationId, out: &mut Vec<Effect>) {
+    pub(super) fn return_quota(&mut self, cx: &mut Context<'_>, order: AllocationId) {
         if planted::is(Bug::KeepStake) {
             return;
         }
         let Some(quota_use) = self.links.quota_uses.remove(&order) else { return };
-        out.push(Effect::Keep(record::interconnect::<QuotaUse>(record::QUOTA_USE, order.as_bytes(), None)));
+        cx.emit(Effect::Keep(record::interconnect::<QuotaUse>(record::QUOTA_USE, order.as_bytes(), None)));
         let link = self.links.interconnect.link(&quota_use.partner);
         // With its last contract there, the partner also loses its grant for a zone that it has deregistered.
         if link.is_some_and(|link| link.registration(Role::Provider, &quota_use.zone) == Phase::Deregistering) {
-            self.link_changed(now, quota_use.partner, out);
+            self.link_changed(cx, quota_use.partner);
         } else {
-            self.update_visible_zones(out);
+            self.update_visible_zones(cx);
         }
     }
 
     /// After a restart, gives back the quota of orders that Contract does not know.
     pub fn reconcile(&mut self, now: Time, orders: impl Iterator<Item = AllocationId>, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         if self.links.quota_uses.orders().next().is_none() {
             return;
         }
@@ -86,12 +87,12 @@ impl Manager {
         let unknown: Vec<AllocationId> =
             self.links.quota_uses.orders().filter(|order| !orders.contains(order)).collect();
         for order in unknown {
-            self.return_quota(now, order, out);
+            self.return_quota(cx, order);
         }
     }
 
     /// Sends Discovery the zones that partners may see, if anything has changed.
-    pub(super) fn update_visible_zones(&mut self, out: &mut Vec<Effect>) {
+    pub(super) fn update_visible_zones(&mut self, cx: &mut Context<'_>) {
         if self.role != rear_proto::membership::Role::Supernode {
             return;
         }
@@ -124,7 +125,7 @@ impl Manager {
         let open: Arc<[OpenZone]> = zones.chain(self.zones_elsewhere()).collect();
         if self.links.visible_zones.as_deref().unwrap_or_default() != &*open {
             self.links.visible_zones = Some(Arc::clone(&open));
-            out.push(Effect::Discovery(ToDiscovery::Zones(open)));
+            cx.emit(Effect::Discovery(ToDiscovery::Zones(open)));
         }
     }
 }

@@ -9,7 +9,13 @@ use rear_proto::{
 };
 
 use super::{Manager, requests::PendingRequest};
-use crate::{genesis, messages::Effect, record, timers::Timer, tokens::NO_SECRET};
+use crate::{
+    genesis,
+    messages::{Context, Effect},
+    record,
+    timers::Timer,
+    tokens::NO_SECRET,
+};
 
 /// Returns the time when half of a certificate's lifetime is over.
 pub(super) fn half_life(certificate: &Certificate) -> Time {
@@ -48,7 +54,8 @@ impl Manager {
     }
 
     /// Renews this node's certificate, or asks an issuer to do so; retries until it succeeds.
-    pub(super) fn renew(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn renew(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         let Some(own) = self.own_certificate() else { return };
         if half_life(&own) > now && !self.lacks_secret() {
             self.schedule_renewal(now);
@@ -63,7 +70,7 @@ impl Manager {
             if let Some(certificate) = self.certify(now, self.me, own.role)
                 && certificate.claimed().is_some_and(|fresh| fresh.expires > own.expires)
             {
-                self.adopt(now, certificate, out);
+                self.adopt(cx, certificate);
             }
             return;
         }
@@ -78,38 +85,37 @@ impl Manager {
         let Some(to) = issuers.into_iter().nth(turn) else { return };
         self.renewals_tried = self.renewals_tried.wrapping_add(1);
         let join = Join { secret: NO_SECRET, node: self.me, role: own.role, extensions: Extensions::new() };
-        self.send_request(PendingRequest::Renewal(to.node), to, Request::Join(join), out);
+        self.send_request(cx, PendingRequest::Renewal(to.node), to, Request::Join(join));
     }
 
     /// Adopts a new certificate. After any other response the timer retries.
     pub(super) fn handle_renewal_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         _from: NodeId,
         answer: Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Ok(Response::Joined(joined)) = answer else { return };
         if self.lacks_secret()
             && let Some(secret) = genesis::secret_from(self.role, &joined)
         {
-            out.push(Effect::Keep(record::secret(&secret)));
+            cx.emit(Effect::Keep(record::secret(&secret)));
             self.secret = Some(secret);
-            self.send_secret(out);
-            self.schedule_renewal(now);
+            self.send_secret(cx);
+            self.schedule_renewal(cx.now);
         }
         let (Some(trust), Some(own)) = (&self.trust, self.own_certificate()) else { return };
         let certificate = joined.credentials.certificate;
-        if trust.verify(&certificate, &self.me, now).is_ok_and(|proven| proven.expires > own.expires) {
-            self.adopt(now, certificate, out);
+        if trust.verify(&certificate, &self.me, cx.now).is_ok_and(|proven| proven.expires > own.expires) {
+            self.adopt(cx, certificate);
         }
     }
 
-    fn adopt(&mut self, now: Time, certificate: Signed<Certificate>, out: &mut Vec<Effect>) {
+    fn adopt(&mut self, cx: &mut Context<'_>, certificate: Signed<Certificate>) {
         self.role = certificate.claimed().map_or(self.role, |own| own.role);
         self.own = Some(certificate);
-        self.store_credentials(out);
-        self.schedule_renewal(now);
-        self.send_news(now, out);
+        self.store_credentials(cx);
+        self.schedule_renewal(cx.now);
+        self.send_news(cx);
     }
 }

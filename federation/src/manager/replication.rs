@@ -28,7 +28,7 @@ use super::{
 use crate::{
     authorise::not_a_member,
     interconnect::{Interconnect, PartnerLink, local_name},
-    messages::Effect,
+    messages::{Context, Effect},
     record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord, ZoneRecord},
     timers::Timer,
     warning::Warning,
@@ -91,8 +91,8 @@ impl Manager {
 
     /// Sends another supernode the changes that it has not received, as many as fit; the rest follows after its
     /// response.
-    pub(super) fn send_update(&mut self, now: Time, node: NodeId, out: &mut Vec<Effect>) {
-        if !self.other_supernodes(now).contains(&node) {
+    pub(super) fn send_update(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        if !self.other_supernodes(cx.now).contains(&node) {
             return;
         }
         let mut unsent = self.replication.unsent.remove(&node).unwrap_or_default();
@@ -130,10 +130,10 @@ impl Manager {
             self.replication.unsent.insert(node, left);
         }
         let to = self.peer_party(node);
-        self.send_request(PendingRequest::Keeping(node), to, Request::Keeping(Box::new(state)), out);
+        self.send_request(cx, PendingRequest::Keeping(node), to, Request::Keeping(Box::new(state)));
         // The other supernodes lack them, too.
         for partner in fit_again {
-            self.schedule_update(now, Some(partner));
+            self.schedule_update(cx.now, Some(partner));
         }
     }
 
@@ -165,16 +165,9 @@ impl Manager {
     // -- receiving --------------------------------------------------------------------------------------
 
     /// Handles KEEPING: the zones and partners that another supernode of the domain manages.
-    pub(super) fn handle_keeping(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        from: NodeId,
-        state: ManagedState,
-        out: &mut Vec<Effect>,
-    ) {
-        if !self.is_own_supernode(now, &from) {
-            out.push(Effect::Reply { ticket, answer: not_a_member().into() });
+    pub(super) fn handle_keeping(&mut self, cx: &mut Context<'_>, ticket: Ticket, from: NodeId, state: ManagedState) {
+        if !self.is_own_supernode(cx.now, &from) {
+            cx.emit(Effect::Reply { ticket, answer: not_a_member().into() });
             return;
         }
         let known = self.replication.replicas.get(&from);
@@ -193,15 +186,15 @@ impl Manager {
         let before = self.replication.replicas.get(&from).map(|known| &known.links);
         let known_link = |partner: &DomainKey| before.and_then(|before| before.get(partner));
         for (partner, link) in replica.links.iter().filter(|(partner, link)| known_link(partner) != Some(*link)) {
-            out.push(Effect::Keep(record::replicated_link(&from, partner, Some(link))));
+            cx.emit(Effect::Keep(record::replicated_link(&from, partner, Some(link))));
         }
         for partner in before.into_iter().flat_map(BTreeMap::keys).filter(|it| !replica.links.contains_key(*it)) {
-            out.push(Effect::Keep(record::replicated_link(&from, partner, None)));
+            cx.emit(Effect::Keep(record::replicated_link(&from, partner, None)));
         }
-        out.push(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: replica.state.clone() }))));
+        cx.emit(Effect::Keep(record::replica(&from, Some(&ReplicaRecord { state: replica.state.clone() }))));
         self.replication.replicas.insert(from, replica);
-        self.update_visible_zones(out);
-        out.push(Effect::Reply { ticket, answer: Response::Noted });
+        self.update_visible_zones(cx);
+        cx.emit(Effect::Reply { ticket, answer: Response::Noted });
     }
 
     /// Returns the zones that other supernodes manage and partners may see, each with the supernode that manages it.
@@ -285,7 +278,7 @@ impl Manager {
     // -- takeover ---------------------------------------------------------------------------------------
 
     /// Takes the place of a supernode that was removed from the domain, and manages its zones and partners from now on.
-    pub(super) fn take_over(&mut self, now: Time, supernode: NodeId, out: &mut Vec<Effect>) -> Result<(), Refusal> {
+    pub(super) fn take_over(&mut self, cx: &mut Context<'_>, supernode: NodeId) -> Result<(), Refusal> {
         if !self.replication.replicas.contains_key(&supernode) {
             return Err(Refusal::new(
                 Code::NotFound,
@@ -298,9 +291,9 @@ impl Manager {
             return Err(Refusal::new(Code::Closed, text));
         }
         let Some(Replica { state, links }) = self.replication.replicas.remove(&supernode) else { return Ok(()) };
-        out.push(Effect::Keep(record::replica(&supernode, None)));
-        out.extend(links.keys().map(|partner| Effect::Keep(record::replicated_link(&supernode, partner, None))));
-        out.push(Effect::Keep(record::fence(&supernode, Some(&FenceRecord {}))));
+        cx.emit(Effect::Keep(record::replica(&supernode, None)));
+        cx.emit_all(links.keys().map(|partner| Effect::Keep(record::replicated_link(&supernode, partner, None))));
+        cx.emit(Effect::Keep(record::fence(&supernode, Some(&FenceRecord {}))));
         self.replication.fences.insert(supernode, BTreeSet::new());
         // Another supernode may have taken its place before.
         let free = |zone: &Zone| self.supernode_of_zone(&zone.info.id).is_none();
@@ -310,33 +303,33 @@ impl Manager {
         for zone in zones {
             let name = zone.info.id.as_str().as_bytes().to_vec();
             let record = ZoneRecord { zone: zone.clone() };
-            out.push(Effect::Keep(record::interconnect(record::ZONE, &name, Some(&record))));
+            cx.emit(Effect::Keep(record::interconnect(record::ZONE, &name, Some(&record))));
             self.links.interconnect.restore_zone(zone);
         }
         if let Some(federator) = state.federator.filter(|_| self.interconnect().federator().is_none()) {
             self.links.interconnect.restore_federator(federator);
-            self.keep_federator(out);
+            self.keep_federator(cx);
         }
-        self.share_new_zones(now, &later, out);
+        self.share_new_zones(cx, &later);
         let names = state.extensions.get(&WRITTEN_NAMES);
         let mut names: BTreeMap<DomainKey, String> =
             names.and_then(|bytes| codec::decode(bytes).ok()).unwrap_or_default();
         for (partner, link) in links {
             if self.interconnect().link(&partner).is_none() && self.supernode_of(&partner).is_none() {
-                let mut link = PartnerLink::from_replica(link, run_number(now), self.me);
+                let mut link = PartnerLink::from_replica(link, run_number(cx.now), self.me);
                 link.written_name = names.remove(&partner).filter(|written| local_name(written) == link.name());
                 self.links.interconnect.restore_edge(partner, link);
                 self.share_if_all(&earlier, &partner);
-                self.link_changed(now, partner, out);
+                self.link_changed(cx, partner);
             }
         }
         // Each member responds with the description of the domain that it knows.
-        self.send_news(now, out);
+        self.send_news(cx);
         Ok(())
     }
 
     /// Checks whether the description that a member knows contains the removal of a replaced supernode.
-    pub(super) fn update_fences(&mut self, from: NodeId, descriptor: &Signed<Descriptor>, out: &mut Vec<Effect>) {
+    pub(super) fn update_fences(&mut self, cx: &mut Context<'_>, from: NodeId, descriptor: &Signed<Descriptor>) {
         let Some(descriptor) = descriptor.claimed().filter(|_| !self.replication.fences.is_empty()) else { return };
         let mut is_news = false;
         for (supernode, informed) in &mut self.replication.fences {
@@ -345,7 +338,7 @@ impl Manager {
             }
         }
         if is_news {
-            self.update_visible_zones(out);
+            self.update_visible_zones(cx);
         }
     }
 

@@ -6,7 +6,7 @@ use kernel::{DomainKey, FederationId, NodeId, OutgoingRequestId, Span, Ticket, T
 use rear_proto::{Epoch, Request, flavour::Party};
 
 use super::Manager;
-use crate::messages::Effect;
+use crate::messages::{Context, Effect};
 
 /// Maximum size of a request's content in bytes: the limit for requests minus the envelope.
 pub(super) const MAX_CONTENT: usize = rear_proto::wire::frame::MAX_REQUEST as usize - (4 << 10);
@@ -34,12 +34,12 @@ impl Manager {
     /// Sends a request.
     pub(super) fn send_request(
         &mut self,
+        cx: &mut Context<'_>,
         pending: PendingRequest,
         to: Party,
         request: Request,
-        out: &mut Vec<Effect>,
     ) -> OutgoingRequestId {
-        self.send_request_within(pending, to, request, self.config.hello_deadline, out)
+        self.send_request_within(cx, pending, to, request, self.config.hello_deadline)
     }
 
     /// Removes and returns the pending request that a response belongs to.
@@ -54,16 +54,16 @@ impl Manager {
 
     pub(super) fn send_request_within(
         &mut self,
+        cx: &mut Context<'_>,
         pending: PendingRequest,
         to: Party,
         request: Request,
         deadline: Span,
-        out: &mut Vec<Effect>,
     ) -> OutgoingRequestId {
         let request_id = OutgoingRequestId(self.next_request);
         self.next_request += 1;
         self.pending_requests.insert(request_id, pending);
-        out.push(Effect::SendRequest { request_id, to, request, deadline });
+        cx.emit(Effect::SendRequest { request_id, to, request, deadline });
         request_id
     }
 }

@@ -14,7 +14,7 @@ use super::Manager;
 use crate::{
     domain_trust::DomainTrust,
     member_table::Member,
-    messages::Effect,
+    messages::{Context, Effect},
     record::{self, DescriptorRecord, MemberRecord, OwnRecord, PeersRecord, RevokedRecord, SecretRecord, TokenRecord},
     timers::Timer,
 };
@@ -103,6 +103,7 @@ impl Manager {
     /// Starts the manager after the restore: announces the credentials, drops expired entries, and connects to the
     /// known members. `run` is the number of this run, higher than those of earlier ones.
     pub fn start(&mut self, now: Time, run: u32, out: &mut Vec<Effect>) {
+        let cx = &mut Context::new(now, out);
         self.run = run.to_be_bytes();
         let Restored { descriptor, revoked } = std::mem::take(&mut self.restored);
         if let Some(trust) = &mut self.trust {
@@ -113,20 +114,20 @@ impl Manager {
                 trust.learn_descriptor(descriptor, now);
             }
         }
-        self.send_credentials(out);
-        self.create_secret(out);
-        self.send_secret(out);
+        self.send_credentials(cx);
+        self.create_secret(cx);
+        self.send_secret(cx);
         let removals: Vec<(NodeId, Time)> = self.revoked().map(|(node, until)| (*node, *until)).collect();
         for (node, until) in removals {
             self.timers.set(Timer::RevocationEnds(node), until);
             // The transport forgets removed nodes at a restart.
             if until > now && node != self.me {
-                out.push(Effect::MemberGone { node, removed: true });
+                cx.emit(Effect::MemberGone { node, removed: true });
             }
         }
         let members: Vec<NodeId> = self.members.iter().map(|(node, _)| *node).collect();
         for node in members {
-            self.reverify(now, node, out);
+            self.reverify(cx, node);
         }
         let live: Vec<Party> = self
             .members
@@ -135,14 +136,14 @@ impl Manager {
             .map(|(node, member)| Party { node: *node, addresses: member.addresses.to_vec() })
             .chain(self.bootstrap.iter().filter(|peer| !self.members.contains(&peer.node)).cloned())
             .collect();
-        self.keep_supernodes(out);
+        self.keep_supernodes(cx);
         for party in live {
-            self.keep_connected(party, out);
+            self.keep_connected(cx, party);
         }
-        self.restore_federations(now, out);
-        self.resume_partners(now, out);
+        self.restore_federations(cx);
+        self.resume_partners(cx);
         self.resume_partner_requests(now);
         self.schedule_renewal(now);
-        self.update_description(now, out);
+        self.update_description(cx);
     }
 }

@@ -7,7 +7,7 @@ use super::Manager;
 use crate::{
     commands::CommandResult,
     interconnect::{PartnerLink, Phase, Role},
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     timers::Timer,
 };
 
@@ -57,24 +57,18 @@ impl AwaitedEvent {
 
 impl Manager {
     /// Lets an operator wait for a partner, up to `accept_deadline`.
-    pub(super) fn wait_for(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        partner: DomainKey,
-        what: AwaitedEvent,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(super) fn wait_for(&mut self, cx: &mut Context<'_>, ticket: Ticket, partner: DomainKey, what: AwaitedEvent) {
         let is_here = self.connected_nodes_of(&partner).next().is_some();
         let uses_http = self.interconnect().uses_http(&partner);
         let is_here = is_here && self.partners.get_live(&partner).is_some() || uses_http;
-        let until = if is_here { now + self.config.accept_deadline } else { now };
+        let until = if is_here { cx.now + self.config.accept_deadline } else { cx.now };
         self.links.waiting.push(WaitingOperator { ticket, partner, until, what });
-        self.answer_waiting(now, out);
+        self.answer_waiting(cx);
     }
 
     /// Responds to operators whose event has happened, or whose time is over.
-    pub(super) fn answer_waiting(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(super) fn answer_waiting(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         let mut waiting = std::mem::take(&mut self.links.waiting);
         let (interconnect, deliveries) = (&self.links.interconnect, &self.links.deliveries);
         waiting.retain(|it| {
@@ -92,7 +86,7 @@ impl Manager {
                 }
                 None => return true,
             };
-            out.push(Effect::Respond { ticket: it.ticket, result });
+            cx.emit(Effect::Respond { ticket: it.ticket, result });
             false
         });
         match waiting.iter().map(|it| it.until).min() {

@@ -1,6 +1,6 @@
 //! Operator commands at a supernode, for zones and partners.
 
-use kernel::{ContractId, Digest, DomainKey, Ticket, Time};
+use kernel::{ContractId, Digest, DomainKey, Ticket};
 use rear_proto::{
     Code, Refusal,
     door::MAX_ZONES,
@@ -16,7 +16,7 @@ use super::{
 use crate::{
     commands::{CommandContext, CommandResult, OperatorCommand, UsedContract},
     interconnect::{ContractLookup, HttpMessage, HttpPartner, PartnerContact, Phase, Role, Side, local_name},
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     quota_use::QuotaTable,
     record::{self, FederatorRecord, ZoneRecord},
     tokens::NO_SECRET,
@@ -58,51 +58,50 @@ impl Manager {
     /// Executes an operator command, or refuses it with a list of everything that blocks it.
     pub(super) fn operate(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         command: OperatorCommand,
         context: &CommandContext,
-        out: &mut Vec<Effect>,
     ) {
-        let result = match self.execute(now, ticket, command, context, out) {
+        let result = match self.execute(cx, ticket, command, context) {
             Ok(NextStep::Done(operated)) => Ok(CommandResponse::Operated(operated)),
-            Ok(NextStep::Wait(partner, what)) => return self.wait_for(now, ticket, partner, what, out),
+            Ok(NextStep::Wait(partner, what)) => return self.wait_for(cx, ticket, partner, what),
             Ok(NextStep::Meet) => return,
             Err(refusal) => Err(refusal),
         };
-        out.push(Effect::Respond { ticket, result });
+        cx.emit(Effect::Respond { ticket, result });
     }
 
     fn execute(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         command: OperatorCommand,
         context: &CommandContext,
-        out: &mut Vec<Effect>,
     ) -> Result<NextStep, Refusal> {
+        let now = cx.now;
         let own = self.acting_domain()?;
         let request = self.new_request_number();
         let ours = self.uses(&context.uses);
         match command {
-            OperatorCommand::Describe(federator) => self.describe_self(now, &own, federator, out),
+            OperatorCommand::Describe(federator) => self.describe_self(cx, &own, federator),
             OperatorCommand::MakeSecret => {
                 if self.links.interconnect.federator().is_none() {
                     return Err(Refusal::new(Code::NotFound, "this domain has no description yet: set one first"));
                 }
                 let secret: [u8; 16] = self.rng.bytes();
                 self.links.secret = Some(Digest::of(&secret));
-                self.keep_federator(out);
+                self.keep_federator(cx);
                 Ok(NextStep::Done(CommandResult::Secret(secret)))
             }
             OperatorCommand::DeleteDescription => {
                 self.links.interconnect.undescribe()?;
                 self.links.secret = None;
-                self.keep_federator(out);
+                self.keep_federator(cx);
                 Ok(NextStep::Done(CommandResult::Done))
             }
             OperatorCommand::TakeOver(supernode) => {
-                self.take_over(now, supernode, out)?;
+                self.take_over(cx, supernode)?;
                 Ok(NextStep::Done(CommandResult::Done))
             }
             OperatorCommand::CreateZone(zone) => {
@@ -117,15 +116,15 @@ impl Manager {
                 self.links.interconnect.create_zone(zone.clone())?;
                 let record = ZoneRecord { zone: zone.clone() };
                 let name = zone.info.id.as_str().as_bytes();
-                out.push(Effect::Keep(record::interconnect(record::ZONE, name, Some(&record))));
+                cx.emit(Effect::Keep(record::interconnect(record::ZONE, name, Some(&record))));
                 self.schedule_update(now, None);
-                self.share_new_zones(now, &[zone.info.id], out);
+                self.share_new_zones(cx, &[zone.info.id]);
                 Ok(NextStep::Done(CommandResult::Done))
             }
             OperatorCommand::DeleteZone(zone) => {
                 self.links.interconnect.delete_zone(&zone)?;
                 let name = zone.as_str().as_bytes();
-                out.push(Effect::Keep(record::interconnect::<ZoneRecord>(record::ZONE, name, None)));
+                cx.emit(Effect::Keep(record::interconnect::<ZoneRecord>(record::ZONE, name, None)));
                 self.schedule_update(now, None);
                 Ok(NextStep::Done(CommandResult::Done))
             }
@@ -137,7 +136,7 @@ impl Manager {
                 self.check_home(&domain)?;
                 self.links.interconnect.plan(domain, &name, run_number(now))?;
                 self.links.interconnect.dial(&domain, Some(dial))?;
-                self.link_changed(now, domain, out);
+                self.link_changed(cx, domain);
                 Ok(NextStep::Done(CommandResult::Done))
             }
             OperatorCommand::PlanHttp { name, domain, web } => {
@@ -150,7 +149,7 @@ impl Manager {
                     }
                     return Err(error.into());
                 }
-                self.link_changed(now, domain, out);
+                self.link_changed(cx, domain);
                 Ok(NextStep::Done(CommandResult::Done))
             }
             OperatorCommand::Add(plan) => {
@@ -159,9 +158,9 @@ impl Manager {
                     _ => return Err(Refusal::new(Code::Malformed, "only a planned partner can be added")),
                 };
                 if !self.replan(&name, &plan)? {
-                    self.execute(now, ticket, *plan, context, out)?;
+                    self.execute(cx, ticket, *plan, context)?;
                 }
-                self.execute(now, ticket, OperatorCommand::Register(name), context, out)
+                self.execute(cx, ticket, OperatorCommand::Register(name), context)
             }
             OperatorCommand::HttpReceived { partner, spoken: messages, acknowledged: received } => {
                 // Responses to this domain's own requests do not count towards the limit.
@@ -185,7 +184,7 @@ impl Manager {
                 if is_admitted_anew {
                     self.links.clear_error(&partner);
                 }
-                self.link_changed(now, partner, out);
+                self.link_changed(cx, partner);
                 applied?;
                 Ok(NextStep::Done(CommandResult::Done))
             }
@@ -197,22 +196,22 @@ impl Manager {
             OperatorCommand::HttpFailed { partner, why, again } => {
                 self.links.interconnect.link_mut(&partner)?;
                 self.links.record_failure(now, partner, why, again);
-                self.answer_waiting(now, out);
+                self.answer_waiting(cx);
                 Ok(NextStep::Done(CommandResult::Done))
             }
             OperatorCommand::SetKey { partner, key } => {
-                self.change_http_partner(now, &partner, "API key", |web| HttpPartner { key, ..web }, out)
+                self.change_http_partner(cx, &partner, "API key", |web| HttpPartner { key, ..web })
             }
             OperatorCommand::SetCertificate { partner, fingerprint } => {
-                self.change_http_partner(now, &partner, "certificate", |web| HttpPartner { fingerprint, ..web }, out)
+                self.change_http_partner(cx, &partner, "certificate", |web| HttpPartner { fingerprint, ..web })
             }
             OperatorCommand::SetSecret { partner, secret } => {
                 let partner = self.managed_partner(&partner)?;
                 // Once the domains are partners, the secret is no longer needed.
                 if let Some(dial) = self.interconnect().link(&partner).and_then(|link| link.dial().cloned()) {
                     self.links.interconnect.dial(&partner, Some(PartnerContact { secret, ..dial }))?;
-                    self.link_changed(now, partner, out);
-                    self.contact_planned(now, None, partner, out)?;
+                    self.link_changed(cx, partner);
+                    self.contact_planned(cx, None, partner)?;
                 }
                 Ok(NextStep::Done(CommandResult::Done))
             }
@@ -222,15 +221,15 @@ impl Manager {
                 if requested.and_then(|link| link.dial()).is_some_and(|dial| dial.secret == NO_SECRET) {
                     // An earlier request may have been rejected; this one repeats it.
                     self.links.interconnect.dial(&domain, Some(dial))?;
-                    self.link_changed(now, domain, out);
+                    self.link_changed(cx, domain);
                 } else {
-                    self.execute(now, ticket, OperatorCommand::Plan { name, domain, dial }, context, out)?;
+                    self.execute(cx, ticket, OperatorCommand::Plan { name, domain, dial }, context)?;
                 }
-                self.contact_planned(now, Some(ticket), domain, out)?;
+                self.contact_planned(cx, Some(ticket), domain)?;
                 Ok(NextStep::Meet)
             }
             OperatorCommand::Approve { domain, name } => {
-                self.approve(now, &domain, name, out)?;
+                self.approve(cx, &domain, name)?;
                 Ok(NextStep::Done(CommandResult::Done))
             }
             OperatorCommand::Reject(domain) => {
@@ -239,7 +238,7 @@ impl Manager {
             }
             OperatorCommand::Ping(name) => {
                 let partner = self.connected_partner(&name)?;
-                self.ping(now, ticket, partner, out)?;
+                self.ping(cx, ticket, partner)?;
                 Ok(NextStep::Meet)
             }
             OperatorCommand::Register(name) => {
@@ -262,10 +261,10 @@ impl Manager {
                 // If the partner has not confirmed an earlier request yet, the operator waits for that one.
                 if self.edge_phase(&partner, None) != Phase::Registering {
                     self.links.interconnect.register(&partner, request)?;
-                    self.link_changed(now, partner, out);
+                    self.link_changed(cx, partner);
                 }
                 if dial.is_some() && !is_met {
-                    self.contact_planned(now, Some(ticket), partner, out)?;
+                    self.contact_planned(cx, Some(ticket), partner)?;
                     return Ok(NextStep::Meet);
                 }
                 Ok(NextStep::Wait(partner, AwaitedEvent::Registered))
@@ -275,7 +274,7 @@ impl Manager {
                 if self.edge_phase(&partner, None) != Phase::Deregistering {
                     let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
                     interconnect.deregister(&partner, &RunningContracts { ours, quota_uses })?;
-                    self.link_changed(now, partner, out);
+                    self.link_changed(cx, partner);
                 }
                 Ok(NextStep::Wait(partner, AwaitedEvent::Deregistered))
             }
@@ -283,9 +282,9 @@ impl Manager {
                 let partner = self.managed_partner(&name)?;
                 let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
                 interconnect.delete(&partner, &RunningContracts { ours, quota_uses })?;
-                self.link_removed(now, &partner, out);
+                self.link_removed(cx, &partner);
                 if self.partners.get_live(&partner).is_some() {
-                    self.end_partnership(now, &partner.to_string(), out)?;
+                    self.end_partnership(cx, &partner.to_string())?;
                 }
                 Ok(NextStep::Done(CommandResult::Done))
             }
@@ -298,32 +297,32 @@ impl Manager {
             OperatorCommand::Share { zone, partner, quota } => {
                 let partner = self.managed_partner(&partner)?;
                 self.share_zones(&[(zone, quota)], &partner, &context.offers)?;
-                self.send_zone_change(now, partner, out)
+                self.send_zone_change(cx, partner)
             }
             OperatorCommand::ShareAll { partner, limit } => {
                 let partner = self.managed_partner(&partner)?;
                 self.share_all_zones(&partner, limit.as_ref(), &context.offers)?;
-                self.send_zone_change(now, partner, out)
+                self.send_zone_change(cx, partner)
             }
             OperatorCommand::UnshareAll(partner) => {
                 let partner = self.managed_partner(&partner)?;
                 let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
                 let result = interconnect.unshare_all(&partner, &RunningContracts { ours, quota_uses });
-                self.link_changed(now, partner, out);
+                self.link_changed(cx, partner);
                 result?;
-                self.send_zone_change(now, partner, out)
+                self.send_zone_change(cx, partner)
             }
             OperatorCommand::Unshare { zone, partner } => {
                 let partner = self.managed_partner(&partner)?;
                 let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
                 interconnect.unshare(&zone, &partner, &RunningContracts { ours, quota_uses })?;
-                self.send_zone_change(now, partner, out)
+                self.send_zone_change(cx, partner)
             }
             OperatorCommand::RegisterZone { zone, partner } => {
                 let partner = self.managed_partner(&partner)?;
                 if self.edge_phase(&partner, Some(&zone)) != Phase::Registering {
                     self.links.interconnect.register_zone(&zone, &partner, request)?;
-                    self.link_changed(now, partner, out);
+                    self.link_changed(cx, partner);
                 }
                 Ok(NextStep::Wait(partner, AwaitedEvent::Zone(zone)))
             }
@@ -332,7 +331,7 @@ impl Manager {
                 if self.edge_phase(&partner, Some(&zone)) != Phase::Deregistering {
                     let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
                     interconnect.deregister_zone(&zone, &partner, &RunningContracts { ours, quota_uses })?;
-                    self.link_changed(now, partner, out);
+                    self.link_changed(cx, partner);
                 }
                 Ok(NextStep::Wait(partner, AwaitedEvent::NoZone(zone)))
             }
@@ -359,11 +358,10 @@ impl Manager {
     /// Changes how to reach an HTTP partner. `what` names the changed part, for the refusal if it uses no HTTP.
     fn change_http_partner(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: &str,
         what: &str,
         change: impl FnOnce(HttpPartner) -> HttpPartner,
-        out: &mut Vec<Effect>,
     ) -> Result<NextStep, Refusal> {
         let partner = self.managed_partner(name)?;
         let Some(web) = self.interconnect().link(&partner).and_then(|link| link.web().cloned()) else {
@@ -373,40 +371,34 @@ impl Manager {
         self.links.interconnect.web(&partner, change(web))?;
         self.links.reset_failures(&partner);
         self.links.record_certificate(partner, None);
-        self.link_changed(now, partner, out);
+        self.link_changed(cx, partner);
         Ok(NextStep::Done(CommandResult::Done))
     }
 
-    fn describe_self(
-        &mut self,
-        now: Time,
-        own: &Domain,
-        federator: Federator,
-        out: &mut Vec<Effect>,
-    ) -> Result<NextStep, Refusal> {
+    fn describe_self(&mut self, cx: &mut Context<'_>, own: &Domain, federator: Federator) -> Result<NextStep, Refusal> {
         federator.validate()?;
         if federator.id.as_str() != own.key.to_string() {
             return Err(Refusal::new(Code::Malformed, format!("the federation id of this domain is {}", own.key)));
         }
         self.links.interconnect.describe(federator);
-        self.keep_federator(out);
+        self.keep_federator(cx);
         let partners: Vec<DomainKey> = self.links.interconnect.links().map(|(partner, _)| *partner).collect();
         for partner in partners {
-            self.link_changed(now, partner, out);
+            self.link_changed(cx, partner);
         }
         Ok(NextStep::Done(CommandResult::Done))
     }
 
-    pub(super) fn keep_federator(&self, out: &mut Vec<Effect>) {
+    pub(super) fn keep_federator(&self, cx: &mut Context<'_>) {
         let secret = self.links.secret;
         let federator = self.links.interconnect.federator().cloned();
         let record = federator.map(|federator| FederatorRecord { federator, secret });
-        out.push(Effect::Keep(record::interconnect(record::FEDERATOR, b"", record.as_ref())));
+        cx.emit(Effect::Keep(record::interconnect(record::FEDERATOR, b"", record.as_ref())));
     }
 
     /// Sends the change after a zone was shared or unshared. A planned domain receives it once the two are partners.
-    fn send_zone_change(&mut self, now: Time, partner: DomainKey, out: &mut Vec<Effect>) -> Result<NextStep, Refusal> {
-        self.link_changed(now, partner, out);
+    fn send_zone_change(&mut self, cx: &mut Context<'_>, partner: DomainKey) -> Result<NextStep, Refusal> {
+        self.link_changed(cx, partner);
         let uses_http = self.interconnect().uses_http(&partner);
         let is_met = self.partners.get_live(&partner).is_some() || uses_http;
         Ok(if is_met {
@@ -459,11 +451,10 @@ impl Manager {
     /// block the removal, unless `force` is set.
     pub(super) fn remove_partner(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: &str,
         force: bool,
         uses: &[UsedContract],
-        out: &mut Vec<Effect>,
     ) -> Result<CommandResponse, Refusal> {
         self.acting_domain()?;
         let ours = self.uses(uses);
@@ -482,11 +473,11 @@ impl Manager {
             } else {
                 interconnect.end_partnership_link(&partner, &RunningContracts { ours, quota_uses })?;
             }
-            self.link_removed(now, &partner, out);
+            self.link_removed(cx, &partner);
             if self.partners.get_live(&partner).is_none() {
                 return Ok(CommandResponse::Operated(CommandResult::Done));
             }
         }
-        self.end_partnership(now, name, out)
+        self.end_partnership(cx, name)
     }
 }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use kernel::{DomainKey, Resources, Time};
+use kernel::{DomainKey, Resources};
 use rear_proto::{
     Code, Flavour, Refusal,
     operator::{Quota, ZoneId},
 };
 
 use super::Manager;
-use crate::{interconnect::PartnerLink, messages::Effect};
+use crate::{interconnect::PartnerLink, messages::Context};
 
 impl Manager {
     /// Shares zones with a partner, each with its quota, all of them or none. Without a quota the previous one of the zone
@@ -56,11 +56,11 @@ impl Manager {
     }
 
     /// Shares new zones with the partners that get all of them.
-    pub(super) fn share_new_zones(&mut self, now: Time, zones: &[ZoneId], out: &mut Vec<Effect>) {
+    pub(super) fn share_new_zones(&mut self, cx: &mut Context<'_>, zones: &[ZoneId]) {
         let partners: Vec<DomainKey> = self.interconnect().links().map(|(partner, _)| *partner).collect();
         for partner in partners {
             if self.share_if_all(zones, &partner) {
-                self.link_changed(now, partner, out);
+                self.link_changed(cx, partner);
             }
         }
     }

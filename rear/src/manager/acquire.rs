@@ -19,7 +19,7 @@ use super::Manager;
 use crate::{
     allocation::{Role, Status},
     capacity::Consumer,
-    messages::Effect,
+    messages::{Context, Effect},
     rank::{self, Ranked},
     request::{Attempt, Request, Search, Stage},
 };
@@ -37,12 +37,12 @@ impl Manager {
     /// Takes capacity of an own flavour, if enough is available.
     pub(crate) fn look_up(
         &mut self,
+        cx: &mut Context<'_>,
         request: RequestId,
         selector: &Selector,
         data: Option<AllocationId>,
         origin: Key,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
         if let Some(known) = self.requests.get(&request) {
             // A repeated request; if it is being released or is searching elsewhere, there is no local allocation.
@@ -50,30 +50,30 @@ impl Manager {
                 Stage::Local(allocation) if !known.releasing => Some(allocation),
                 _ => None,
             };
-            out.push(Effect::Orchestrator(ToOrchestrator::LookedUp { request, local }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request, local }));
             return;
         }
         let local = match data {
-            None => self.take_locally(selector, origin, trace, out),
-            Some(kept) => match self.take_kept(kept, selector, origin, trace, out) {
+            None => self.take_locally(cx, selector, origin, trace),
+            Some(kept) => match self.take_kept(cx, kept, selector, origin, trace) {
                 Ok(()) => Some(kept),
-                Err(refusal) => return out.push(Effect::Orchestrator(ToOrchestrator::Failed { request, refusal })),
+                Err(refusal) => return cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request, refusal })),
             },
         };
         if let Some(allocation) = local {
             self.requests.insert(request, Request::new(Some(origin), trace, Stage::Local(allocation)));
             self.users.insert((allocation, request));
         }
-        out.push(Effect::Orchestrator(ToOrchestrator::LookedUp { request, local }));
+        cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request, local }));
     }
 
     /// Takes the needed amount from the own flavour that has the least left over.
     fn take_locally(
         &mut self,
+        cx: &mut Context<'_>,
         selector: &Selector,
         origin: Key,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Option<AllocationId> {
         let selector = without_price(selector);
         let need = selector.need();
@@ -93,7 +93,7 @@ impl Manager {
         let id = AllocationId::derive("local", &parts);
         fitting
             .into_iter()
-            .any(|(_, flavour)| self.capacity.take(id, flavour, need, Consumer::Local { origin }, trace, out).is_ok())
+            .any(|(_, flavour)| self.capacity.take(cx, id, flavour, need, Consumer::Local { origin }, trace).is_ok())
             .then_some(id)
     }
 
@@ -102,6 +102,7 @@ impl Manager {
     #[allow(clippy::too_many_arguments, reason = "they are the fields of one input")]
     pub(crate) fn acquire(
         &mut self,
+        cx: &mut Context<'_>,
         id: RequestId,
         mut selector: Selector,
         mode: Mode,
@@ -111,7 +112,6 @@ impl Manager {
         ceiling: Option<Rate>,
         origin: Key,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
         let ending = match self.requests.get_mut(&id) {
             None => Default::default(),
@@ -122,7 +122,7 @@ impl Manager {
         let ceiling = lower(ceiling, selector.ceiling());
         let mut request = Request::new(Some(origin), trace, Stage::Finding);
         request.ending = ending;
-        request.report_once(Action::CandidatesLookedUp, out);
+        request.report_once(cx, Action::CandidatesLookedUp);
         let storage = selector.need().storage;
         if data.is_some() {
             // Its provider has reserved the storage, and may have none left for others.
@@ -130,7 +130,7 @@ impl Manager {
         }
         let mut search = Search::new(selector, mode, term, away, ceiling);
         (search.data, search.storage) = (data, storage);
-        out.push(self.find(id, search.query(), 0));
+        cx.emit(self.find(id, search.query(), 0));
         request.search = Some(search);
         self.requests.insert(id, request);
     }
@@ -151,9 +151,9 @@ impl Manager {
         rank::rank(&self.me, is_own, selector, candidates, &self.ratings, &self.config.ranking)
     }
 
-    pub(crate) fn found(&mut self, id: RequestId, candidates: Vec<Candidate>, out: &mut Vec<Effect>) {
+    pub(crate) fn found(&mut self, cx: &mut Context<'_>, id: RequestId, candidates: Vec<Candidate>) {
         if self.operator_orders.contains_key(&id) {
-            return self.found_for_operator(id, candidates, out);
+            return self.found_for_operator(cx, id, candidates);
         }
         let finding = |request: &&Request| request.stage == Stage::Finding;
         let Some(request) = self.requests.get(&id).filter(finding) else { return };
@@ -185,10 +185,10 @@ impl Manager {
                 Some(_) => {}
             }
         }
-        self.try_next(id, out);
+        self.try_next(cx, id);
     }
 
-    pub(crate) fn discovered(&mut self, id: RequestId, silent: u32, out: &mut Vec<Effect>) {
+    pub(crate) fn discovered(&mut self, cx: &mut Context<'_>, id: RequestId, silent: u32) {
         let Some(request) = self.requests.get_mut(&id).filter(|request| request.stage == Stage::Discovering) else {
             return;
         };
@@ -196,11 +196,11 @@ impl Manager {
         search.silent = silent;
         request.stage = Stage::Finding;
         let (pick, tried) = (search.query(), search.tried.len());
-        out.push(self.find(id, pick, tried));
+        cx.emit(self.find(id, pick, tried));
     }
 
     /// Tries the next candidate; without one, starts a discovery; after the maximum number of discoveries, gives up.
-    pub(crate) fn try_next(&mut self, id: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn try_next(&mut self, cx: &mut Context<'_>, id: RequestId) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         let Some(search) = &mut request.search else { return };
         if let Some(attempt) = search.queue.pop_front() {
@@ -232,9 +232,9 @@ impl Manager {
             });
             request.stage = Stage::Reserving(key);
             self.orders.insert(key, id);
-            request.report_once(Action::CandidateFound, out);
-            request.report_once(Action::ReservationStarted, out);
-            out.push(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: request.trace }));
+            request.report_once(cx, Action::CandidateFound);
+            request.report_once(cx, Action::ReservationStarted);
+            cx.emit(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: request.trace }));
         } else if search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried) {
             search.rounds += 1;
             search.has_tried = false;
@@ -242,17 +242,17 @@ impl Manager {
             // No query names an origin, so the offer with the data may be the last one.
             let k = if search.data.is_some() { MAX_LIST as usize } else { self.config.candidates };
             request.stage = Stage::Discovering;
-            request.report_once(Action::SelectorBuilt, out);
+            request.report_once(cx, Action::SelectorBuilt);
             let trace = request.trace;
-            out.push(Effect::Discovery(ToDiscovery::Discover { request: id, selector, ceiling, k, exclude, trace }));
+            cx.emit(Effect::Discovery(ToDiscovery::Discover { request: id, selector, ceiling, k, exclude, trace }));
         } else if request.origin.is_some_and(|origin| self.avoided.remove(&origin).is_some()) {
             // There is no other offer, so those that have failed before get another chance.
             let (pick, tried) = (search.query(), search.tried.len());
             request.stage = Stage::Finding;
-            out.push(self.find(id, pick, tried));
+            cx.emit(self.find(id, pick, tried));
         } else {
             let refusal = search.refusal();
-            self.fail(id, refusal, out);
+            self.fail(cx, id, refusal);
         }
     }
 
@@ -277,55 +277,55 @@ impl Manager {
     }
 
     /// Reports that a request has failed, and ends it.
-    pub(crate) fn fail(&mut self, id: RequestId, refusal: Refusal, out: &mut Vec<Effect>) {
-        out.push(Effect::Orchestrator(ToOrchestrator::Failed { request: id, refusal }));
-        self.end_request(id, out);
+    pub(crate) fn fail(&mut self, cx: &mut Context<'_>, id: RequestId, refusal: Refusal) {
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Failed { request: id, refusal }));
+        self.end_request(cx, id);
     }
 
-    pub(crate) fn held(&mut self, id: RequestId, key: Key, price: Rate, purchase_within: Span, out: &mut Vec<Effect>) {
+    pub(crate) fn held(&mut self, cx: &mut Context<'_>, id: RequestId, key: Key, price: Rate, purchase_within: Span) {
         if self.operator_orders.contains_key(&id) {
-            return self.held_for_operator(id, key, price, purchase_within, out);
+            return self.held_for_operator(cx, id, key, price, purchase_within);
         }
         if let Some(request) = self.requests.get_mut(&id).filter(|request| request.stage == Stage::Reserving(key)) {
             request.stage = Stage::Held(key);
-            out.push(Effect::Orchestrator(ToOrchestrator::Held { request: id }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Held { request: id }));
         }
     }
 
-    pub(crate) fn purchase(&mut self, id: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn purchase(&mut self, cx: &mut Context<'_>, id: RequestId) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         if let Stage::Held(key) = request.stage {
             request.stage = Stage::Purchasing(key);
-            out.push(Effect::Contract(ToContract::Purchase { request: id, key, trace: request.trace }));
+            cx.emit(Effect::Contract(ToContract::Purchase { request: id, key, trace: request.trace }));
         }
     }
 
-    pub(crate) fn refused(&mut self, id: RequestId, key: Key, refusal: Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn refused(&mut self, cx: &mut Context<'_>, id: RequestId, key: Key, refusal: Refusal) {
         if self.operator_orders.contains_key(&id) {
-            return self.refused_for_operator(id, key, refusal, out);
+            return self.refused_for_operator(cx, id, key, refusal);
         }
         let stage = self.requests.get(&id).filter(|request| request.order() == Some(key)).map(|request| request.stage);
         let Some(stage) = stage else {
             // The order was being ended anyway.
-            return self.order_ended(key, out);
+            return self.order_ended(cx, key);
         };
         self.orders.remove(&key);
         if stage != Stage::Reserving(key) {
             // The orchestrator holds several reservations together and has to know that one of them failed.
-            return self.fail(id, refusal, out);
+            return self.fail(cx, id, refusal);
         }
-        self.next_after(id, refusal, out);
+        self.next_after(cx, id, refusal);
     }
 
     /// Records why the current candidate failed, and tries the next one.
-    pub(crate) fn next_after(&mut self, id: RequestId, refusal: Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn next_after(&mut self, cx: &mut Context<'_>, id: RequestId, refusal: Refusal) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         match &mut request.search {
             Some(search) => {
                 search.record_failure(self.me, refusal);
-                self.try_next(id, out);
+                self.try_next(cx, id);
             }
-            None => self.fail(id, refusal, out),
+            None => self.fail(cx, id, refusal),
         }
     }
 
@@ -356,7 +356,7 @@ impl Manager {
     }
 
     /// Ends a request without an allocation; it is removed once none of its orders are left to end.
-    pub(crate) fn end_request(&mut self, id: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn end_request(&mut self, cx: &mut Context<'_>, id: RequestId) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         if let Some(allocation) = request.allocation() {
             self.users.remove(&(allocation, id));
@@ -365,7 +365,7 @@ impl Manager {
         request.search = None;
         if request.ending.is_empty() {
             if request.releasing {
-                out.push(Effect::Orchestrator(ToOrchestrator::Released { request: id }));
+                cx.emit(Effect::Orchestrator(ToOrchestrator::Released { request: id }));
             }
             self.requests.remove(&id);
         }

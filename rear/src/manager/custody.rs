@@ -16,7 +16,7 @@ use super::Manager;
 use crate::{
     allocation::{Allocation, KeptData, Role, Status},
     capacity::Consumer,
-    messages::Effect,
+    messages::{Context, Effect},
     offer::AccountSource,
 };
 
@@ -77,24 +77,24 @@ impl Manager {
     }
 
     /// Keeps the data of an allocation whose workloads are gone, and frees the rest.
-    pub(crate) fn keep_data(&mut self, now: Time, id: AllocationId, bytes: u64, out: &mut Vec<Effect>) {
+    pub(crate) fn keep_data(&mut self, cx: &mut Context<'_>, id: AllocationId, bytes: u64) {
         let Some(Allocation { role, kept, .. }) = self.capacity.allocation(&id).cloned() else { return };
         // If nobody has used it since, its time goes on.
-        let kept = kept.unwrap_or(KeptData { since: now, left: self.config.keep_data, bytes });
-        self.capacity.keep(&id, kept, out);
-        self.custody_counted.get_or_insert(now);
+        let kept = kept.unwrap_or(KeptData { since: cx.now, left: self.config.keep_data, bytes });
+        self.capacity.keep(cx, &id, kept);
+        self.custody_counted.get_or_insert(cx.now);
         match role {
-            Role::Local { .. } => self.local_freed(id, out),
-            Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } => self.report_freed(id, out),
+            Role::Local { .. } => self.local_freed(cx, id),
+            Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } => self.report_freed(cx, id),
         }
-        self.limit_kept(now, out);
+        self.limit_kept(cx);
     }
 
     /// Notes that the user of kept data is back.
-    pub(crate) fn user_returned(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn user_returned(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         if let Some(allocation) = self.capacity.allocation(&id).filter(|allocation| allocation.kept.is_some()).cloned()
         {
-            self.capacity.put(Allocation { kept: None, ..allocation }, out);
+            self.capacity.put(cx, Allocation { kept: None, ..allocation });
         }
     }
 
@@ -104,11 +104,11 @@ impl Manager {
     /// `NotFound` if the data is gone, `Unavailable` if there is no room for the workload now.
     pub(crate) fn take_kept(
         &mut self,
+        cx: &mut Context<'_>,
         id: AllocationId,
         selector: &Selector,
         origin: Key,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let kept = self.capacity.allocation(&id);
         let Some(flavour) = kept.and_then(|kept| kept.role.flavour()) else {
@@ -117,12 +117,13 @@ impl Manager {
         if kept.is_some_and(|kept| kept.status != Status::Kept) {
             return Err(Refusal::new(Code::Unavailable, "the workload with the data is still stopping"));
         }
-        let taken = self.capacity.take(id, flavour, selector.need(), Consumer::Local { origin }, trace, out);
+        let taken = self.capacity.take(cx, id, flavour, selector.need(), Consumer::Local { origin }, trace);
         taken.map(drop).map_err(|refusal| Refusal::new(Code::Unavailable, refusal.text()))
     }
 
     /// Subtracts the time since the last count from that of all kept data, and removes the data whose time is over.
-    pub(crate) fn count_custody(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(crate) fn count_custody(&mut self, cx: &mut Context<'_>) {
+        let now = cx.now;
         // A machine that has slept counts a single step.
         let step = self.step().min(now.since(self.custody_counted.unwrap_or(now)));
         let kept: Vec<Allocation> = self.kept().cloned().collect();
@@ -130,23 +131,23 @@ impl Manager {
             let Some(data) = allocation.kept else { continue };
             let left = data.left.minus(step.min(now.since(data.since)));
             if left == Span::ZERO {
-                self.remove_data(allocation.id, out);
+                self.remove_data(cx, allocation.id);
             } else {
-                self.capacity.put(Allocation { kept: Some(KeptData { left, ..data }), ..allocation }, out);
+                self.capacity.put(cx, Allocation { kept: Some(KeptData { left, ..data }), ..allocation });
             }
         }
         if self.is_disk_full {
-            self.remove_first(now, takes_storage, out);
+            self.remove_first(cx, takes_storage);
         }
         let is_any = self.kept().next().is_some();
         self.custody_counted = is_any.then_some(now);
     }
 
     /// Removes kept data while the disk is nearly full.
-    pub(crate) fn disk_changed(&mut self, now: Time, is_full: bool, out: &mut Vec<Effect>) {
+    pub(crate) fn disk_changed(&mut self, cx: &mut Context<'_>, is_full: bool) {
         self.is_disk_full = is_full;
         if is_full {
-            self.count_custody(now, out);
+            self.count_custody(cx);
         }
     }
 
@@ -161,12 +162,11 @@ impl Manager {
     }
 
     /// Removes kept data beyond the part of each offer that it may take.
-    fn limit_kept(&mut self, now: Time, out: &mut Vec<Effect>) {
-        while self.kept().count() > MAX_KEPT && self.remove_first(now, |_| true, out) {}
+    fn limit_kept(&mut self, cx: &mut Context<'_>) {
+        while self.kept().count() > MAX_KEPT && self.remove_first(cx, |_| true) {}
         for flavour in self.capacity.books().map(|book| book.flavour).collect::<Vec<_>>() {
             let is_meant = |it: &Allocation| it.role.flavour() == Some(flavour) && takes_storage(it);
-            while self.exceeds_share(flavour, |it| it.status == Status::Kept) && self.remove_first(now, is_meant, out) {
-            }
+            while self.exceeds_share(flavour, |it| it.status == Status::Kept) && self.remove_first(cx, is_meant) {}
         }
     }
 
@@ -182,7 +182,7 @@ impl Manager {
 
     /// Removes the oldest data of the customer that keeps the most, so that no customer can push out that of the others; returns
     /// whether `is_meant` has selected any.
-    fn remove_first(&mut self, now: Time, is_meant: impl Fn(&Allocation) -> bool, out: &mut Vec<Effect>) -> bool {
+    fn remove_first(&mut self, cx: &mut Context<'_>, is_meant: impl Fn(&Allocation) -> bool) -> bool {
         let mut all: BTreeMap<NodeId, (Quantity, Vec<(Time, AllocationId)>)> = BTreeMap::new();
         for allocation in self.kept().filter(|allocation| is_meant(allocation)) {
             let customer = allocation.role.buyer().unwrap_or(self.me);
@@ -195,35 +195,35 @@ impl Manager {
         let oldest = most.and_then(|(customer, (_, ids))| Some((customer, ids.into_iter().min()?.1)));
         let Some((customer, allocation)) = oldest else { return false };
         let count = self.removed_early.map_or(0, |before| before.count).saturating_add(1);
-        self.removed_early = Some(EarlyRemoval { at: now, allocation, customer, count });
-        self.remove_data(allocation, out);
+        self.removed_early = Some(EarlyRemoval { at: cx.now, allocation, customer, count });
+        self.remove_data(cx, allocation);
         true
     }
 
     /// Removes kept data; its storage is free once it is gone.
-    fn remove_data(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
+    fn remove_data(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         if let Some(allocation) = self.capacity.allocation(&id).cloned() {
             // After a restart, this tells a removal from the end of a contract.
             let kept = allocation.kept.map(|kept| KeptData { left: Span::ZERO, ..kept });
-            self.capacity.put(Allocation { kept, ..allocation }, out);
+            self.capacity.put(cx, Allocation { kept, ..allocation });
         }
-        self.release_allocation(id, Keep::Nothing, out);
+        self.release_allocation(cx, id, Keep::Nothing);
     }
 
     /// Removes kept data for the operator; responds once it is gone.
     pub(crate) fn remove_for_operator(
         &mut self,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         id: AllocationId,
         deletes_data: bool,
-        out: &mut Vec<Effect>,
     ) {
         if !deletes_data {
             let text = format!("allocation {id} has the data of a customer: add --delete-data to remove it");
-            return out.push(Effect::Respond { ticket, result: Err(Refusal::new(Code::Unavailable, text)) });
+            return cx.emit(Effect::Respond { ticket, result: Err(Refusal::new(Code::Unavailable, text)) });
         }
         self.evicting.entry(id).or_default().push(ticket);
-        self.remove_data(id, out);
+        self.remove_data(cx, id);
     }
 }
 

@@ -9,7 +9,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     allocation::{Allocation, Role, Status},
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
 };
 
 /// The reason that intents of this node get.
@@ -18,23 +18,23 @@ const REASON: &str = "this node is being drained";
 impl Manager {
     /// Begins or ends to drain this node, and responds with the number of allocations that still have capacity here. A
     /// restart ends it, too.
-    pub(crate) fn drain(&mut self, ticket: Ticket, on: bool, out: &mut Vec<Effect>) {
-        self.capacity.drain(on, out);
+    pub(crate) fn drain(&mut self, cx: &mut Context<'_>, ticket: Ticket, on: bool) {
+        self.capacity.drain(cx, on);
         let here: Vec<_> = self.capacity.live_allocations().filter(|allocation| is_here(allocation)).collect();
         let left = here.len();
         let ending = |allocation: &&Allocation| on && allocation.status != Status::Released;
         let ending: Vec<_> = here.into_iter().filter(ending).map(|a| (a.id, a.role.clone())).collect();
         for (id, role) in ending {
             match role {
-                Role::Local { .. } => self.move_away(id, out),
+                Role::Local { .. } => self.move_away(cx, id),
                 Role::Node { .. } if !self.evicting.contains_key(&id) => {
                     self.evicting.insert(id, Vec::new());
-                    out.push(Effect::Contract(ToContract::Evict { allocation: id }));
+                    cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
                 }
                 Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } => {}
             }
         }
-        out.push(Effect::Respond { ticket, result: Ok(CommandResponse::Draining { on, left }) });
+        cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Draining { on, left }) });
     }
 
     /// Returns whether this node is being drained.
@@ -43,11 +43,11 @@ impl Manager {
     }
 
     /// Ends an allocation of this node's own intents, which look for another place then.
-    fn move_away(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
+    fn move_away(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         for request in self.users_of(&id) {
-            self.report_end(request, EndReason::Released, REASON, out);
+            self.report_end(cx, request, EndReason::Released, REASON);
         }
-        self.release_allocation(id, Keep::All, out);
+        self.release_allocation(cx, id, Keep::All);
     }
 }
 

@@ -12,25 +12,25 @@ use kernel::{AllocationId, NodeId, Resources};
 use super::Manager;
 use crate::{
     allocation::{Allocation, Role, Status},
-    messages::Effect,
+    messages::Context,
 };
 
 impl Manager {
     /// Creates an allocation of type Forwarding; after a start, this message confirms a stored one.
     pub(crate) fn forward(
         &mut self,
+        cx: &mut Context<'_>,
         id: AllocationId,
         buyer: NodeId,
         seller: NodeId,
         resources: Resources,
-        out: &mut Vec<Effect>,
     ) {
         self.unconfirmed.remove(&id);
         if self.capacity.allocation(&id).is_none() {
             let role = Role::Forwarding { buyer, seller };
             let status = Status::Inactive;
             let allocation = Allocation { id, role, status, contract: None, resources, returns: false, kept: None };
-            self.capacity.put(allocation, out);
+            self.capacity.put(cx, allocation);
         }
     }
 

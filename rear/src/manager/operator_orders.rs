@@ -14,7 +14,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     allocation::{Allocation, Role, Status},
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     operator_order::{OperatorOrder, OperatorOrderStage},
 };
 
@@ -24,20 +24,20 @@ const FIRST_OPERATOR_ID: u64 = 1 << 63;
 impl Manager {
     pub(crate) fn reserve_for_operator(
         &mut self,
+        cx: &mut Context<'_>,
         mut order: OperatorOrder,
         provider: Option<NodeId>,
-        out: &mut Vec<Effect>,
     ) {
         if self.orders.contains_key(&order.key) || self.bought.contains_key(&order.key) {
             let text = format!("key {} was already used for another order", order.key);
-            return order.respond(Err(Refusal::new(Code::KeyReused, text)), out);
+            return order.respond(cx, Err(Refusal::new(Code::KeyReused, text)));
         }
         if self.capacity.own(&order.flavour).is_some() {
             let text = format!("flavour {} is offered by this node itself", order.flavour);
-            return order.respond(Err(Refusal::new(Code::NotFound, text)), out);
+            return order.respond(cx, Err(Refusal::new(Code::NotFound, text)));
         }
         let id = self.next_operator_id();
-        out.push(self.find(id, OfferQuery::Flavour(order.flavour, provider), 0));
+        cx.emit(self.find(id, OfferQuery::Flavour(order.flavour, provider), 0));
         self.operator_orders.insert(id, order);
     }
 
@@ -46,7 +46,7 @@ impl Manager {
         RequestId(FIRST_OPERATOR_ID | self.count)
     }
 
-    pub(crate) fn found_for_operator(&mut self, id: RequestId, candidates: Vec<Candidate>, out: &mut Vec<Effect>) {
+    pub(crate) fn found_for_operator(&mut self, cx: &mut Context<'_>, id: RequestId, candidates: Vec<Candidate>) {
         let Self { capacity, removed, .. } = self;
         let is_usable = |flavour: &Flavour| !capacity.is_own(flavour) && !removed.contains(&flavour.provider.node);
         let Some(order) = self.operator_orders.get_mut(&id).filter(|order| order.stage == OperatorOrderStage::Finding)
@@ -66,14 +66,14 @@ impl Manager {
         // The owner comes first, then relays by price.
         attempts.sort_by_key(|(relayed, amount, node, _)| (*relayed, *amount, *node));
         order.attempts = attempts.into_iter().map(|(_, _, _, attempt)| attempt).collect();
-        self.try_next_for_operator(id, refusal, out);
+        self.try_next_for_operator(cx, id, refusal);
     }
 
     /// Tries the next seller of the flavour; without one, responds with the refusal.
-    fn try_next_for_operator(&mut self, id: RequestId, refusal: Refusal, out: &mut Vec<Effect>) {
+    fn try_next_for_operator(&mut self, cx: &mut Context<'_>, id: RequestId, refusal: Refusal) {
         let Some(order) = self.operator_orders.get_mut(&id) else { return };
         let Some(attempt) = order.attempts.pop_front() else {
-            order.respond(Err(refusal), out);
+            order.respond(cx, Err(refusal));
             self.operator_orders.remove(&id);
             return;
         };
@@ -102,28 +102,28 @@ impl Manager {
             activate_within: Some(order.activate_within),
             ceiling,
         });
-        out.push(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: Trace::None }));
+        cx.emit(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: Trace::None }));
     }
 
     pub(crate) fn held_for_operator(
         &mut self,
+        cx: &mut Context<'_>,
         id: RequestId,
         key: Key,
         price: Rate,
         purchase_within: Span,
-        out: &mut Vec<Effect>,
     ) {
         if let Some(order) =
             self.operator_orders.get_mut(&id).filter(|order| order.stage == OperatorOrderStage::Reserving(key))
         {
             order.stage = OperatorOrderStage::Held(key);
-            order.respond(Ok(CommandResponse::Held { key, price, purchase_within }), out);
+            order.respond(cx, Ok(CommandResponse::Held { key, price, purchase_within }));
         }
     }
 
-    pub(crate) fn purchase_for_operator(&mut self, ticket: Ticket, key: Key, out: &mut Vec<Effect>) {
-        let refuse = |code, text: String, out: &mut Vec<Effect>| {
-            out.push(Effect::Respond { ticket, result: Err(Refusal::new(code, text)) });
+    pub(crate) fn purchase_for_operator(&mut self, cx: &mut Context<'_>, ticket: Ticket, key: Key) {
+        let refuse = |code, text: String, cx: &mut Context<'_>| {
+            cx.emit(Effect::Respond { ticket, result: Err(Refusal::new(code, text)) });
         };
         if let Some(allocation) = self.bought.get(&key).and_then(|id| self.capacity.allocation(id)) {
             // A repeated request, perhaps after a lost response: the contract is signed.
@@ -131,13 +131,13 @@ impl Manager {
                 (allocation, allocation.contract)
             {
                 let result = Ok(CommandResponse::Signed { contract, price: *price });
-                out.push(Effect::Respond { ticket, result });
+                cx.emit(Effect::Respond { ticket, result });
             }
             return;
         }
         let id = match self.orders.get(&key).copied() {
             Some(id) if !self.operator_orders.contains_key(&id) => {
-                return refuse(Code::Unavailable, format!("reservation {key} belongs to an intent"), out);
+                return refuse(Code::Unavailable, format!("reservation {key} belongs to an intent"), cx);
             }
             Some(id) => id,
             // The reservation may be older than the last restart: the Contract Manager knows.
@@ -153,39 +153,39 @@ impl Manager {
         };
         let Some(order) = self.operator_orders.get_mut(&id) else { return };
         if order.stage != OperatorOrderStage::Held(key) {
-            return refuse(Code::Unavailable, format!("reservation {key} is already being purchased"), out);
+            return refuse(Code::Unavailable, format!("reservation {key} is already being purchased"), cx);
         }
         order.ticket = Some(ticket);
         order.stage = OperatorOrderStage::Purchasing(key);
-        out.push(Effect::Contract(ToContract::Purchase { request: id, key, trace: Trace::None }));
+        cx.emit(Effect::Contract(ToContract::Purchase { request: id, key, trace: Trace::None }));
     }
 
     pub(crate) fn signed_for_operator(
         &mut self,
+        cx: &mut Context<'_>,
         id: RequestId,
         key: Key,
         bought: BoughtContract,
-        out: &mut Vec<Effect>,
     ) {
         let waits = |order: &&mut OperatorOrder| matches!(order.stage, OperatorOrderStage::Reserving(known) | OperatorOrderStage::Purchasing(known) if known == key);
         let Some(order) = self.operator_orders.get_mut(&id).filter(waits) else { return };
-        order.respond(Ok(CommandResponse::Signed { contract: bought.id, price: bought.price }), out);
+        order.respond(cx, Ok(CommandResponse::Signed { contract: bought.id, price: bought.price }));
         self.operator_orders.remove(&id);
         self.orders.remove(&key);
-        self.allocate(key, &bought, None, out);
+        self.allocate(cx, key, &bought, None);
     }
 
-    pub(crate) fn refused_for_operator(&mut self, id: RequestId, key: Key, refusal: Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn refused_for_operator(&mut self, cx: &mut Context<'_>, id: RequestId, key: Key, refusal: Refusal) {
         let Some(order) = self.operator_orders.get_mut(&id) else { return };
         match order.stage {
             OperatorOrderStage::Reserving(known) if known == key => {
-                self.order_ended(key, out);
-                self.try_next_for_operator(id, refusal, out);
+                self.order_ended(cx, key);
+                self.try_next_for_operator(cx, id, refusal);
             }
             OperatorOrderStage::Held(known) | OperatorOrderStage::Purchasing(known) if known == key => {
-                order.respond(Err(refusal), out);
+                order.respond(cx, Err(refusal));
                 self.operator_orders.remove(&id);
-                self.order_ended(key, out);
+                self.order_ended(cx, key);
             }
             OperatorOrderStage::Finding
             | OperatorOrderStage::Reserving(_)
@@ -195,39 +195,39 @@ impl Manager {
     }
 
     /// Handles the end of an operator's order before a contract was signed.
-    pub(crate) fn ended_for_operator(&mut self, key: Key, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn ended_for_operator(&mut self, cx: &mut Context<'_>, key: Key, reason: EndReason) {
         let Some(id) = self.orders.get(&key).copied() else { return };
         if let Some(mut order) = self.operator_orders.remove(&id) {
             let text = format!("reservation {key} has ended: {}", reason.name());
-            order.respond(Err(Refusal::new(Code::Closed, text)), out);
+            order.respond(cx, Err(Refusal::new(Code::Closed, text)));
         }
     }
 
     /// Ends another node's hold or contract here; responds to the operator once the capacity is free.
-    fn evict(&mut self, ticket: Ticket, allocation: AllocationId, out: &mut Vec<Effect>) {
+    fn evict(&mut self, cx: &mut Context<'_>, ticket: Ticket, allocation: AllocationId) {
         self.evicting.entry(allocation).or_default().push(ticket);
-        out.push(Effect::Contract(ToContract::Evict { allocation }));
+        cx.emit(Effect::Contract(ToContract::Evict { allocation }));
     }
 
     /// Ends the reservation, contract or allocation with this id.
     pub(crate) fn release_for_operator(
         &mut self,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         id: [u8; 16],
         deletes_data: bool,
-        out: &mut Vec<Effect>,
     ) {
         let key = Key(id);
         if self.orders.contains_key(&key) && !self.bought.contains_key(&key) {
             self.releasing.entry(key).or_default().push(ticket);
-            out.push(Effect::Contract(ToContract::End { key, reason: EndReason::Released }));
+            cx.emit(Effect::Contract(ToContract::End { key, reason: EndReason::Released }));
             return;
         }
         let known = self.bought.get(&key).or_else(|| self.by_contract.get(&ContractId(id))).copied();
         let allocation = known.unwrap_or(AllocationId(id));
         if let Some(key) = self.key_of(&allocation) {
             self.releasing.entry(key).or_default().push(ticket);
-            self.end_order(key, None, EndReason::Released, out);
+            self.end_order(cx, key, None, EndReason::Released);
             return;
         }
         let hex = key.to_string();
@@ -235,7 +235,7 @@ impl Manager {
         let found = self.capacity.live_allocations().find(matches_id);
         if let Some(kept) = found.filter(|found| found.status == Status::Kept) {
             let id = kept.id;
-            return self.remove_for_operator(ticket, id, deletes_data, out);
+            return self.remove_for_operator(cx, ticket, id, deletes_data);
         }
         let found = found.map(|found| (found.id, &found.role));
         let id = found.map_or(allocation, |(id, _)| id);
@@ -245,12 +245,12 @@ impl Manager {
             }
             Some(Role::Node { .. } | Role::Forwarding { .. }) => {
                 // The response follows when the capacity is free; Contract informs the buyer.
-                return self.evict(ticket, id, out);
+                return self.evict(cx, ticket, id);
             }
             Some(Role::VirtualNode { .. }) | None => {
                 Refusal::new(Code::NotFound, format!("no reservation, contract or allocation has the id {hex} here"))
             }
         };
-        out.push(Effect::Respond { ticket, result: Err(refusal) });
+        cx.emit(Effect::Respond { ticket, result: Err(refusal) });
     }
 }

@@ -7,7 +7,7 @@
 //! ```
 
 use kernel::{
-    AllocationId, ContractId, FlavourId, Resources, Ticket, Time,
+    AllocationId, ContractId, FlavourId, Resources, Ticket,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -20,48 +20,48 @@ use super::Manager;
 use crate::{
     allocation::{Allocation, Role, Status},
     capacity::{Consumer, report_step},
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     offer::Offer,
 };
 
 impl Manager {
-    pub(crate) fn offer_for_operator(&mut self, ticket: Ticket, offer: Offer, out: &mut Vec<Effect>) {
+    pub(crate) fn offer_for_operator(&mut self, cx: &mut Context<'_>, ticket: Ticket, offer: Offer) {
         let checked = offer.check().map_err(|wrong| Refusal::new(Code::Malformed, wrong.to_string()));
         let checked = checked.and_then(|()| self.capacity.check_for_others(&offer));
-        let result = checked.map(|()| CommandResponse::Offered(self.capacity.offer(offer, true, out)));
-        out.push(Effect::Respond { ticket, result });
+        let result = checked.map(|()| CommandResponse::Offered(self.capacity.offer(cx, offer, true)));
+        cx.emit(Effect::Respond { ticket, result });
     }
 
-    pub(crate) fn withdraw_for_operator(&mut self, ticket: Ticket, flavour: FlavourId, out: &mut Vec<Effect>) {
-        let result = if self.capacity.withdraw(&flavour, out) {
+    pub(crate) fn withdraw_for_operator(&mut self, cx: &mut Context<'_>, ticket: Ticket, flavour: FlavourId) {
+        let result = if self.capacity.withdraw(cx, &flavour) {
             Ok(CommandResponse::Withdrawn)
         } else {
             Err(Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))
         };
-        out.push(Effect::Respond { ticket, result });
+        cx.emit(Effect::Respond { ticket, result });
     }
 
     pub(crate) fn reserve(
         &mut self,
+        cx: &mut Context<'_>,
         allocation: AllocationId,
         flavour: FlavourId,
         partition: Resources,
         consumer: Consumer,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
-        match self.capacity.take(allocation, flavour, partition, consumer, trace, out) {
+        match self.capacity.take(cx, allocation, flavour, partition, consumer, trace) {
             Ok(grant) => {
                 if !grant.repeated {
-                    report_step(trace, Action::ReservedAtSeller, out);
+                    report_step(cx, trace, Action::ReservedAtSeller);
                 }
-                out.push(Effect::Contract(ToContract::Granted { allocation, price: grant.price, epoch: grant.epoch }));
+                cx.emit(Effect::Contract(ToContract::Granted { allocation, price: grant.price, epoch: grant.epoch }));
             }
-            Err(refusal) => out.push(Effect::Contract(ToContract::Denied { allocation, refusal })),
+            Err(refusal) => cx.emit(Effect::Contract(ToContract::Denied { allocation, refusal })),
         }
     }
 
-    pub(crate) fn bind(&mut self, now: Time, id: AllocationId, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn bind(&mut self, cx: &mut Context<'_>, id: AllocationId, contract: ContractId) {
         let Some(allocation) = self.capacity.allocation(&id).cloned() else { return };
         let (buyer, seller) = match allocation.role {
             Role::Node { buyer, .. } => (buyer, None),
@@ -73,16 +73,16 @@ impl Manager {
             return;
         }
         for peer in std::iter::once(buyer).chain(seller) {
-            self.ratings.note_contract(now, peer, out);
+            self.ratings.note_contract(cx, peer);
         }
-        self.capacity.put(Allocation { contract: Some(contract), ..allocation }, out);
+        self.capacity.put(cx, Allocation { contract: Some(contract), ..allocation });
     }
 
     /// Ends an allocation of type Node or Forwarding. If it may have workloads, those are removed first.
-    pub(crate) fn close(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn close(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         let Some(allocation) = self.capacity.allocation(&id) else {
             // It was freed before: repeat the response.
-            out.push(Effect::Contract(ToContract::Freed { allocation: id }));
+            cx.emit(Effect::Contract(ToContract::Freed { allocation: id }));
             return;
         };
         match allocation.role {
@@ -92,73 +92,73 @@ impl Manager {
                 if (allocation.contract.is_some() || allocation.kept.is_some()) && !planted::is(Bug::FreeEarly) =>
             {
                 // No reason for the end removes data: the buyer may be a relay, and customers undeploy through their channels.
-                self.release_allocation(id, Keep::All, out);
+                self.release_allocation(cx, id, Keep::All);
             }
-            Role::Node { .. } | Role::Forwarding { .. } => self.freed(id, out),
+            Role::Node { .. } | Role::Forwarding { .. } => self.freed(cx, id),
         }
     }
 
     /// Marks an allocation of an own flavour as released, and requests the removal of its workloads, except for the parts that
     /// `keep` names.
-    pub(crate) fn release_allocation(&mut self, id: AllocationId, keep: Keep, out: &mut Vec<Effect>) {
+    pub(crate) fn release_allocation(&mut self, cx: &mut Context<'_>, id: AllocationId, keep: Keep) {
         if let Some(allocation) = self.capacity.allocation(&id).cloned() {
             let keeps = self.keeps_data(&allocation) && !planted::is(Bug::DropAtEnd);
             let keep = if keeps { keep } else { Keep::Nothing };
-            self.capacity.put(Allocation { status: Status::Released, ..allocation }, out);
-            out.push(Effect::Vfabric(ToVfabric::Clear { allocation: id, keep }));
+            self.capacity.put(cx, Allocation { status: Status::Released, ..allocation });
+            cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: id, keep }));
         }
     }
 
     /// Frees a released allocation after its workloads are gone. If it was not released, the Virtual Fabric removed
     /// them for reasons of its own, and will report again after `Clear`.
-    pub(crate) fn cleared(&mut self, now: Time, id: AllocationId, left: Option<u64>, out: &mut Vec<Effect>) {
+    pub(crate) fn cleared(&mut self, cx: &mut Context<'_>, id: AllocationId, left: Option<u64>) {
         let Some(allocation) = self.capacity.allocation(&id).filter(|a| a.status == Status::Released) else { return };
         if let Some(bytes) = left.filter(|_| self.keeps_data(allocation)) {
-            return self.keep_data(now, id, bytes, out);
+            return self.keep_data(cx, id, bytes);
         }
         match allocation.role {
-            Role::Node { .. } => self.freed(id, out),
+            Role::Node { .. } => self.freed(cx, id),
             Role::Local { .. } => {
-                self.capacity.free(&id, out);
-                self.local_freed(id, out);
-                self.report_evicted(id, out);
+                self.capacity.free(cx, &id);
+                self.local_freed(cx, id);
+                self.report_evicted(cx, id);
             }
             Role::VirtualNode { .. } | Role::Forwarding { .. } => {}
         }
     }
 
     /// Frees an allocation of type Node or Forwarding, and reports that.
-    pub(crate) fn freed(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn freed(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         self.unconfirmed.remove(&id);
-        self.capacity.free(&id, out);
-        self.report_freed(id, out);
+        self.capacity.free(cx, &id);
+        self.report_freed(cx, id);
     }
 
     /// Reports that the capacity of an allocation is free.
-    pub(crate) fn report_freed(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
-        out.push(Effect::Contract(ToContract::Freed { allocation: id }));
-        self.report_evicted(id, out);
+    pub(crate) fn report_freed(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+        cx.emit(Effect::Contract(ToContract::Freed { allocation: id }));
+        self.report_evicted(cx, id);
     }
 
     /// Answers the operators' commands to end this allocation.
-    fn report_evicted(&mut self, id: AllocationId, out: &mut Vec<Effect>) {
+    fn report_evicted(&mut self, cx: &mut Context<'_>, id: AllocationId) {
         for ticket in self.evicting.remove(&id).unwrap_or_default() {
-            out.push(Effect::Respond { ticket, result: Ok(CommandResponse::Released) });
+            cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Released) });
         }
     }
 
     /// Records that a buyer has opened its peering, and responds each time, since a buyer may open it again.
-    pub(crate) fn peered_as_provider(&mut self, id: AllocationId, trace: Trace, out: &mut Vec<Effect>) {
+    pub(crate) fn peered_as_provider(&mut self, cx: &mut Context<'_>, id: AllocationId, trace: Trace) {
         let provided = self.capacity.allocation(&id).filter(|allocation| matches!(allocation.role, Role::Node { .. }));
         match provided.map(|allocation| allocation.status) {
             Some(Status::Inactive) => {
-                self.user_returned(id, out);
+                self.user_returned(cx, id);
                 self.capacity.set_status(&id, Status::Active);
-                report_step(trace, Action::ProviderActivated, out);
-                out.push(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for: self.kept_for(&id), trace }));
+                report_step(cx, trace, Action::ProviderActivated);
+                cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for: self.kept_for(&id), trace }));
             }
             Some(Status::Active) => {
-                out.push(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for: self.kept_for(&id), trace }));
+                cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for: self.kept_for(&id), trace }));
             }
             Some(Status::Released | Status::Kept) | None => {}
         }

@@ -10,15 +10,15 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     allocation::{Allocation, Role, Status},
-    messages::{CommandResponse, Effect},
+    messages::{CommandResponse, Context, Effect},
     request::{Request, Stage},
 };
 
 impl Manager {
     /// Releases all allocations and orders of a request, and responds once all have ended.
-    pub(crate) fn release(&mut self, id: RequestId, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn release(&mut self, cx: &mut Context<'_>, id: RequestId, reason: EndReason) {
         let Some(request) = self.requests.get_mut(&id) else {
-            out.push(Effect::Orchestrator(ToOrchestrator::Released { request: id }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Released { request: id }));
             return;
         };
         if request.releasing {
@@ -26,34 +26,34 @@ impl Manager {
         }
         request.releasing = true;
         match request.stage {
-            Stage::Finding | Stage::Discovering | Stage::Adopting(_) | Stage::Over => self.end_request(id, out),
+            Stage::Finding | Stage::Discovering | Stage::Adopting(_) | Stage::Over => self.end_request(cx, id),
             Stage::Reserving(key) | Stage::Held(key) | Stage::Purchasing(key) => {
                 request.ending.insert(key);
-                out.push(Effect::Contract(ToContract::End { key, reason: EndReason::Released }));
-                self.end_request(id, out);
+                cx.emit(Effect::Contract(ToContract::End { key, reason: EndReason::Released }));
+                self.end_request(cx, id);
             }
             Stage::Peering(allocation) | Stage::Ready(allocation, _) => {
                 // A contract that the operator made is also ended by the operator.
                 if self.origin_of(&allocation).is_some()
                     && let Some(key) = self.key_of(&allocation)
                 {
-                    self.end_order(key, Some(id), reason, out);
+                    self.end_order(cx, key, Some(id), reason);
                 }
-                self.end_request(id, out);
+                self.end_request(cx, id);
             }
-            Stage::Local(allocation) => self.release_allocation(allocation, Keep::Data, out),
+            Stage::Local(allocation) => self.release_allocation(cx, allocation, Keep::Data),
         }
     }
 
     /// Ends the requests of a local allocation whose capacity is free again.
-    pub(crate) fn local_freed(&mut self, allocation: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn local_freed(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         for id in self.users_of(&allocation) {
-            self.end_request(id, out);
+            self.end_request(cx, id);
         }
     }
 
     /// After a restart: reconnects a request with its local allocation.
-    pub(crate) fn adopt_local(&mut self, id: RequestId, allocation: AllocationId, origin: Key, out: &mut Vec<Effect>) {
+    pub(crate) fn adopt_local(&mut self, cx: &mut Context<'_>, id: RequestId, allocation: AllocationId, origin: Key) {
         let exists = self.capacity.allocation(&allocation).is_some_and(|stored| {
             stored.role.flavour().is_some_and(|flavour| stored.role == Role::Local { flavour, origin })
                 && !matches!(stored.status, Status::Released | Status::Kept)
@@ -62,15 +62,15 @@ impl Manager {
             let request = Request::new(Some(origin), Trace::None, Stage::Local(allocation));
             self.requests.entry(id).or_insert(request);
             self.users.insert((allocation, id));
-            out.push(Effect::Orchestrator(ToOrchestrator::LookedUp { request: id, local: Some(allocation) }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::LookedUp { request: id, local: Some(allocation) }));
         } else {
             let text = format!("allocation {allocation} was not found");
-            out.push(Effect::Orchestrator(ToOrchestrator::Ended { request: id, reason: EndReason::Forgotten, text }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Ended { request: id, reason: EndReason::Forgotten, text }));
         }
     }
 
     /// Ends an order's contract, for a request that gives it up or for the operator.
-    pub(crate) fn end_order(&mut self, key: Key, user: Option<RequestId>, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn end_order(&mut self, cx: &mut Context<'_>, key: Key, user: Option<RequestId>, reason: EndReason) {
         if let Some(id) = user
             && let Some(request) = self.requests.get_mut(&id)
         {
@@ -80,41 +80,41 @@ impl Manager {
         let Some(allocation) = self.bought.get(&key).copied() else { return };
         if self.is_virtual_node(&allocation) {
             self.capacity.set_status(&allocation, Status::Released);
-            out.push(Effect::Contract(ToContract::End { key, reason }));
+            cx.emit(Effect::Contract(ToContract::End { key, reason }));
         }
     }
 
     /// Handles the final end of an order.
-    pub(crate) fn order_ended(&mut self, key: Key, out: &mut Vec<Effect>) {
+    pub(crate) fn order_ended(&mut self, cx: &mut Context<'_>, key: Key) {
         if let Some(id) = self.orders.remove(&key)
             && let Some(request) = self.requests.get_mut(&id)
         {
             request.ending.remove(&key);
             if request.stage == Stage::Over {
-                self.end_request(id, out);
+                self.end_request(cx, id);
             }
         }
         for ticket in self.releasing.remove(&key).unwrap_or_default() {
-            out.push(Effect::Respond { ticket, result: Ok(CommandResponse::Released) });
+            cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Released) });
         }
     }
 
     /// After a start: gives back allocations that no contract has confirmed or no intent has claimed.
-    pub(crate) fn free_unclaimed(&mut self, out: &mut Vec<Effect>) {
+    pub(crate) fn free_unclaimed(&mut self, cx: &mut Context<'_>) {
         let waits = |(id, request): (&RequestId, &Request)| matches!(request.stage, Stage::Adopting(_)).then_some(*id);
         for id in self.requests.iter().filter_map(waits).collect::<Vec<_>>() {
-            self.report_end(id, EndReason::Forgotten, "its contract was not found", out);
+            self.report_end(cx, id, EndReason::Forgotten, "its contract was not found");
         }
         for allocation in std::mem::take(&mut self.unconfirmed) {
             if self.is_forwarding(&allocation) {
-                self.freed(allocation, out);
+                self.freed(cx, allocation);
                 continue;
             }
             let users = self.users_of(&allocation);
-            self.drop_virtual_node(allocation, out);
+            self.drop_virtual_node(cx, allocation);
             for id in users {
                 let refusal = Refusal::new(Code::NotFound, "its contract was not found");
-                self.remove_placement(id, EndReason::Forgotten, refusal, out);
+                self.remove_placement(cx, id, EndReason::Forgotten, refusal);
             }
         }
         let unclaimed = |id: &AllocationId| self.users_of(id).is_empty();
@@ -124,9 +124,9 @@ impl Manager {
         for (id, role) in unclaimed {
             match role {
                 Role::VirtualNode { key, origin: Some(_), .. } => {
-                    self.end_order(key, None, EndReason::Released, out);
+                    self.end_order(cx, key, None, EndReason::Released);
                 }
-                Role::Local { .. } => self.release_allocation(id, Keep::Data, out),
+                Role::Local { .. } => self.release_allocation(cx, id, Keep::Data),
                 Role::VirtualNode { origin: None, .. } | Role::Node { .. } | Role::Forwarding { .. } => {}
             }
         }

@@ -20,7 +20,7 @@ use super::Manager;
 use crate::{
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload},
     last_lines::LogTail,
-    messages::{Effect, Instance},
+    messages::{Context, Effect, Instance},
     record::{self, WorkloadRecord},
 };
 
@@ -86,7 +86,7 @@ pub(crate) fn on(dormant: &BTreeMap<Instance, Dormant>, allocation: AllocationId
 impl Manager {
     /// Hosts a dormant workload again if the runtime has to remove something of it; returns whether it has. Otherwise its row
     /// goes, or keeps only the data.
-    pub(crate) fn wake_dormant(&mut self, instance: &Instance, keep: Keep, out: &mut Vec<Effect>) -> bool {
+    pub(crate) fn wake_dormant(&mut self, cx: &mut Context<'_>, instance: &Instance, keep: Keep) -> bool {
         let Some(mut dormant) = self.dormant.remove(instance) else { return false };
         let has_data = dormant.record.data.is_some();
         if has_data && (keep == Keep::Nothing || !dormant.is_down) {
@@ -98,27 +98,27 @@ impl Manager {
         let has_result = keep == Keep::All && dormant.record.end.is_some() && !dormant.record.is_stopped;
         if has_data || has_result {
             if keep != Keep::All && !std::mem::replace(&mut dormant.record.is_stopped, true) {
-                out.push(dormant.row(instance));
+                cx.emit(dormant.row(instance));
             }
             self.dormant.insert(instance.clone(), dormant);
         } else {
-            out.push(Effect::Keep(Row::drop(Table::Workloads, record::key(instance))));
+            cx.emit(Effect::Keep(Row::drop(Table::Workloads, record::key(instance))));
         }
         false
     }
 
     /// Has the dormant workloads of an allocation removed, as far as they must not stay.
-    pub(crate) fn clear_dormant(&mut self, allocation: AllocationId, keep: Keep, out: &mut Vec<Effect>) {
+    pub(crate) fn clear_dormant(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
         for instance in on(&self.dormant, allocation) {
-            self.stop_here(&instance, keep, out);
+            self.stop_here(cx, &instance, keep);
         }
     }
 
     /// Tells REAR that nothing runs on an allocation any more, and how much data is left.
-    pub(crate) fn report_cleared(&self, allocation: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn report_cleared(&self, cx: &mut Context<'_>, allocation: AllocationId) {
         let left = on(&self.dormant, allocation).into_iter().filter_map(|instance| self.dormant.get(&instance));
         let left = left.map(|dormant| dormant.record.data.unwrap_or_default()).reduce(u64::saturating_add);
-        out.push(Effect::Rear(ToRear::Cleared { allocation, left }));
+        cx.emit(Effect::Rear(ToRear::Cleared { allocation, left }));
     }
 
     /// Returns whether an allocation has data from before.

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{AllocationId, RequestId, Resources, Span, Time};
+use kernel::{AllocationId, RequestId, Resources, Span};
 use rear_proto::{
     Code, Row, Table, Trace,
     fabric::{FabricRequest, FabricResponse},
@@ -24,7 +24,7 @@ use super::{
 use crate::{
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload},
     last_lines::LogTail,
-    messages::{Effect, Instance, RuntimeCommand},
+    messages::{Context, Effect, Instance, RuntimeCommand},
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     record::{self, WorkloadRecord},
     timers::Timer,
@@ -45,56 +45,56 @@ impl Manager {
     /// repeat it; one with data, so that this node still knows of the data after a restart.
     pub(crate) fn start_instance(
         &mut self,
+        cx: &mut Context<'_>,
         instance: Instance,
         workload: Box<Workload>,
         within: Resources,
         abroad: bool,
-        out: &mut Vec<Effect>,
     ) {
         self.dormant.remove(&instance);
         if workload.restart == Restart::Never || may_have_data(&workload) {
-            self.store_instance(&instance, out);
+            self.store_instance(cx, &instance);
         }
-        out.push(Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad }));
+        cx.emit(Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad }));
     }
 
     /// Stores the state of an instance that must survive a restart.
-    pub(crate) fn store_instance(&mut self, instance: &Instance, out: &mut Vec<Effect>) {
+    pub(crate) fn store_instance(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(hosted) = self.hosted(instance) else { return };
         hosted.stored = true;
         let data = may_have_data(&hosted.workload).then_some(0);
-        out.push(Effect::Keep(Row::put(Table::Workloads, record::key(instance), &hosted.record(data))));
+        cx.emit(Effect::Keep(Row::put(Table::Workloads, record::key(instance), &hosted.record(data))));
     }
 
     /// Reads the next part of the log of an ended instance.
-    pub(crate) fn read_last_lines_here(&mut self, instance: &Instance, out: &mut Vec<Effect>) {
+    pub(crate) fn read_last_lines_here(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         if let Some(HostedWorkload { log: LogTail::Reading(reading), .. }) = self.hosted(instance) {
             let from = reading.from();
-            self.read(Reader::LastLines(instance.clone()), instance.clone(), from, Span::ZERO, out);
+            self.read(cx, Reader::LastLines(instance.clone()), instance.clone(), from, Span::ZERO);
         }
     }
 
     /// Handles lines from the runtime.
     pub(crate) fn last_lines_read(
         &mut self,
+        cx: &mut Context<'_>,
         instance: &Instance,
         lines: Vec<LogLine>,
         next: u64,
-        out: &mut Vec<Effect>,
     ) {
         let Some(hosted) = self.hosted(instance) else { return };
         let LogTail::Reading(reading) = &mut hosted.log else { return };
         if reading.take(lines, next) {
-            return self.read_last_lines_here(instance, out);
+            return self.read_last_lines_here(cx, instance);
         }
         let lines = hosted.log.lines().to_vec();
         hosted.log = LogTail::Read(lines.clone());
         let request = hosted.request;
         if !lines.is_empty() {
-            self.store_instance(instance, out);
+            self.store_instance(cx, instance);
         }
         if let Some(request) = request {
-            self.report_last_lines(request, lines, out);
+            self.report_last_lines(cx, request, lines);
         }
     }
 
@@ -107,7 +107,7 @@ impl Manager {
     // -- at the node that wants it ----------------------------------------------------------------------
 
     /// Requests the last lines of an ended replica from the provider.
-    pub(crate) fn request_last_lines(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn request_last_lines(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let (Placement::Remote(contract), LogTail::Reading(reading)) = (replica.on, &replica.log) else { return };
         let message = request_message(FabricRequest::Logs {
@@ -118,16 +118,15 @@ impl Manager {
         let before = replica.attempt.pending.take();
         self.pending_requests.forget(before);
         let deadline = self.config.answer_within;
-        let id = self.pending_requests.send(contract, Purpose::LastLines(request), message, deadline, Trace::None, out);
-        self.set_pending(request, id, lost_at(now, deadline));
+        let id = self.pending_requests.send(cx, contract, Purpose::LastLines(request), message, deadline, Trace::None);
+        self.set_pending(request, id, lost_at(cx.now, deadline));
     }
 
     pub(crate) fn handle_last_lines_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         result: RequestResult,
-        out: &mut Vec<Effect>,
     ) {
         let has_restarted = matches!(&result, RequestResult::Refused(refusal) if refusal.code() == Code::Closed);
         let Some(replica) = self.replicas.get_mut(&request) else { return };
@@ -135,7 +134,7 @@ impl Manager {
         let wait = match result {
             RequestResult::Answer(FabricResponse::Logs { lines, next }, _) => {
                 if reading.take(lines, next) {
-                    return self.request_last_lines(now, request, out);
+                    return self.request_last_lines(cx, request);
                 }
                 None
             }
@@ -148,35 +147,35 @@ impl Manager {
         };
         let Some(wait) = wait else {
             let lines = replica.log.lines().to_vec();
-            return self.report_last_lines(request, lines, out);
+            return self.report_last_lines(cx, request, lines);
         };
         if has_restarted {
             // `ask_deploy` retries as soon as the peering is open. The timer covers the case that it never opens.
-            self.timers.set(Timer::Replica(request), now + self.config.longest_retry);
-            self.reopen_soon(now, contract);
+            self.timers.set(Timer::Replica(request), cx.now + self.config.longest_retry);
+            self.reopen_soon(cx.now, contract);
         } else {
-            self.timers.set(Timer::Replica(request), now + wait);
+            self.timers.set(Timer::Replica(request), cx.now + wait);
         }
     }
 
     /// Requests the last lines again, or counts the pending request as lost.
-    pub(crate) fn last_lines_due(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn last_lines_due(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let lost = self.replicas.get_mut(&request).and_then(|replica| replica.attempt.pending.take());
         if lost.is_some() {
             self.pending_requests.forget(lost);
-            self.handle_last_lines_response(now, request, RequestResult::NoResponse(Code::Timeout.into()), out);
+            self.handle_last_lines_response(cx, request, RequestResult::NoResponse(Code::Timeout.into()));
         } else {
-            self.request_last_lines(now, request, out);
+            self.request_last_lines(cx, request);
         }
     }
 
     /// Sends the last lines of a replica to the orchestrator, as far as they are available. Nothing else will follow.
-    pub(crate) fn report_last_lines(&mut self, request: RequestId, lines: Vec<LogLine>, out: &mut Vec<Effect>) {
+    pub(crate) fn report_last_lines(&mut self, cx: &mut Context<'_>, request: RequestId, lines: Vec<LogLine>) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         replica.log = LogTail::Read(lines.clone());
         replica.attempt.succeeded();
         self.timers.cancel(&Timer::Replica(request));
-        out.push(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines }));
+        cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines }));
     }
 }
 

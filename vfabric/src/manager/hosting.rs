@@ -1,7 +1,7 @@
 //! Runs instances on this node: starts and stops them, and handles the runtime's reports.
 
 use kernel::{
-    AllocationId, ContractId, Digest, RequestId, Span, Time,
+    AllocationId, ContractId, Digest, RequestId, Span,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -19,7 +19,7 @@ use super::{
 use crate::{
     hosted_allocation::{AllocationUser, ClearingState, HostedAllocation, HostedWorkload, push_waiting},
     last_lines::{LogTail, Part, TailReader},
-    messages::{Effect, Instance, RuntimeCommand},
+    messages::{Context, Effect, Instance, RuntimeCommand},
     record,
     responses::{plain, refuse, response},
     timers::{Timer, Tries},
@@ -30,11 +30,10 @@ impl Manager {
     /// with the same name must stop first.
     pub(crate) fn host_own(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         instance: &Instance,
         workload: Box<Workload>,
-        out: &mut Vec<Effect>,
     ) -> Result<bool, Refusal> {
         self.check_runtime(&workload)?;
         let hosted_allocation =
@@ -59,10 +58,10 @@ impl Manager {
                 LogTail::Open | LogTail::Reading(_) => None,
             };
             if let Some(status) = hosted.status.clone() {
-                self.handle_status(now, request, status, None, out);
+                self.handle_status(cx, request, status, None);
             }
             if let Some(lines) = last {
-                self.report_last_lines(request, lines, out);
+                self.report_last_lines(cx, request, lines);
             }
             return Ok(true);
         }
@@ -71,7 +70,7 @@ impl Manager {
         let mut hosted = HostedWorkload::new(workload.clone());
         hosted.request = Some(request);
         hosted_allocation.workloads.insert(instance.workload.clone(), hosted);
-        self.start_instance(instance.clone(), workload, within, false, out);
+        self.start_instance(cx, instance.clone(), workload, within, false);
         Ok(true)
     }
 
@@ -88,8 +87,8 @@ impl Manager {
     }
 
     /// Stops an instance, or removes the data of a former one; returns whether there is anything to wait for.
-    pub(crate) fn stop_here(&mut self, instance: &Instance, keep: Keep, out: &mut Vec<Effect>) -> bool {
-        if self.hosted(instance).is_none() && !self.wake_dormant(instance, keep, out) {
+    pub(crate) fn stop_here(&mut self, cx: &mut Context<'_>, instance: &Instance, keep: Keep) -> bool {
+        if self.hosted(instance).is_none() && !self.wake_dormant(cx, instance, keep) {
             return false;
         }
         let grace = self.config.grace;
@@ -99,7 +98,7 @@ impl Manager {
         if is_new || keep == Keep::Nothing && hosted.keep != Keep::Nothing {
             hosted.stopping.get_or_insert_default();
             let keeps_data = keep != Keep::Nothing;
-            out.push(Effect::Runtime(RuntimeCommand::Stop { instance: instance.clone(), grace, keeps_data }));
+            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance: instance.clone(), grace, keeps_data }));
         }
         hosted.keep = if is_new { keep } else { hosted.keep.min(keep) };
         true
@@ -110,7 +109,7 @@ impl Manager {
     }
 
     /// Handles the runtime's report of an instance's status.
-    pub(crate) fn instance_status(&mut self, now: Time, instance: &Instance, status: Status, out: &mut Vec<Effect>) {
+    pub(crate) fn instance_status(&mut self, cx: &mut Context<'_>, instance: &Instance, status: Status) {
         let Some(hosted) = self.hosted(instance) else { return };
         // A stopping instance matters only when it is gone, and an ended one does not change.
         if hosted.stopping.is_some() || hosted.log.is_closed() || hosted.status.as_ref() == Some(&status) {
@@ -125,22 +124,22 @@ impl Manager {
         }
         let (request, waiting) = (hosted.request, std::mem::take(&mut hosted.waiting));
         match request {
-            Some(request) => self.handle_status(now, request, status, None, out),
+            Some(request) => self.handle_status(cx, request, status, None),
             None => {
                 for ticket in &waiting {
-                    self.reply_deployed(*ticket, status.clone(), out);
+                    self.reply_deployed(cx, *ticket, status.clone());
                 }
-                self.report_status(now, instance, !waiting.is_empty(), out);
+                self.report_status(cx, instance, !waiting.is_empty());
             }
         }
         if has_ended {
-            self.store_instance(instance, out);
-            self.read_last_lines_here(instance, out);
+            self.store_instance(cx, instance);
+            self.read_last_lines_here(cx, instance);
         }
     }
 
     /// Handles the runtime's report that an instance can't start without its component.
-    pub(crate) fn instance_missing(&mut self, instance: &Instance, digest: Digest, out: &mut Vec<Effect>) {
+    pub(crate) fn instance_missing(&mut self, cx: &mut Context<'_>, instance: &Instance, digest: Digest) {
         let Some(hosted) = self.hosted(instance) else { return };
         if hosted.stopping.is_some() {
             // The runtime has yet to respond to the order to stop it.
@@ -149,21 +148,21 @@ impl Manager {
         let waiting = std::mem::take(&mut hosted.waiting);
         if let Some(request) = hosted.request {
             let text = format!("the component {digest} is not in this node's cache: submit it again");
-            self.fail(request, Reason::new(Cause::NotStarted, text), out);
+            self.fail(cx, request, Reason::new(Cause::NotStarted, text));
         }
         for ticket in waiting {
-            out.push(response(ticket, plain(FabricResponse::Missing(digest))));
+            cx.emit(response(ticket, plain(FabricResponse::Missing(digest))));
         }
         // Data from before stays.
         let has_data = self.hosted(instance).is_some_and(|hosted| {
             hosted.keep = Keep::Data;
             hosted.stored && may_have_data(&hosted.workload)
         });
-        self.remove_hosted(instance, has_data.then_some(0), out);
+        self.remove_hosted(cx, instance, has_data.then_some(0));
     }
 
     /// Handles the runtime's report that an instance is gone.
-    pub(crate) fn instance_gone(&mut self, now: Time, instance: &Instance, data: Option<u64>, out: &mut Vec<Effect>) {
+    pub(crate) fn instance_gone(&mut self, cx: &mut Context<'_>, instance: &Instance, data: Option<u64>) {
         let Some(hosted) = self.hosted(instance) else { return };
         if data.is_some() && hosted.stopping.is_some() && hosted.keep == Keep::Nothing {
             // This ends the first of two commands; the second one removes the data.
@@ -175,23 +174,23 @@ impl Manager {
             let ended = matches!(hosted.status, Some(Status::Succeeded | Status::Failed { .. } | Status::Stopped));
             if !ended {
                 let reason = Reason::new(Cause::Lost, "the runtime lost the workload");
-                self.instance_status(now, instance, Status::Failed { reason }, out);
+                self.instance_status(cx, instance, Status::Failed { reason });
             }
             return;
         };
         for ticket in waiting {
             let text = format!("workload '{}' was stopped before it started", instance.workload);
-            out.push(refuse(ticket, Code::Closed, text));
+            cx.emit(refuse(ticket, Code::Closed, text));
         }
         for ticket in stopping {
-            out.push(response(ticket, plain(FabricResponse::Done)));
+            cx.emit(response(ticket, plain(FabricResponse::Done)));
         }
-        self.remove_hosted(instance, data, out);
-        self.handle_instance_end(now, instance, out);
+        self.remove_hosted(cx, instance, data);
+        self.handle_instance_end(cx, instance);
     }
 
     /// Removes an instance; `data` are the bytes that stay of it.
-    fn remove_hosted(&mut self, instance: &Instance, data: Option<u64>, out: &mut Vec<Effect>) {
+    fn remove_hosted(&mut self, cx: &mut Context<'_>, instance: &Instance, data: Option<u64>) {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
         if let Some(hosted) = hosted_allocation.workloads.remove(&instance.workload) {
             self.pending_requests.forget(hosted.push.pending);
@@ -199,47 +198,47 @@ impl Manager {
             let is_stored = hosted.stored;
             match Dormant::of(hosted, data) {
                 Some(dormant) => {
-                    out.push(dormant.row(instance));
+                    cx.emit(dormant.row(instance));
                     self.dormant.insert(instance.clone(), dormant);
                 }
-                None if is_stored => out.push(Effect::Keep(Row::drop(Table::Workloads, record::key(instance)))),
+                None if is_stored => cx.emit(Effect::Keep(Row::drop(Table::Workloads, record::key(instance)))),
                 None => {}
             }
         }
-        self.remove_if_empty(instance.allocation, out);
+        self.remove_if_empty(cx, instance.allocation);
     }
 
     /// Stops everything on an allocation, and then reports it to REAR as gone.
-    pub(crate) fn stop_and_report(&mut self, now: Time, allocation: AllocationId, keep: Keep, out: &mut Vec<Effect>) {
+    pub(crate) fn stop_and_report(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
         for request in self.replicas.on(Placement::Local(allocation)) {
-            self.drop_replica(request, out);
+            self.drop_replica(cx, request);
         }
-        self.clear_dormant(allocation, keep, out);
+        self.clear_dormant(cx, allocation, keep);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else {
             // Nothing has started there since this node started: it is a virtual node, or a contract that was never
             // used.
-            return self.report_cleared(allocation, out);
+            return self.report_cleared(cx, allocation);
         };
         if hosted_allocation.clearing.is_none() {
-            hosted_allocation.clearing = Some(ClearingState { since: now, stuck: false });
-            let at = now + self.config.stuck_after;
+            hosted_allocation.clearing = Some(ClearingState { since: cx.now, stuck: false });
+            let at = cx.now + self.config.stuck_after;
             self.timers.set(Timer::Stuck(allocation), at);
-            self.refuse_waiting(allocation, out);
+            self.refuse_waiting(cx, allocation);
         }
-        self.stop_all(allocation, keep, out);
-        self.remove_if_empty(allocation, out);
+        self.stop_all(cx, allocation, keep);
+        self.remove_if_empty(cx, allocation);
     }
 
-    pub(crate) fn stop_all(&mut self, allocation: AllocationId, keep: Keep, out: &mut Vec<Effect>) {
+    pub(crate) fn stop_all(&mut self, cx: &mut Context<'_>, allocation: AllocationId, keep: Keep) {
         let Some(hosted_allocation) = self.hosted_allocations.get(&allocation) else { return };
         let names: Vec<_> = hosted_allocation.workloads.keys().cloned().collect();
         for workload in names {
-            self.stop_here(&Instance { allocation, workload }, keep, out);
+            self.stop_here(cx, &Instance { allocation, workload }, keep);
         }
     }
 
     /// Removes an empty hosted allocation, if it is this node's own or is being cleared.
-    fn remove_if_empty(&mut self, allocation: AllocationId, out: &mut Vec<Effect>) {
+    fn remove_if_empty(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(hosted_allocation) = self.hosted_allocations.get(&allocation) else { return };
         let own = matches!(hosted_allocation.user, AllocationUser::Own);
         let is_empty = hosted_allocation.workloads.is_empty()
@@ -254,32 +253,32 @@ impl Manager {
         self.hosted_allocations.remove(&allocation);
         self.timers.cancel(&Timer::Stuck(allocation));
         if cleared {
-            self.report_cleared(allocation, out);
+            self.report_cleared(cx, allocation);
         }
     }
 
     /// Handles a runtime that takes too long: orders it again to stop the workloads, and marks them for the operator.
-    pub(crate) fn stuck_due(&mut self, now: Time, allocation: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn stuck_due(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
         let Some(clearing) = &mut hosted_allocation.clearing else { return };
         clearing.stuck = true;
         for (workload, hosted) in &hosted_allocation.workloads {
             let instance = Instance { allocation, workload: workload.clone() };
             let (grace, keeps_data) = (Span::ZERO, hosted.keep != Keep::Nothing);
-            out.push(Effect::Runtime(RuntimeCommand::Stop { instance, grace, keeps_data }));
+            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace, keeps_data }));
         }
-        self.timers.set(Timer::Stuck(allocation), now + self.config.stuck_after);
+        self.timers.set(Timer::Stuck(allocation), cx.now + self.config.stuck_after);
     }
 
     /// Handles the end of a contract, on either side.
-    pub(crate) fn closed(&mut self, now: Time, contract: ContractId, out: &mut Vec<Effect>) {
-        self.forget_peering(contract, out);
-        self.forget_followers(contract, out);
+    pub(crate) fn closed(&mut self, cx: &mut Context<'_>, contract: ContractId) {
+        self.forget_peering(cx, contract);
+        self.forget_followers(cx, contract);
         self.stop_notices(contract);
         if let Some(&allocation) = self.allocations.get(&contract) {
             // REAR decides how much of it stays in the end.
             let returns = self.hosted_allocations.get(&allocation).is_some_and(HostedAllocation::returns);
-            self.stop_and_report(now, allocation, if returns { Keep::All } else { Keep::Nothing }, out);
+            self.stop_and_report(cx, allocation, if returns { Keep::All } else { Keep::Nothing });
         }
     }
 }
@@ -305,9 +304,9 @@ impl HostedWorkload {
 
 impl Manager {
     /// Lets a Deploy wait for the runtime's first report.
-    pub(crate) fn wait_for_status(hosted: &mut HostedWorkload, ticket: kernel::Ticket, out: &mut Vec<Effect>) {
+    pub(crate) fn wait_for_status(cx: &mut Context<'_>, hosted: &mut HostedWorkload, ticket: kernel::Ticket) {
         if let Some(displaced) = push_waiting(&mut hosted.waiting, ticket) {
-            out.push(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
+            cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Log lines of replicas: requested by the operator, and read where the replica runs. A request that waits for a line
 //! blocks nothing else: it is one number in a table.
 
-use kernel::{ContractId, RequestId, Span, Ticket, Time};
+use kernel::{ContractId, RequestId, Span, Ticket};
 use rear_proto::{
     Code, Refusal, Trace,
     fabric::{FabricRequest, FabricResponse},
@@ -11,7 +11,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    messages::{Effect, Instance, RuntimeCommand},
+    messages::{Context, Effect, Instance, RuntimeCommand},
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     responses::{plain, refuse, response},
     timers::Timer,
@@ -35,18 +35,10 @@ pub(crate) enum Reader {
 
 impl Manager {
     /// Handles the operator's request for lines.
-    pub(crate) fn logs(
-        &mut self,
-        now: Time,
-        ticket: Ticket,
-        request: RequestId,
-        from: u64,
-        wait: Span,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn logs(&mut self, cx: &mut Context<'_>, ticket: Ticket, request: RequestId, from: u64, wait: Span) {
         let Some(replica) = self.replicas.get(&request) else {
             let refusal = Refusal::new(Code::NotFound, "the replica is not deployed");
-            out.push(Effect::Respond { ticket, result: Err(refusal) });
+            cx.emit(Effect::Respond { ticket, result: Err(refusal) });
             return;
         };
         let (workload, wait) = (replica.workload.name.clone(), wait.min(self.config.longest_wait));
@@ -54,67 +46,65 @@ impl Manager {
             Placement::Local(allocation) => {
                 let instance = Instance { allocation, workload };
                 if let Some((lines, next)) = self.lines_from_disk(&instance, from) {
-                    return out.push(Effect::Respond { ticket, result: Ok((lines, next)) });
+                    return cx.emit(Effect::Respond { ticket, result: Ok((lines, next)) });
                 }
-                self.read(Reader::Own(ticket), instance, from, wait, out);
+                self.read(cx, Reader::Own(ticket), instance, from, wait);
             }
             Placement::Remote(contract) => {
                 let message = request_message(FabricRequest::Logs { workload, from, wait });
                 let deadline = wait.plus(self.config.answer_within);
                 let id =
-                    self.pending_requests.send(contract, Purpose::Logs(ticket), message, deadline, Trace::None, out);
-                self.timers.set(Timer::Logs(id), lost_at(now, deadline));
+                    self.pending_requests.send(cx, contract, Purpose::Logs(ticket), message, deadline, Trace::None);
+                self.timers.set(Timer::Logs(id), lost_at(cx.now, deadline));
             }
         }
     }
 
-    pub(crate) fn read(&mut self, reader: Reader, instance: Instance, from: u64, wait: Span, out: &mut Vec<Effect>) {
+    pub(crate) fn read(&mut self, cx: &mut Context<'_>, reader: Reader, instance: Instance, from: u64, wait: Span) {
         let inquiry = self.pending_requests.number();
         self.log_readers.insert(inquiry, reader);
-        out.push(Effect::Runtime(RuntimeCommand::ReadLogs { inquiry, instance, from, wait }));
+        cx.emit(Effect::Runtime(RuntimeCommand::ReadLogs { inquiry, instance, from, wait }));
     }
 
     /// Handles a provider's response to the operator's request.
     pub(crate) fn handle_logs_response(
         &mut self,
+        cx: &mut Context<'_>,
         id: u64,
         ticket: Ticket,
         result: RequestResult,
-        out: &mut Vec<Effect>,
     ) {
         self.timers.cancel(&Timer::Logs(id));
         let result = match result {
             RequestResult::Answer(FabricResponse::Logs { lines, next }, _) => Ok((lines, next)),
             other => Err(other.into_refusal()),
         };
-        out.push(Effect::Respond { ticket, result });
+        cx.emit(Effect::Respond { ticket, result });
     }
 
     /// Handles a customer's request for lines.
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the request")]
     pub(crate) fn serve_logs(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
         workload: String,
         from: u64,
         wait: Span,
-        out: &mut Vec<Effect>,
     ) {
         let allocation = match self.open_allocation(contract) {
             Ok(allocation) => allocation,
-            Err(refusal) => return out.push(response(ticket, plain(FabricResponse::Refused(refusal)))),
+            Err(refusal) => return cx.emit(response(ticket, plain(FabricResponse::Refused(refusal)))),
         };
         let instance = Instance { allocation, workload };
         if self.hosted(&instance).is_none() {
-            out.push(refuse(ticket, Code::NotFound, "no such workload runs under this contract"));
+            cx.emit(refuse(ticket, Code::NotFound, "no such workload runs under this contract"));
             return;
         }
         // The end of the log, if it ended before this node restarted and has no line for this response.
         let end = match self.lines_from_disk(&instance, from) {
             Some((lines, next)) if !lines.is_empty() || wait == Span::ZERO => {
-                return out.push(response(ticket, plain(FabricResponse::Logs { lines, next })));
+                return cx.emit(response(ticket, plain(FabricResponse::Logs { lines, next })));
             }
             Some((_, next)) => Some(next),
             None => None,
@@ -123,7 +113,7 @@ impl Manager {
         if self.log_readers.values().filter(following).count() >= self.config.followers_per_contract as usize {
             let text = "too many log requests are pending under this contract";
             let refusal = Refusal::new(Code::Overloaded, text).retry_after(Span::secs(1));
-            out.push(response(ticket, plain(FabricResponse::Refused(refusal))));
+            cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
             return;
         }
         let wait = wait.min(self.config.longest_wait);
@@ -133,29 +123,29 @@ impl Manager {
             // request at once.
             let inquiry = self.pending_requests.number();
             self.log_readers.insert(inquiry, reader);
-            return self.timers.set(Timer::EmptyLog { inquiry, next }, now + wait);
+            return self.timers.set(Timer::EmptyLog { inquiry, next }, cx.now + wait);
         }
-        self.read(reader, instance, from, wait, out);
+        self.read(cx, reader, instance, from, wait);
     }
 
     /// Handles lines from the runtime.
-    pub(crate) fn logs_read(&mut self, inquiry: u64, lines: Vec<LogLine>, next: u64, out: &mut Vec<Effect>) {
+    pub(crate) fn logs_read(&mut self, cx: &mut Context<'_>, inquiry: u64, lines: Vec<LogLine>, next: u64) {
         match self.log_readers.remove(&inquiry) {
-            Some(Reader::Own(ticket)) => out.push(Effect::Respond { ticket, result: Ok((lines, next)) }),
+            Some(Reader::Own(ticket)) => cx.emit(Effect::Respond { ticket, result: Ok((lines, next)) }),
             Some(Reader::Customer(ticket, _)) => {
                 let (lines, next) = cut(lines, next);
-                out.push(response(ticket, plain(FabricResponse::Logs { lines, next })));
+                cx.emit(response(ticket, plain(FabricResponse::Logs { lines, next })));
             }
-            Some(Reader::LastLines(instance)) => self.last_lines_read(&instance, lines, next, out),
+            Some(Reader::LastLines(instance)) => self.last_lines_read(cx, &instance, lines, next),
             None => {}
         }
     }
 
     /// Refuses a customer's pending log requests when its contract has ended.
-    pub(crate) fn forget_followers(&mut self, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn forget_followers(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         self.log_readers.retain(|_, reader| match reader {
             Reader::Customer(ticket, of) if *of == contract => {
-                out.push(refuse(*ticket, Code::Closed, format!("contract {contract} has ended")));
+                cx.emit(refuse(*ticket, Code::Closed, format!("contract {contract} has ended")));
                 false
             }
             Reader::Customer(..) | Reader::Own(_) | Reader::LastLines(_) => true,

@@ -23,7 +23,7 @@ use rear_proto::{
 
 use super::{Manager, ended::REMEMBERS_ENDS, replica::KNOWS_STDIN, stopping::DATA};
 use crate::{
-    messages::Effect,
+    messages::{Context, Effect},
     peerings::{OfferEffect, Peering, Phase},
     pending_requests::{Purpose, RequestResult, lost_at},
     timers::Timer,
@@ -34,82 +34,79 @@ impl Manager {
     /// Opens a peering for REAR.
     pub(crate) fn peer(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         allocation: AllocationId,
         contract: ContractId,
         provider: NodeId,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
         if let Some(peering) = self.peerings.get_mut(&contract) {
             match peering.phase {
                 Phase::Opening(_) | Phase::Resuming(_) => return,
                 Phase::Open | Phase::Reopening(_) => {
-                    out.push(Effect::Peered { allocation, contract, data: peering.data, trace });
+                    cx.emit(Effect::Peered { allocation, contract, data: peering.data, trace });
                     return;
                 }
                 Phase::Lost => {}
             }
         }
         let latest_version = self.peerings.get(&contract).and_then(|peering| peering.latest_version);
-        let phase = Phase::Opening(now + self.config.open_within);
+        let phase = Phase::Opening(cx.now + self.config.open_within);
         self.peerings.insert(contract, Peering::new(allocation, provider, phase, latest_version, trace));
-        out.push(Effect::StepDone(trace, Action::ResourceRequestSent));
-        self.request(now, contract, out);
+        cx.emit(Effect::StepDone(trace, Action::ResourceRequestSent));
+        self.request(cx, contract);
     }
 
     /// Opens a peering from before a restart. Its workloads may still run, so a provider that doesn't respond is only silent.
     pub(crate) fn peer_again(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         allocation: AllocationId,
         contract: ContractId,
         provider: NodeId,
-        out: &mut Vec<Effect>,
     ) {
         if self.peerings.contains_key(&contract) {
-            return self.peer(now, allocation, contract, provider, Trace::None, out);
+            return self.peer(cx, allocation, contract, provider, Trace::None);
         }
         self.peerings.insert(contract, Peering::new(allocation, provider, Phase::Resuming(0), None, Trace::None));
-        self.request(now, contract, out);
+        self.request(cx, contract);
     }
 
     /// Sends the provider a request to open the peering.
-    fn request(&mut self, now: Time, contract: ContractId, out: &mut Vec<Effect>) {
+    fn request(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(peering) = self.peerings.get(&contract) else { return };
         let is_check = matches!(peering.phase, Phase::Open);
         let timeout = if is_check { self.config.check_timeout() } else { self.config.answer_within };
-        let Some((trace, deadline)) = peering.next_request(now, timeout) else { return };
+        let Some((trace, deadline)) = peering.next_request(cx.now, timeout) else { return };
         let before = peering.attempt.pending;
         self.pending_requests.forget(before);
         let request = FabricRequest::ResourceRequest { contract };
         let message =
             FabricRequestMessage { request, tell: matches!(trace, Trace::Own(_)), extensions: Default::default() };
-        let id = self.pending_requests.send(contract, Purpose::Peering(contract), message, deadline, trace, out);
+        let id = self.pending_requests.send(cx, contract, Purpose::Peering(contract), message, deadline, trace);
         if let Some(peering) = self.peerings.get_mut(&contract) {
             peering.attempt.pending = Some(id);
-            peering.silence.record_sent(now);
+            peering.silence.record_sent(cx.now);
         }
-        self.timers.set(Timer::Peering(contract), lost_at(now, deadline));
+        self.timers.set(Timer::Peering(contract), lost_at(cx.now, deadline));
     }
 
-    pub(crate) fn peering_due(&mut self, now: Time, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn peering_due(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(peering) = self.peerings.get(&contract) else { return };
         let waiting = peering.attempt.pending;
         if waiting.is_some() {
             self.pending_requests.forget(waiting);
-            self.peering_failed(now, contract, Code::Timeout.into(), false, out);
+            self.peering_failed(cx, contract, Code::Timeout.into(), false);
         } else {
-            self.request(now, contract, out);
+            self.request(cx, contract);
         }
     }
 
     pub(crate) fn handle_peering_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         contract: ContractId,
         result: RequestResult,
-        out: &mut Vec<Effect>,
     ) {
         match result {
             RequestResult::Answer(FabricResponse::ResourceOffer { .. }, extensions) => {
@@ -119,109 +116,102 @@ impl Manager {
                     peering.knows_stdin = extensions.contains_key(&KNOWS_STDIN);
                     peering.data = data_terms(&extensions);
                 }
-                self.opened(now, contract, start_count, out);
+                self.opened(cx, contract, start_count);
             }
             RequestResult::Refused(refusal) => {
                 let unknown = matches!(refusal.code(), Code::NotFound | Code::Closed);
-                self.peering_failed(now, contract, refusal, unknown, out);
+                self.peering_failed(cx, contract, refusal, unknown);
             }
             // A provider that can't be reached has refused nothing: another route, or another moment, may work.
             RequestResult::NoResponse(refusal) if refusal.code() == Code::Unavailable => {
                 let refusal = Refusal::new(Code::Timeout, refusal.text());
-                self.peering_failed(now, contract, refusal, false, out);
+                self.peering_failed(cx, contract, refusal, false);
             }
             other @ (RequestResult::Answer(..) | RequestResult::NoResponse(_)) => {
-                self.peering_failed(now, contract, other.into_refusal(), false, out);
+                self.peering_failed(cx, contract, other.into_refusal(), false);
             }
         }
     }
 
-    fn opened(&mut self, now: Time, contract: ContractId, start_count: Option<u32>, out: &mut Vec<Effect>) {
-        self.heard(contract, out);
+    fn opened(&mut self, cx: &mut Context<'_>, contract: ContractId, start_count: Option<u32>) {
+        self.heard(cx, contract);
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
         let offer = peering.handle_offer(start_count);
         if offer == OfferEffect::First {
             let (allocation, data, trace) = (peering.allocation, peering.data, peering.trace);
-            out.push(Effect::StepDone(trace, Action::ConsumerTold));
-            out.push(Effect::Peered { allocation, contract, data, trace });
+            cx.emit(Effect::StepDone(trace, Action::ConsumerTold));
+            cx.emit(Effect::Peered { allocation, contract, data, trace });
         }
-        self.timers.set(Timer::Peering(contract), now + self.config.check_interval());
+        self.timers.set(Timer::Peering(contract), cx.now + self.config.check_interval());
         if offer != OfferEffect::Unchanged {
             for request in self.replicas.on(Placement::Remote(contract)) {
-                self.send_deploy(now, request, out);
+                self.send_deploy(cx, request);
             }
         }
     }
 
     /// Handles a failed try; `unknown` means that the provider does not know the contract.
-    fn peering_failed(
-        &mut self,
-        now: Time,
-        contract: ContractId,
-        refusal: Refusal,
-        unknown: bool,
-        out: &mut Vec<Effect>,
-    ) {
+    fn peering_failed(&mut self, cx: &mut Context<'_>, contract: ContractId, refusal: Refusal, unknown: bool) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
         let retry = peering.attempt.failed(&self.config, &mut self.rng).max(refusal.retry_after.unwrap_or(Span::ZERO));
         if peering.phase == Phase::Lost {
             return;
         }
         let is_open = !unknown && !matches!(peering.phase, Phase::Opening(_));
-        if is_open && let Some(lasts) = peering.silence.record_failure(now, self.config.lease) {
-            out.push(Effect::Rear(ToRear::Silent { allocation: peering.allocation, lasts }));
+        if is_open && let Some(lasts) = peering.silence.record_failure(cx.now, self.config.lease) {
+            cx.emit(Effect::Rear(ToRear::Silent { allocation: peering.allocation, lasts }));
         }
-        if peering.record_failure(now, retry, unknown) {
-            self.give_up(contract, refusal, out);
+        if peering.record_failure(cx.now, retry, unknown) {
+            self.give_up(cx, contract, refusal);
         } else {
-            self.timers.set(Timer::Peering(contract), now + retry.min(self.config.longest_retry));
+            self.timers.set(Timer::Peering(contract), cx.now + retry.min(self.config.longest_retry));
         }
     }
 
     /// Notes a message of the remote party of a bought contract.
-    pub(crate) fn heard(&mut self, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn heard(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         if let Some(peering) = self.peerings.get_mut(&contract)
             && peering.silence.end()
         {
-            out.push(Effect::Rear(ToRear::Heard { allocation: peering.allocation }));
+            cx.emit(Effect::Rear(ToRear::Heard { allocation: peering.allocation }));
         }
     }
 
     /// Gives up a peering; the end of its contract will follow.
-    pub(crate) fn give_up(&mut self, contract: ContractId, refusal: Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn give_up(&mut self, cx: &mut Context<'_>, contract: ContractId, refusal: Refusal) {
         let Some(peering) = self.peerings.get_mut(&contract) else { return };
         let waiting = peering.attempt.pending.take();
         peering.phase = Phase::Lost;
-        out.push(Effect::Rear(ToRear::Unpeered { allocation: peering.allocation, refusal }));
+        cx.emit(Effect::Rear(ToRear::Unpeered { allocation: peering.allocation, refusal }));
         self.pending_requests.forget(waiting);
         self.timers.cancel(&Timer::Peering(contract));
     }
 
     /// Reopens a peering, and redeploys its workloads, because the provider may have forgotten them.
-    pub(crate) fn reopen(&mut self, now: Time, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn reopen(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         if self.peerings.get_mut(&contract).is_some_and(Peering::reopen) {
-            self.request_all(now, contract, out);
+            self.request_all(cx, contract);
         }
     }
 
     /// Requests a peering at once, even if a request is pending, because the remote party has just sent a message.
-    pub(crate) fn reopen_now(&mut self, now: Time, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn reopen_now(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         if let Some(peering) = self.peerings.get_mut(&contract) {
             // A new request would postpone the timeout of the pending one, so check the time limit first.
-            if matches!(peering.phase, Phase::Opening(until) if until <= now) {
-                return self.peering_failed(now, contract, Code::Timeout.into(), false, out);
+            if matches!(peering.phase, Phase::Opening(until) if until <= cx.now) {
+                return self.peering_failed(cx, contract, Code::Timeout.into(), false);
             }
-            peering.restart_request_at = Some(now);
+            peering.restart_request_at = Some(cx.now);
             peering.attempt.failures = 0;
         }
-        self.request_all(now, contract, out);
+        self.request_all(cx, contract);
     }
 
     /// Requests the peering, and sends the pending Undeploys under it again.
-    fn request_all(&mut self, now: Time, contract: ContractId, out: &mut Vec<Effect>) {
-        self.request(now, contract, out);
+    fn request_all(&mut self, cx: &mut Context<'_>, contract: ContractId) {
+        self.request(cx, contract);
         for request in self.stopping_under(contract) {
-            self.send_undeploy(now, request, out);
+            self.send_undeploy(cx, request);
         }
     }
 
@@ -239,11 +229,11 @@ impl Manager {
     }
 
     /// At the consumer: handles the end of a contract.
-    pub(crate) fn forget_peering(&mut self, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn forget_peering(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(peering) = self.peerings.remove(&contract) else { return };
         self.pending_requests.forget(peering.attempt.pending);
         self.timers.cancel(&Timer::Peering(contract));
-        self.forget_replicas(contract, out);
+        self.forget_replicas(cx, contract);
     }
 }
 

@@ -20,7 +20,7 @@ use rear_proto::{
 use super::Manager;
 use crate::{
     last_lines::{LogTail, Part, TailReader},
-    messages::{Effect, Instance, Target},
+    messages::{Context, Effect, Instance, Target},
     peerings::{Peering, Phase},
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     record::RESTARTED,
@@ -38,30 +38,23 @@ pub(crate) const KNOWS_STDIN: u16 = 3;
 
 impl Manager {
     /// Deploys a replica for the orchestrator.
-    pub(crate) fn deploy(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        on: Placement,
-        workload: Box<Workload>,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn deploy(&mut self, cx: &mut Context<'_>, request: RequestId, on: Placement, workload: Box<Workload>) {
         if let Some(replica) = self.replicas.get(&request) {
             if replica.on == on && replica.workload == workload {
-                self.deploy_again(now, request, out);
+                self.deploy_again(cx, request);
                 return;
             }
             // It is wanted in another place or with other content: the old one stops, and the orchestrator does not
             // wait for that.
             let (before, name) = (replica.on, replica.workload.name.clone());
-            self.start_stopping(now, request, before, name, Keep::Data, out);
+            self.start_stopping(cx, request, before, name, Keep::Data);
             self.release_orchestrator(request);
         }
         if self.replicas.named(on, &workload.name).is_some() {
             let text = format!("another replica '{}' is deployed in the same place", workload.name);
             let reason = Reason::new(Cause::NotStarted, text);
-            out.push(Effect::Orchestrator(ToOrchestrator::Status { request, status: Status::Failed { reason } }));
-            out.push(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status: Status::Failed { reason } }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));
             return;
         }
         let latest_version = match on {
@@ -69,18 +62,18 @@ impl Manager {
             Placement::Local(_) => None,
         };
         self.replicas.add(request, Replica::new(on, workload, latest_version, self.versions.next()));
-        self.send_deploy(now, request, out);
+        self.send_deploy(cx, request);
     }
 
     /// Handles a repeated Deploy of the orchestrator: reports the status again, and retries a failed deployment.
-    fn deploy_again(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) {
+    fn deploy_again(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         if replica.log.is_closed() {
-            out.extend(
+            cx.emit_all(
                 replica.status.clone().map(|status| Effect::Orchestrator(ToOrchestrator::Status { request, status })),
             );
             if let LogTail::Read(lines) = &replica.log {
-                out.push(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: lines.clone() }));
+                cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: lines.clone() }));
             }
             return;
         }
@@ -88,25 +81,25 @@ impl Manager {
         if failed && replica.accepted {
             replica.status = None;
             replica.shipments = 0;
-            self.send_deploy(now, request, out);
+            self.send_deploy(cx, request);
         } else if let Some(status) = replica.status.clone() {
-            out.push(Effect::Orchestrator(ToOrchestrator::Status { request, status }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status }));
         }
     }
 
     /// Deploys a replica where it should run, if that is possible now.
-    pub(crate) fn send_deploy(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn send_deploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         if replica.log.is_closed() {
             // It has ended; only its last log lines may be missing.
-            return self.request_last_lines(now, request, out);
+            return self.request_last_lines(cx, request);
         }
         replica.accepted = false;
         let before = replica.attempt.pending.take();
         let (on, workload, deploy_version) = (replica.on, replica.workload.clone(), replica.deploy_version);
         self.pending_requests.forget(before);
         let contract = match on {
-            Placement::Local(allocation) => return self.start_here(now, request, allocation, workload, out),
+            Placement::Local(allocation) => return self.start_here(cx, request, allocation, workload),
             Placement::Remote(contract) => contract,
         };
         let (start_count, remembers, knows_stdin) = match self.peerings.get(&contract) {
@@ -115,13 +108,13 @@ impl Manager {
             }
             // This goes on when the peering opens or the contract ends.
             Some(_) => return,
-            None => return self.timers.set(Timer::Replica(request), now + self.config.open_within),
+            None => return self.timers.set(Timer::Replica(request), cx.now + self.config.open_within),
         };
         let room_may_free_up = !self.stopping_under(contract).is_empty();
         if let Some(replica) = self.replicas.get_mut(&request) {
             if replica.would_run_again(start_count, remembers) && workload.restart == Restart::Never {
                 // This provider would start it again.
-                return self.fail(request, Reason::new(Cause::Lost, RESTARTED), out);
+                return self.fail(cx, request, Reason::new(Cause::Lost, RESTARTED));
             }
             replica.room_may_free_up = room_may_free_up;
             replica.deployed_at_start = start_count.map(|start_count| (start_count, remembers));
@@ -130,8 +123,8 @@ impl Manager {
         let mut message = request_message(FabricRequest::Deploy(workload));
         message.extensions = version_clock::write(deploy_version);
         let deadline = self.config.answer_within;
-        let id = self.pending_requests.send(contract, Purpose::Deploying(request), message, deadline, Trace::None, out);
-        self.set_pending(request, id, lost_at(now, deadline));
+        let id = self.pending_requests.send(cx, contract, Purpose::Deploying(request), message, deadline, Trace::None);
+        self.set_pending(request, id, lost_at(cx.now, deadline));
     }
 
     pub(crate) fn set_pending(&mut self, request: RequestId, id: u64, lost_at: Time) {
@@ -142,10 +135,10 @@ impl Manager {
     }
 
     /// Deploys again, or counts the pending request as lost.
-    pub(crate) fn replica_due(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn replica_due(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         if replica.log.is_closed() {
-            return self.last_lines_due(now, request, out);
+            return self.last_lines_due(cx, request);
         }
         if let Some(lost) = replica.attempt.pending.take() {
             if self.pending_requests.is_sending_component(lost)
@@ -154,26 +147,20 @@ impl Manager {
                 replica.shipments = replica.shipments.saturating_sub(1);
             }
             self.pending_requests.forget(Some(lost));
-            self.deploy_failed(now, request, &Code::Timeout.into());
+            self.deploy_failed(cx.now, request, &Code::Timeout.into());
             return;
         }
         if let Placement::Remote(contract) = replica.on
             && !self.peerings.contains_key(&contract)
         {
             let text = format!("contract {contract} has no peering on this node");
-            self.fail(request, Reason::new(Cause::NotStarted, text), out);
+            self.fail(cx, request, Reason::new(Cause::NotStarted, text));
             return;
         }
-        self.send_deploy(now, request, out);
+        self.send_deploy(cx, request);
     }
 
-    pub(crate) fn handle_deploy_response(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        result: RequestResult,
-        out: &mut Vec<Effect>,
-    ) {
+    pub(crate) fn handle_deploy_response(&mut self, cx: &mut Context<'_>, request: RequestId, result: RequestResult) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let Placement::Remote(contract) = replica.on else { return };
         if matches!(result, RequestResult::Answer(FabricResponse::Missing(_), _)) {
@@ -184,71 +171,63 @@ impl Manager {
             RequestResult::Answer(FabricResponse::Deployed(status), extensions) => {
                 self.mark_accepted(request);
                 let status = status.read_cause(&extensions);
-                self.handle_status(now, request, status, version_clock::read(&extensions), out);
+                self.handle_status(cx, request, status, version_clock::read(&extensions));
             }
             RequestResult::Answer(FabricResponse::Missing(digest), _) => {
-                self.send_component(now, request, contract, digest, out)
+                self.send_component(cx, request, contract, digest)
             }
             RequestResult::Refused(refusal) if matches!(refusal.code(), Code::Closed | Code::NotFound) => {
                 // The provider has forgotten the peering, and with it the replica.
                 replica.attempt.succeeded();
                 self.timers.cancel(&Timer::Replica(request));
-                self.reopen_soon(now, contract);
+                self.reopen_soon(cx.now, contract);
             }
             RequestResult::Refused(refusal) if refusal.code() == Code::TooLarge && replica.room_may_free_up => {
-                self.deploy_failed(now, request, &refusal);
+                self.deploy_failed(cx.now, request, &refusal);
             }
             RequestResult::Refused(refusal) if !is_temporary(&refusal) => {
                 let cause = if refusal.code() == Code::TooLarge { Cause::TooLarge } else { Cause::NotStarted };
-                self.fail(request, Reason::new(cause, refusal.to_string()), out);
+                self.fail(cx, request, Reason::new(cause, refusal.to_string()));
             }
             RequestResult::Refused(refusal) | RequestResult::NoResponse(refusal) => {
-                self.deploy_failed(now, request, &refusal)
+                self.deploy_failed(cx.now, request, &refusal)
             }
             other @ RequestResult::Answer(..) => {
-                self.fail(request, Reason::new(Cause::NotStarted, other.into_refusal().to_string()), out);
+                self.fail(cx, request, Reason::new(Cause::NotStarted, other.into_refusal().to_string()));
             }
         }
     }
 
     /// Sends a missing component to the provider, and deploys again after that.
-    fn send_component(
-        &mut self,
-        now: Time,
-        request: RequestId,
-        contract: ContractId,
-        missing: Digest,
-        out: &mut Vec<Effect>,
-    ) {
+    fn send_component(&mut self, cx: &mut Context<'_>, request: RequestId, contract: ContractId, missing: Digest) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         // The provider gets only the component of this replica, even if it requests another.
         let ours = replica.workload.image.needs() == Some(missing);
         replica.shipments += 1;
         if !ours || replica.shipments > MAX_SHIPMENTS {
             let what = if ours { "keeps requesting the component" } else { "requested a different component" };
-            self.fail(request, Reason::new(Cause::NotStarted, format!("the provider {what}")), out);
+            self.fail(cx, request, Reason::new(Cause::NotStarted, format!("the provider {what}")));
             return;
         }
-        let id = self.pending_requests.send_component(contract, Purpose::SendingComponent(request), missing, out);
-        self.set_pending(request, id, lost_at(now, self.config.ship_within));
+        let id = self.pending_requests.send_component(cx, contract, Purpose::SendingComponent(request), missing);
+        self.set_pending(request, id, lost_at(cx.now, self.config.ship_within));
     }
 
     pub(crate) fn handle_component_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         result: RequestResult,
-        out: &mut Vec<Effect>,
     ) {
         match result {
-            RequestResult::Answer(FabricResponse::Done, _) => self.send_deploy(now, request, out),
+            RequestResult::Answer(FabricResponse::Done, _) => self.send_deploy(cx, request),
             RequestResult::Answer(..) => {
-                self.fail(request, Reason::new(Cause::NotStarted, result.into_refusal().to_string()), out);
+                self.fail(cx, request, Reason::new(Cause::NotStarted, result.into_refusal().to_string()));
             }
             RequestResult::Refused(refusal) | RequestResult::NoResponse(refusal) => match refusal.code() {
                 Code::TooLarge | Code::Malformed | Code::NotFound => {
                     let text = format!("cannot send the component to the provider: {refusal}");
-                    self.fail(request, Reason::new(Cause::NotStarted, text), out);
+                    self.fail(cx, request, Reason::new(Cause::NotStarted, text));
                 }
                 _ => {
                     // The component did not arrive, so this does not count against a provider that requests it
@@ -256,7 +235,7 @@ impl Manager {
                     if let Some(replica) = self.replicas.get_mut(&request) {
                         replica.shipments = replica.shipments.saturating_sub(1);
                     }
-                    self.deploy_failed(now, request, &refusal);
+                    self.deploy_failed(cx.now, request, &refusal);
                 }
             },
         }
@@ -278,25 +257,24 @@ impl Manager {
     }
 
     /// Reports a replica as failed when no retry could help. It has no log lines.
-    pub(crate) fn fail(&mut self, request: RequestId, reason: Reason, out: &mut Vec<Effect>) {
+    pub(crate) fn fail(&mut self, cx: &mut Context<'_>, request: RequestId, reason: Reason) {
         self.mark_accepted(request);
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let status = Status::Failed { reason };
         if !replica.log.is_closed() && replica.status.as_ref() != Some(&status) {
             replica.status = Some(status.clone());
-            out.push(Effect::Orchestrator(ToOrchestrator::Status { request, status }));
-            out.push(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::LastLines { request, lines: Vec::new() }));
         }
     }
 
     /// Handles a replica's status, unless a later one was received before.
     pub(crate) fn handle_status(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         status: Status,
         version: Option<Epoch>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
         let status = status.with_earlier_cause();
@@ -315,92 +293,91 @@ impl Manager {
             return;
         }
         replica.status = Some(status.clone());
-        out.push(Effect::Orchestrator(ToOrchestrator::Status { request, status: status.clone() }));
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status: status.clone() }));
         if status.is_final() {
             replica.log = LogTail::Reading(TailReader::new(Part::ALL));
             self.mark_accepted(request);
-            return self.request_last_lines(now, request, out);
+            return self.request_last_lines(cx, request);
         }
         if status == Status::Running && !replica.exposed {
             replica.exposed = true;
-            replica.expose(request, |_| true, out);
+            replica.expose(cx, request, |_| true);
         }
     }
 
     /// Counts a replica as failed for good, and reads its last lines. Its place is released after that.
-    pub(crate) fn end_replica(&mut self, now: Time, request: RequestId, reason: Reason, out: &mut Vec<Effect>) {
+    pub(crate) fn end_replica(&mut self, cx: &mut Context<'_>, request: RequestId, reason: Reason) {
         let status = Status::Failed { reason };
         match self.replicas.get(&request).map(Replica::target) {
             // The part of this node that hosts it reads the lines.
-            Some(Target::Here(instance)) => self.instance_status(now, &instance, status, out),
-            Some(_) => self.handle_status(now, request, status, None, out),
+            Some(Target::Here(instance)) => self.instance_status(cx, &instance, status),
+            Some(_) => self.handle_status(cx, request, status, None),
             None => {}
         }
     }
 
     /// Opens other local ports for some ports of a replica.
-    pub(crate) fn expose_again(&self, request: RequestId, ports: &[String], out: &mut Vec<Effect>) {
+    pub(crate) fn expose_again(&self, cx: &mut Context<'_>, request: RequestId, ports: &[String]) {
         if let Some(replica) = self.replicas.get(&request).filter(|replica| replica.exposed) {
-            replica.expose(request, |name| ports.contains(name), out);
+            replica.expose(cx, request, |name| ports.contains(name));
         }
     }
 
     /// Reports an open local port to the orchestrator.
-    pub(crate) fn exposed(&self, request: RequestId, port: String, url: String, out: &mut Vec<Effect>) {
+    pub(crate) fn exposed(&self, cx: &mut Context<'_>, request: RequestId, port: String, url: String) {
         if self.replicas.get(&request).is_some_and(|replica| replica.exposed) {
-            out.push(Effect::Orchestrator(ToOrchestrator::Exposed { request, port, url }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Exposed { request, port, url }));
         }
     }
 
     /// Removes a wanted replica, and closes its ports.
-    pub(crate) fn drop_replica(&mut self, request: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn drop_replica(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.remove(&request) else { return };
         self.pending_requests.forget(replica.attempt.pending);
         self.timers.cancel(&Timer::Replica(request));
         if replica.exposed {
-            out.push(Effect::Unexpose { request });
+            cx.emit(Effect::Unexpose { request });
         }
     }
 
     /// Handles the end of an instance on this node: reports stopped replicas, and starts the one that waits for the
     /// name.
-    pub(crate) fn handle_instance_end(&mut self, now: Time, instance: &Instance, out: &mut Vec<Effect>) {
+    pub(crate) fn handle_instance_end(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let on = Placement::Local(instance.allocation);
         for request in self.stopping_with_name(on, &instance.workload) {
-            self.report_stopped(request, true, out);
+            self.report_stopped(cx, request, true);
         }
         if let Some(request) = self.replicas.named(on, &instance.workload)
             && self.replicas.get(&request).is_some_and(|replica| !replica.accepted)
         {
-            self.send_deploy(now, request, out);
+            self.send_deploy(cx, request);
         }
     }
 
     /// Forgets all replicas of a contract that has ended.
-    pub(crate) fn forget_replicas(&mut self, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn forget_replicas(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         for request in self.replicas.on(Placement::Remote(contract)) {
-            self.drop_replica(request, out);
+            self.drop_replica(cx, request);
         }
         for request in self.stopping_under(contract) {
-            self.report_stopped(request, false, out);
+            self.report_stopped(cx, request, false);
         }
     }
 
     /// Starts a replica on this node.
     fn start_here(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         allocation: AllocationId,
         workload: Box<Workload>,
-        out: &mut Vec<Effect>,
     ) {
         let instance = Instance { allocation, workload: workload.name.clone() };
-        match self.host_own(now, request, &instance, workload, out) {
+        match self.host_own(cx, request, &instance, workload) {
             Ok(true) => self.mark_accepted(request),
             // It goes on when the runtime reports the old instance as gone: see `handle_instance_end`.
             Ok(false) => {}
-            Err(refusal) => self.fail(request, Reason::new(Cause::NotStarted, refusal.to_string()), out),
+            Err(refusal) => self.fail(cx, request, Reason::new(Cause::NotStarted, refusal.to_string())),
         }
     }
 }

@@ -16,7 +16,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    messages::Effect,
+    messages::Context,
     peerings::Phase,
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     responses::{plain, refuse, response},
@@ -45,21 +45,21 @@ impl Manager {
         self.timers.set(Timer::RestartNotice(contract), now + wait);
     }
 
-    pub(crate) fn notice_due(&mut self, now: Time, contract: ContractId, out: &mut Vec<Effect>) {
+    pub(crate) fn notice_due(&mut self, cx: &mut Context<'_>, contract: ContractId) {
         let Some(notice) = self.restart_notices.get_mut(&contract) else { return };
         if let Some(lost) = notice.attempt.pending.take() {
             self.pending_requests.forget(Some(lost));
-            return self.notice_failed(now, contract);
+            return self.notice_failed(cx.now, contract);
         }
         let mut message = request_message(FabricRequest::Returned);
         message.extensions = version_clock::write(self.versions.next());
         let deadline = self.config.answer_within;
         let id =
-            self.pending_requests.send(contract, Purpose::RestartNotice(contract), message, deadline, Trace::None, out);
+            self.pending_requests.send(cx, contract, Purpose::RestartNotice(contract), message, deadline, Trace::None);
         if let Some(notice) = self.restart_notices.get_mut(&contract) {
             notice.attempt.pending = Some(id);
         }
-        self.timers.set(Timer::RestartNotice(contract), lost_at(now, deadline));
+        self.timers.set(Timer::RestartNotice(contract), lost_at(cx.now, deadline));
     }
 
     pub(crate) fn handle_notice_response(&mut self, now: Time, contract: ContractId, result: &RequestResult) {
@@ -102,26 +102,26 @@ impl Manager {
     /// offer then makes this node deploy its workloads there again.
     pub(crate) fn handle_restart_notice(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: kernel::Ticket,
         contract: ContractId,
         start_count: Option<u32>,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let Some(peering) = self.peerings.get(&contract) else {
             let text = format!("contract {contract} has no peering on this node");
-            return out.push(refuse(ticket, rear_proto::Code::Closed, text));
+            return cx.emit(refuse(ticket, rear_proto::Code::Closed, text));
         };
         let known = peering.phase == Phase::Open && start_count.is_some() && peering.start_count == start_count;
         let reopens = !known && peering.phase != Phase::Lost;
         // Each notice causes a request, and another for each replica. The sender repeats it anyway, and must not set
         // the pace.
         if reopens && peering.restart_request_at.is_some_and(|at| now < at + self.config.first_retry) {
-            return out.push(refuse(ticket, rear_proto::Code::Overloaded, "the same notice arrived a moment ago"));
+            return cx.emit(refuse(ticket, rear_proto::Code::Overloaded, "the same notice arrived a moment ago"));
         }
-        out.push(response(ticket, plain(FabricResponse::Done)));
+        cx.emit(response(ticket, plain(FabricResponse::Done)));
         if reopens {
-            self.reopen_now(now, contract, out);
+            self.reopen_now(cx, contract);
         }
     }
 }

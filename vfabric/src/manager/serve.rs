@@ -2,7 +2,7 @@
 //!
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
-use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket, Time};
+use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
     account::GIVES_ACCOUNTS,
@@ -22,7 +22,7 @@ use super::{
 use crate::{
     check,
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload, Tenant, push_waiting},
-    messages::{Effect, Instance},
+    messages::{Context, Effect, Instance},
     responses::{plain, refuse, response},
     version_clock,
 };
@@ -37,53 +37,51 @@ pub(crate) struct ContractLookup {
 }
 
 impl Manager {
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the request")]
     pub(crate) fn handle_request(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
         peer: NodeId,
         message: FabricRequestMessage,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) {
-        self.heard(contract, out);
+        self.heard(cx, contract);
         let version = version_clock::read(&message.extensions);
         match message.request {
             // The consumer's id for the contract is informational; the channel determines the contract.
             FabricRequest::ResourceRequest { contract: _ } => {
                 let inquiry = self.pending_requests.number();
                 self.inquiries.insert(inquiry, ContractLookup { ticket, contract, customer: peer, trace });
-                out.push(Effect::Contract(ToContract::LookUp { inquiry, contract, customer: peer, trace }));
+                cx.emit(Effect::Contract(ToContract::LookUp { inquiry, contract, customer: peer, trace }));
             }
-            FabricRequest::Deploy(workload) => self.serve_deploy(ticket, contract, workload, version, out),
+            FabricRequest::Deploy(workload) => self.serve_deploy(cx, ticket, contract, workload, version),
             FabricRequest::Undeploy { workload } => {
                 let keep = if message.extensions.contains_key(&DATA) { Keep::Data } else { Keep::Nothing };
-                self.serve_undeploy(ticket, contract, &workload, keep, version, out);
+                self.serve_undeploy(cx, ticket, contract, &workload, keep, version);
             }
             FabricRequest::Status { workload, status } => {
                 let status = status.read_cause(&message.extensions);
-                self.handle_provider_status(now, ticket, contract, workload, status, version, out);
+                self.handle_provider_status(cx, ticket, contract, workload, status, version);
             }
             FabricRequest::Logs { workload, from, wait } => {
-                self.serve_logs(now, ticket, contract, workload, from, wait, out);
+                self.serve_logs(cx, ticket, contract, workload, from, wait);
             }
-            FabricRequest::Close => self.handle_close(ticket, contract, out),
+            FabricRequest::Close => self.handle_close(cx, ticket, contract),
             FabricRequest::Returned => {
-                self.handle_restart_notice(now, ticket, contract, version.map(|version| version.starts), out);
+                self.handle_restart_notice(cx, ticket, contract, version.map(|version| version.starts));
             }
         }
     }
 
     /// Handles Contract's response to a look-up.
-    pub(crate) fn looked_up(&mut self, inquiry: u64, found: Option<FoundContract>, out: &mut Vec<Effect>) {
+    pub(crate) fn looked_up(&mut self, cx: &mut Context<'_>, inquiry: u64, found: Option<FoundContract>) {
         let Some(ContractLookup { ticket, contract, customer, trace }) = self.inquiries.remove(&inquiry) else {
             return;
         };
         let Some(found) = found.filter(|found| found.customer == customer) else {
             let text = format!("node {} has no contract {contract} with the sender", self.me.short());
-            out.push(refuse(ticket, Code::NotFound, text));
+            cx.emit(refuse(ticket, Code::NotFound, text));
             return;
         };
         let FoundContract { id: _, allocation, customer, partition, abroad, returns } = found;
@@ -94,7 +92,7 @@ impl Manager {
         };
         // Each contract has one allocation, and each allocation one contract.
         if self.allocations.get(&contract).is_some_and(|other| *other != allocation) {
-            out.push(refuse(ticket, Code::Closed, format!("contract {contract} uses another allocation")));
+            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} uses another allocation")));
             return;
         }
         let known = self.hosted_allocations.contains_key(&allocation);
@@ -106,33 +104,33 @@ impl Manager {
         let tenant = match &mut hosted_allocation.user {
             AllocationUser::Tenant(tenant) if tenant.contract == contract => tenant,
             AllocationUser::Tenant(_) | AllocationUser::Own => {
-                out.push(refuse(ticket, Code::Closed, format!("allocation {allocation} is already in use")));
+                cx.emit(refuse(ticket, Code::Closed, format!("allocation {allocation} is already in use")));
                 return;
             }
         };
         if clearing {
-            out.push(refuse(ticket, Code::Closed, format!("contract {contract} has ended")));
+            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} has ended")));
             return;
         }
         self.allocations.insert(contract, allocation);
         if tenant.open {
-            out.push(Effect::StepDone(trace, Action::ResourceOfferSent));
+            cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
             let kept_for = tenant.kept_for;
             let offer = self.offer(allocation, partition, kept_for);
-            out.push(response(ticket, offer));
+            cx.emit(response(ticket, offer));
             return;
         }
         if let Some((displaced, _)) = push_waiting(&mut tenant.waiting, (ticket, trace)) {
-            out.push(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
+            cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
         }
         if !known {
-            out.push(Effect::StepDone(trace, Action::ProviderTold));
-            out.push(Effect::Peered { allocation, contract, data: None, trace });
+            cx.emit(Effect::StepDone(trace, Action::ProviderTold));
+            cx.emit(Effect::Peered { allocation, contract, data: None, trace });
         }
     }
 
     /// Handles REAR's activation of an allocation: sends the offer to all requests that wait for it.
-    pub(crate) fn activated(&mut self, allocation: AllocationId, kept_for: Span, out: &mut Vec<Effect>) {
+    pub(crate) fn activated(&mut self, cx: &mut Context<'_>, allocation: AllocationId, kept_for: Span) {
         let Some(HostedAllocation { user: AllocationUser::Tenant(tenant), clearing: None, .. }) =
             self.hosted_allocations.get_mut(&allocation)
         else {
@@ -141,9 +139,9 @@ impl Manager {
         (tenant.open, tenant.kept_for) = (true, kept_for);
         let (waiting, partition) = (std::mem::take(&mut tenant.waiting), tenant.partition);
         for (ticket, trace) in waiting {
-            out.push(Effect::StepDone(trace, Action::ResourceOfferSent));
+            cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
             let offer = self.offer(allocation, partition, kept_for);
-            out.push(response(ticket, offer));
+            cx.emit(response(ticket, offer));
         }
     }
 
@@ -159,7 +157,7 @@ impl Manager {
     }
 
     /// Refuses the requests for a peering that will not open.
-    pub(crate) fn refuse_waiting(&mut self, allocation: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn refuse_waiting(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(HostedAllocation { user: AllocationUser::Tenant(tenant), .. }) =
             self.hosted_allocations.get_mut(&allocation)
         else {
@@ -167,7 +165,7 @@ impl Manager {
         };
         let contract = tenant.contract;
         for (ticket, _) in std::mem::take(&mut tenant.waiting) {
-            out.push(refuse(ticket, Code::Closed, format!("contract {contract} has ended")));
+            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} has ended")));
         }
     }
 
@@ -188,24 +186,24 @@ impl Manager {
 
     fn serve_deploy(
         &mut self,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
         workload: Workload,
         version: Option<Epoch>,
-        out: &mut Vec<Effect>,
     ) {
-        if let Err(refusal) = self.try_deploy(ticket, contract, workload, version, out) {
-            out.push(response(ticket, plain(FabricResponse::Refused(refusal))));
+        if let Err(refusal) = self.try_deploy(cx, ticket, contract, workload, version) {
+            cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
         }
     }
 
     fn try_deploy(
         &mut self,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
         workload: Workload,
         version: Option<Epoch>,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let allocation = self.open_allocation(contract)?;
         check::well_formed(&workload)?;
@@ -230,8 +228,8 @@ impl Manager {
             }
             hosted.deploy_version = hosted.deploy_version.max(version);
             match hosted.status.clone() {
-                Some(status) => self.reply_deployed(ticket, status, out),
-                None => Self::wait_for_status(hosted, ticket, out),
+                Some(status) => self.reply_deployed(cx, ticket, status),
+                None => Self::wait_for_status(cx, hosted, ticket),
             }
             return Ok(());
         }
@@ -246,30 +244,30 @@ impl Manager {
         hosted.waiting.push(ticket);
         hosted_allocation.workloads.insert(name.clone(), hosted);
         let instance = Instance { allocation, workload: name };
-        self.start_instance(instance, workload, partition, abroad, out);
+        self.start_instance(cx, instance, workload, partition, abroad);
         Ok(())
     }
 
     /// Responds to a Deploy with the instance's current status and a new version.
-    pub(crate) fn reply_deployed(&mut self, ticket: Ticket, status: Status, out: &mut Vec<Effect>) {
+    pub(crate) fn reply_deployed(&mut self, cx: &mut Context<'_>, ticket: Ticket, status: Status) {
         let mut extensions = version_clock::write(self.versions.next());
         status.write_cause(&mut extensions);
         let answer = FabricResponseMessage { extensions, ..plain(FabricResponse::Deployed(status)) };
-        out.push(response(ticket, answer));
+        cx.emit(response(ticket, answer));
     }
 
     fn serve_undeploy(
         &mut self,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
         name: &str,
         keep: Keep,
         version: Option<Epoch>,
-        out: &mut Vec<Effect>,
     ) {
         let allocation = match self.open_allocation(contract) {
             Ok(allocation) => allocation,
-            Err(refusal) => return out.push(response(ticket, plain(FabricResponse::Refused(refusal)))),
+            Err(refusal) => return cx.emit(response(ticket, plain(FabricResponse::Refused(refusal)))),
         };
         let instance = Instance { allocation, workload: name.to_owned() };
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
@@ -279,49 +277,47 @@ impl Manager {
         if name.len() <= MAX_LABEL && !overtaken {
             hosted_allocation.record_undeploy(name, version);
         }
-        if overtaken || !self.stop_here(&instance, keep, out) {
-            out.push(response(ticket, plain(FabricResponse::Done)));
+        if overtaken || !self.stop_here(cx, &instance, keep) {
+            cx.emit(response(ticket, plain(FabricResponse::Done)));
             return;
         }
         let Some(stopping) = self.hosted(&instance).and_then(|hosted| hosted.stopping.as_mut()) else { return };
         if let Some(displaced) = push_waiting(stopping, ticket) {
-            out.push(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
+            cx.emit(refuse(displaced, Code::Overloaded, "replaced by a newer request"));
         }
     }
 
     /// At the consumer: handles a provider's report of a replica's status.
-    #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the request")]
     fn handle_provider_status(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         contract: ContractId,
         workload: String,
         status: Status,
         version: Option<Epoch>,
-        out: &mut Vec<Effect>,
     ) {
         if !self.peerings.contains_key(&contract) {
-            out.push(refuse(ticket, Code::Closed, format!("contract {contract} has no peering on this node")));
+            cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} has no peering on this node")));
             return;
         }
         match self.replicas.named(Placement::Remote(contract), &workload) {
             Some(request) => {
-                self.handle_status(now, request, status, version, out);
-                out.push(response(ticket, plain(FabricResponse::Done)));
+                self.handle_status(cx, request, status, version);
+                cx.emit(response(ticket, plain(FabricResponse::Done)));
             }
-            None => out.push(refuse(ticket, Code::NotFound, "no such workload is deployed under this contract")),
+            None => cx.emit(refuse(ticket, Code::NotFound, "no such workload is deployed under this contract")),
         }
     }
 
     /// Handles the remote party's Close, on either side; the contract itself ends by RELEASE.
-    fn handle_close(&mut self, ticket: Ticket, contract: ContractId, out: &mut Vec<Effect>) {
+    fn handle_close(&mut self, cx: &mut Context<'_>, ticket: Ticket, contract: ContractId) {
         if self.peerings.contains_key(&contract) {
             let refusal = Refusal::new(Code::Closed, "the provider has closed the peering");
-            self.give_up(contract, refusal, out);
+            self.give_up(cx, contract, refusal);
         } else if let Ok(allocation) = self.open_allocation(contract) {
-            self.stop_all(allocation, Keep::Data, out);
+            self.stop_all(cx, allocation, Keep::Data);
         }
-        out.push(response(ticket, plain(FabricResponse::Done)));
+        cx.emit(response(ticket, plain(FabricResponse::Done)));
     }
 }

@@ -8,7 +8,7 @@ use rear_proto::{Code, Trace, fabric::FabricRequest};
 
 use super::Manager;
 use crate::{
-    messages::{Effect, Instance},
+    messages::{Context, Instance},
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     timers::Timer,
     version_clock,
@@ -19,19 +19,19 @@ impl Manager {
     ///
     /// `replied` means that the response to its Deploy has just contained that status. It then needs no report unless
     /// that response gets lost, so the report waits as long as a response may take.
-    pub(crate) fn report_status(&mut self, now: Time, instance: &Instance, replied: bool, out: &mut Vec<Effect>) {
-        let at = now + self.config.answer_within;
+    pub(crate) fn report_status(&mut self, cx: &mut Context<'_>, instance: &Instance, replied: bool) {
+        let at = cx.now + self.config.answer_within;
         let Some(hosted) = self.hosted(instance) else { return };
         hosted.unconfirmed = true;
         if replied {
             self.timers.set(Timer::Push(instance.clone()), at);
         } else {
             hosted.push.failures = 0;
-            self.push(now, instance, out);
+            self.push(cx, instance);
         }
     }
 
-    fn push(&mut self, now: Time, instance: &Instance, out: &mut Vec<Effect>) {
+    fn push(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(contract) = self.hosted_allocations.get(&instance.allocation).and_then(|it| it.contract()) else {
             return;
         };
@@ -45,11 +45,11 @@ impl Manager {
         message.extensions = extensions;
         let deadline = self.config.answer_within;
         let id =
-            self.pending_requests.send(contract, Purpose::Push(instance.clone()), message, deadline, Trace::None, out);
+            self.pending_requests.send(cx, contract, Purpose::Push(instance.clone()), message, deadline, Trace::None);
         if let Some(hosted) = self.hosted(instance) {
             hosted.push.pending = Some(id);
         }
-        self.timers.set(Timer::Push(instance.clone()), lost_at(now, deadline));
+        self.timers.set(Timer::Push(instance.clone()), lost_at(cx.now, deadline));
     }
 
     pub(crate) fn handle_status_response(&mut self, now: Time, instance: &Instance, id: u64, result: RequestResult) {
@@ -76,23 +76,23 @@ impl Manager {
         }
     }
 
-    pub(crate) fn push_due(&mut self, now: Time, instance: &Instance, out: &mut Vec<Effect>) {
+    pub(crate) fn push_due(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(hosted) = self.hosted(instance) else { return };
         match hosted.push.pending {
             Some(id) => {
                 self.pending_requests.forget(Some(id));
-                self.handle_status_response(now, instance, id, RequestResult::NoResponse(Code::Timeout.into()));
+                self.handle_status_response(cx.now, instance, id, RequestResult::NoResponse(Code::Timeout.into()));
             }
-            None => self.push(now, instance, out),
+            None => self.push(cx, instance),
         }
     }
 
     /// Reports all unconfirmed statuses to a customer that can be reached again.
-    pub(crate) fn push_all(&mut self, now: Time, allocation: AllocationId, out: &mut Vec<Effect>) {
+    pub(crate) fn push_all(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return };
         let names: Vec<_> = hosted_allocation.workloads.keys().cloned().collect();
         for workload in names {
-            self.push(now, &Instance { allocation, workload }, out);
+            self.push(cx, &Instance { allocation, workload });
         }
     }
 }

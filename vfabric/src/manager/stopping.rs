@@ -10,7 +10,7 @@ use rear_proto::{
 
 use super::{Manager, replica::is_temporary};
 use crate::{
-    messages::{Effect, Instance},
+    messages::{Context, Effect, Instance},
     peerings::Phase,
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     timers::{Timer, Tries},
@@ -48,37 +48,35 @@ impl Manager {
     /// Stops a replica for the orchestrator.
     pub(crate) fn undeploy(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         on: Placement,
         workload: String,
         keep: Keep,
-        out: &mut Vec<Effect>,
     ) {
         let under_way = self.stopping_replicas.get(&request).is_some_and(|replica| !replica.reported);
         if !under_way {
-            self.start_stopping(now, request, on, workload, keep, out);
+            self.start_stopping(cx, request, on, workload, keep);
         }
     }
 
     /// Removes a wanted replica, and has it stopped.
     pub(crate) fn start_stopping(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         on: Placement,
         workload: String,
         keep: Keep,
-        out: &mut Vec<Effect>,
     ) {
-        self.drop_replica(request, out);
+        self.drop_replica(cx, request);
         self.forget_stopping(request);
-        let until = now + self.config.grace.plus(BEYOND_GRACE);
+        let until = cx.now + self.config.grace.plus(BEYOND_GRACE);
         let undeploy_version = self.versions.next();
         let replica =
             StoppingReplica { on, workload, keep, undeploy_version, until, reported: false, attempt: Tries::default() };
         self.stopping_replicas.insert(request, replica);
-        self.send_undeploy(now, request, out);
+        self.send_undeploy(cx, request);
     }
 
     /// Notes that the orchestrator does not wait for this replica to stop.
@@ -89,7 +87,7 @@ impl Manager {
     }
 
     /// Stops a replica here, or sends an Undeploy to its provider.
-    pub(crate) fn send_undeploy(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn send_undeploy(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
         let before = replica.attempt.pending.take();
         let (on, workload, keep) = (replica.on, replica.workload.clone(), replica.keep);
@@ -97,12 +95,12 @@ impl Manager {
         self.pending_requests.forget(before);
         match on {
             Placement::Local(allocation) => {
-                if self.stop_here(&Instance { allocation, workload }, keep, out) {
-                    if now < until {
+                if self.stop_here(cx, &Instance { allocation, workload }, keep) {
+                    if cx.now < until {
                         self.timers.set(Timer::RetryUndeploy(request), until);
                     }
                 } else {
-                    self.report_stopped(request, true, out);
+                    self.report_stopped(cx, request, true);
                 }
             }
             Placement::Remote(contract) if self.peerings.contains_key(&contract) => {
@@ -113,57 +111,56 @@ impl Manager {
                 }
                 let deadline = self.config.answer_within;
                 let id = self.pending_requests.send(
+                    cx,
                     contract,
                     Purpose::Undeploying(request),
                     message,
                     deadline,
                     Trace::None,
-                    out,
                 );
                 if let Some(replica) = self.stopping_replicas.get_mut(&request) {
                     replica.attempt.pending = Some(id);
                 }
-                self.schedule_undeploy(now, request, lost_at(now, deadline));
+                self.schedule_undeploy(cx.now, request, lost_at(cx.now, deadline));
             }
-            Placement::Remote(_) => self.report_stopped(request, false, out),
+            Placement::Remote(_) => self.report_stopped(cx, request, false),
         }
     }
 
     pub(crate) fn handle_undeploy_response(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         request: RequestId,
         result: &RequestResult,
-        out: &mut Vec<Effect>,
     ) {
         let done = match result {
             RequestResult::Answer(..) => true,
             // A provider that does not know the peering runs nothing of it. But once the peering is open again, a
             // late Deploy could start the replica, so the Undeploy is repeated until it is accepted.
             RequestResult::Refused(refusal) if matches!(refusal.code(), Code::Closed | Code::NotFound) => {
-                self.handle_unknown_peering(now, request, out)
+                self.handle_unknown_peering(cx, request)
             }
             RequestResult::Refused(refusal) => !is_temporary(refusal),
             RequestResult::NoResponse(_) => false,
         };
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
         if done {
-            self.report_stopped(request, matches!(result, RequestResult::Answer(..)), out);
+            self.report_stopped(cx, request, matches!(result, RequestResult::Answer(..)));
         } else {
             let wait = replica.attempt.failed(&self.config, &mut self.rng);
-            self.schedule_undeploy(now, request, now + wait);
+            self.schedule_undeploy(cx.now, request, cx.now + wait);
         }
     }
 
     /// Handles a provider that does not know the peering of a stopping replica: the orchestrator need not wait.
     /// Returns whether the peering can't be opened again either.
-    fn handle_unknown_peering(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) -> bool {
+    fn handle_unknown_peering(&mut self, cx: &mut Context<'_>, request: RequestId) -> bool {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return true };
         let Placement::Remote(contract) = replica.on else { return true };
         if !std::mem::replace(&mut replica.reported, true) {
-            out.push(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
         }
-        self.reopen_soon(now, contract);
+        self.reopen_soon(cx.now, contract);
         self.peerings.get(&contract).is_none_or(|peering| peering.phase == Phase::Lost)
     }
 
@@ -174,19 +171,19 @@ impl Manager {
         self.timers.set(Timer::RetryUndeploy(request), at);
     }
 
-    pub(crate) fn undeploy_due(&mut self, now: Time, request: RequestId, out: &mut Vec<Effect>) {
+    pub(crate) fn undeploy_due(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.stopping_replicas.get_mut(&request) else { return };
-        if now >= replica.until && !replica.reported {
+        if cx.now >= replica.until && !replica.reported {
             replica.reported = true;
-            out.push(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: false }));
         }
-        self.send_undeploy(now, request, out);
+        self.send_undeploy(cx, request);
     }
 
     /// Reports to the orchestrator that a replica has stopped or can't be reached; `is_confirmed` if its provider has said so.
-    pub(crate) fn report_stopped(&mut self, request: RequestId, is_confirmed: bool, out: &mut Vec<Effect>) {
+    pub(crate) fn report_stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
         if self.forget_stopping(request) {
-            out.push(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed }));
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed }));
         }
     }
 

@@ -1,29 +1,29 @@
 //! At a relay: ends the joined contract or hold together with the other one.
 
 use kernel::{
-    ContractId, Key, Time,
+    ContractId, Key,
     planted::{self, Bug},
 };
 use rear_proto::{contract::LATEST_START, local::Side, message::EndReason};
 
 use crate::{
-    manager::Manager, messages::Effect, pending_releases::Notify, record::OrderName, refusals::order_closed,
+    manager::Manager, messages::Context, pending_releases::Notify, record::OrderName, refusals::order_closed,
     sales::Phase, timers::Task,
 };
 
 impl Manager {
     /// Ends the contract that is joined with one that has ended for this reason.
-    pub(crate) fn close_joined(&mut self, now: Time, id: ContractId, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn close_joined(&mut self, cx: &mut Context<'_>, id: ContractId, reason: EndReason) {
         let Some(entry) = self.contracts.get(&id) else { return };
         let (other, side) = (entry.record.link.map(|link| link.other), entry.record.side);
         let Some(other) = other.filter(|_| side == Side::Consumer || !planted::is(Bug::KeepBack)) else { return };
-        self.close_one(now, other, forwarded_reason(reason, side), Notify::Yes, false, out);
+        self.close_one(cx, other, forwarded_reason(reason, side), Notify::Yes, false);
     }
 
     /// Gives up this node's own pending or held order that backs a sale.
-    pub(crate) fn end_back_order(&mut self, now: Time, name: &OrderName, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn end_back_order(&mut self, cx: &mut Context<'_>, name: &OrderName, reason: EndReason) {
         let Some(relay) = self.sales.get(name).and_then(|sale| sale.relay) else { return };
-        self.end_order(now, relay.back, reason, Notify::Yes, out);
+        self.end_order(cx, relay.back, reason, Notify::Yes);
     }
 
     /// Returns whether the next hop has yet to respond to the RELEASE of this order's back order.
@@ -33,48 +33,48 @@ impl Manager {
     }
 
     /// Ends a hold given here, because the next hop's hold behind it has ended.
-    pub(crate) fn back_hold_ended(&mut self, now: Time, key: &Key, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn back_hold_ended(&mut self, cx: &mut Context<'_>, key: &Key, reason: EndReason) {
         if let Some(name) = self.sales.by_back_order(key) {
-            self.end_sale(now, name, reason, Notify::Yes, None, out);
+            self.end_sale(cx, name, reason, Notify::Yes, None);
         }
     }
 
     /// Ends a forwarded order that the requester released before the next hop responded.
-    pub(crate) fn end_forwarded(&mut self, now: Time, name: OrderName, reason: EndReason, out: &mut Vec<Effect>) {
+    pub(crate) fn end_forwarded(&mut self, cx: &mut Context<'_>, name: OrderName, reason: EndReason) {
         let Some(Phase::Requested(pending)) = self.sales.end(&name) else { return };
-        pending.waiters.refuse(order_closed(&name, reason), out);
-        let until = now + pending.deadline.times(2).max(LATEST_START);
+        pending.waiters.refuse(cx, order_closed(&name, reason));
+        let until = cx.now + pending.deadline.times(2).max(LATEST_START);
         self.keys.release(name, reason, until, self.config.max_refusals_per_buyer);
-        self.end_back_order(now, &name, reason, out);
-        self.finish_unstarted(now, name, out);
+        self.end_back_order(cx, &name, reason);
+        self.finish_unstarted(cx, name);
     }
 
     /// Ends a hold given here, when the end of the next hop's hold behind it is already under way.
-    pub(crate) fn front_hold_ended(&mut self, now: Time, name: OrderName, reason: EndReason, out: &mut Vec<Effect>) {
-        self.end_hold(now, name, Notify::No.end(reason, now), out);
-        self.return_capacity(now, name, reason, out);
+    pub(crate) fn front_hold_ended(&mut self, cx: &mut Context<'_>, name: OrderName, reason: EndReason) {
+        self.end_hold(cx, name, Notify::No.end(reason, cx.now));
+        self.return_capacity(cx, name, reason);
     }
 
     /// Notes that the next hop knows of the end of an order, or that this node stops sending RELEASE.
-    pub(crate) fn back_release_done(&mut self, key: &Key, out: &mut Vec<Effect>) {
+    pub(crate) fn back_release_done(&mut self, cx: &mut Context<'_>, key: &Key) {
         if let Some(name) = self.sales.by_back_order(key) {
-            self.try_finish_sale(name, out);
+            self.try_finish_sale(cx, name);
         }
     }
 
     /// Removes a sale that is ending, if nothing of it is left here or at the next hop.
-    pub(crate) fn try_finish_sale(&mut self, name: OrderName, out: &mut Vec<Effect>) {
+    pub(crate) fn try_finish_sale(&mut self, cx: &mut Context<'_>, name: OrderName) {
         let Some(sale) = self.sales.get(&name).filter(|sale| sale.is_ending()) else { return };
         let at_rear = sale.relay.is_some_and(|relay| relay.at_rear);
         if !at_rear && !self.awaits_next_hop(&name) {
-            self.finish_sale(name, out);
+            self.finish_sale(cx, name);
         }
     }
 
     /// Ends a sale that REAR never knew of, as soon as the next hop has responded to the RELEASE.
-    pub(crate) fn finish_unstarted(&mut self, now: Time, name: OrderName, out: &mut Vec<Effect>) {
-        self.tasks.set(Task::AnswerRelease(name), now + self.config.capacity_back_within);
-        self.try_finish_sale(name, out);
+    pub(crate) fn finish_unstarted(&mut self, cx: &mut Context<'_>, name: OrderName) {
+        self.tasks.set(Task::AnswerRelease(name), cx.now + self.config.capacity_back_within);
+        self.try_finish_sale(cx, name);
     }
 }
 

@@ -1,6 +1,6 @@
 //! Forwards an order to the next hop, or tells the requester why not.
 
-use kernel::{AllocationId, Time};
+use kernel::AllocationId;
 use rear_proto::{
     Code, Refusal, Signed,
     contract::LATEST_START,
@@ -12,7 +12,7 @@ use rear_proto::{
 use crate::{
     allocation::forwarding,
     manager::Manager,
-    messages::Effect,
+    messages::{Context, Effect},
     own_orders::{OwnOrder, Stage, Tries},
     record::OrderName,
     refusals::order_closed,
@@ -24,10 +24,9 @@ impl Manager {
     /// Handles Discovery's response: the route of an order.
     pub(crate) fn resolved(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         allocation: AllocationId,
         route: Result<OrderRoute, Refusal>,
-        out: &mut Vec<Effect>,
     ) {
         let Some(name) = self.sales.of_allocation(&allocation) else { return };
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get_mut(&name) else { return };
@@ -37,16 +36,16 @@ impl Manager {
         let done = match (&pending.early_release, route) {
             (Some((reason, _)), _) => Err(order_closed(&name, *reason)),
             (None, Err(refusal)) => Err(refusal),
-            (None, Ok(OrderRoute::Here(flavour))) => return self.request_capacity(now, &name, flavour, out),
-            (None, Ok(OrderRoute::Onward(next_hop))) => self.forward(now, name, *next_hop, out),
+            (None, Ok(OrderRoute::Here(flavour))) => return self.request_capacity(cx, &name, flavour),
+            (None, Ok(OrderRoute::Onward(next_hop))) => self.forward(cx, name, *next_hop),
         };
         if let Err(refusal) = done {
-            self.denied(now, allocation, refusal, out);
+            self.denied(cx, allocation, refusal);
         }
     }
 
     /// Signs this node's own order for the order of another node, and sends it to the next hop.
-    fn forward(&mut self, now: Time, name: OrderName, next_hop: NextHop, out: &mut Vec<Effect>) -> Result<(), Refusal> {
+    fn forward(&mut self, cx: &mut Context<'_>, name: OrderName, next_hop: NextHop) -> Result<(), Refusal> {
         self.check_storage()?;
         let Some(credentials) = self.credentials.clone() else { return Err(Code::Unavailable.into()) };
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get(&name) else { return Ok(()) };
@@ -58,7 +57,7 @@ impl Manager {
             ));
         }
         let until = pending.until - self.config.hop_margin;
-        if until <= now {
+        if until <= cx.now {
             return Err(Refusal::new(Code::Timeout, "no time left to ask the next hop"));
         }
         let order = relay::order(front, self.me, &next_hop);
@@ -68,7 +67,7 @@ impl Manager {
         if self.own_orders.contains(&key) || self.pending_releases.contains(&own) {
             return Err(order_closed(&name, EndReason::Released));
         }
-        if let Some(reason) = self.keys.closed(now, &own) {
+        if let Some(reason) = self.keys.closed(cx.now, &own) {
             return Err(order_closed(&name, reason));
         }
         let PendingReserve { trace, since, .. } = **pending;
@@ -88,34 +87,34 @@ impl Manager {
             stage: Stage::Reserving(Tries::new(since, until)),
         };
         self.own_orders.add(key, own_order);
-        out.push(Effect::StepDone(trace, Action::ReserveSent));
-        self.send_order_request(now, key, out);
+        cx.emit(Effect::StepDone(trace, Action::ReserveSent));
+        self.send_order_request(cx, key);
         Ok(())
     }
 
     /// Tells the requester why the next hop did not deliver. This node's own order has already been given up.
-    pub(crate) fn forward_failed(&mut self, now: Time, name: OrderName, refusal: &Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn forward_failed(&mut self, cx: &mut Context<'_>, name: OrderName, refusal: &Refusal) {
         let refusal = relay::anonymised(refusal);
         let waits = |sale: &&Sale| matches!(sale.phase, Phase::Requested(_) | Phase::Purchasing(_));
         let Some(order) = self.sales.get(&name).filter(waits).map(|sale| sale.order) else { return };
         match self.sales.end(&name) {
             Some(Phase::Requested(pending)) => {
                 let PendingReserve { waiters, deadline, .. } = *pending;
-                waiters.refuse(refusal.clone(), out);
-                let (until, most) = (now + deadline.times(2), self.config.max_refusals_per_buyer);
+                waiters.refuse(cx, refusal.clone());
+                let (until, most) = (cx.now + deadline.times(2), self.config.max_refusals_per_buyer);
                 if self.awaits_next_hop(&name) {
                     // The next hop may have granted the order all the same. It is being released, so its key must not
                     // be used again.
-                    self.keys.release(name, EndReason::Released, until.max(now + LATEST_START), most);
+                    self.keys.release(name, EndReason::Released, until.max(cx.now + LATEST_START), most);
                 } else if refusal.code() != Code::Overloaded {
                     self.keys.refuse(name, order, refusal, until, most);
                 }
-                self.finish_unstarted(now, name, out);
+                self.finish_unstarted(cx, name);
             }
             Some(Phase::Purchasing(purchasing)) => {
                 let reason = if refusal.code() == Code::Expired { EndReason::Expired } else { EndReason::Released };
-                purchasing.waiters.refuse(refusal, out);
-                self.front_hold_ended(now, name, reason, out);
+                purchasing.waiters.refuse(cx, refusal);
+                self.front_hold_ended(cx, name, reason);
             }
             Some(Phase::Held | Phase::Live(_) | Phase::Ending(_)) | None => {}
         }

@@ -15,7 +15,7 @@ use rear_proto::{
 use crate::{
     contract_entry::ContractEntry,
     manager::Manager,
-    messages::Effect,
+    messages::{Context, Effect},
     own_orders::Stage,
     record::{ContractRecord, HoldRecord, OrderName, RelayLink},
     relay::{self, BackOrder, NestedTime, join_message},
@@ -67,12 +67,12 @@ impl Manager {
     /// When the next hop's contract can't back a promise; the caller must then release it.
     pub(crate) fn sign_front(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         mut back: ContractEntry,
         since: Time,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
+        let now = cx.now;
         self.check_storage()?;
         let FrontDraft { signed, order, held, abroad, relay } = self.front_draft(now, &name)?;
         let BackOrder { margin, leaves, .. } = relay;
@@ -114,20 +114,20 @@ impl Manager {
         });
         let Some(front) = front else { return Err(Code::Malformed.into()) };
         back.record.link = Some(RelayLink { other: front.id, margin, leaves });
-        self.store_both(now, name, front, back, since, out);
+        self.store_both(cx, name, front, back, since);
         Ok(())
     }
 
     /// Stores both contracts of a relay, starts them, and responds to the requester.
     fn store_both(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         front: ContractEntry,
         back: ContractEntry,
         since: Time,
-        out: &mut Vec<Effect>,
     ) {
+        let now = cx.now;
         let back_name = back.name();
         if let Some(own_order) = self.own_orders.get_mut(&back_name.key) {
             own_order.stage = Stage::Live(back.id);
@@ -140,30 +140,30 @@ impl Manager {
             Phase::Held | Phase::Live(_) | Phase::Ending(_) => return,
         };
         let allocation = sale.allocation;
-        out.extend((!planted::is(Bug::KeepFrontOnly)).then(|| Effect::Keep(back.row())));
-        self.hold_purchased(now, back_name, out);
-        out.push(Effect::Keep(front.row()));
-        self.hold_purchased(now, name, out);
-        out.push(Effect::Rear(ToRear::PeerObserved { peer: back.order.seller, outcome: PeerOutcome::Answered }));
-        self.report_forwarding(&name, &back.order, out);
-        out.push(Effect::Rear(ToRear::Bind { allocation, contract: front.id }));
-        self.report_contract(&name, front.id, out);
-        out.push(Effect::StepDone(trace, Action::ContractAnswered));
-        out.push(Effect::Network(join_message(&front, &back, trace)));
+        cx.emit_all((!planted::is(Bug::KeepFrontOnly)).then(|| Effect::Keep(back.row())));
+        self.hold_purchased(cx, back_name);
+        cx.emit(Effect::Keep(front.row()));
+        self.hold_purchased(cx, name);
+        cx.emit(Effect::Rear(ToRear::PeerObserved { peer: back.order.seller, outcome: PeerOutcome::Answered }));
+        self.report_forwarding(cx, &name, &back.order);
+        cx.emit(Effect::Rear(ToRear::Bind { allocation, contract: front.id }));
+        self.report_contract(cx, &name, front.id);
+        cx.emit(Effect::StepDone(trace, Action::ContractAnswered));
+        cx.emit(Effect::Network(join_message(&front, &back, trace)));
         let answer = Response::Contract(front.record.contract.clone());
         let (ids, front_by, back_by) = ([front.id, back.id], now + front.activate_within, since + back.activate_within);
         self.start_contract(back, since, back_by, now);
         self.start_contract(front, now, front_by, now);
-        waiters.respond_all(&answer, out);
-        out.extend(ids.map(|contract| Effect::Changed { contract }));
+        waiters.respond_all(cx, &answer);
+        cx.emit_all(ids.map(|contract| Effect::Changed { contract }));
     }
 
     /// Tells REAR of a relayed allocation, the first time.
-    fn report_forwarding(&mut self, name: &OrderName, back: &Order, out: &mut Vec<Effect>) {
+    fn report_forwarding(&mut self, cx: &mut Context<'_>, name: &OrderName, back: &Order) {
         let Some(Sale { allocation, relay: Some(relay), .. }) = self.sales.get_mut(name) else { return };
         if !std::mem::replace(&mut relay.at_rear, true) {
             let (allocation, buyer, seller, resources) = (*allocation, name.buyer, back.seller, back.partition);
-            out.push(Effect::Rear(ToRear::Forward { allocation, buyer, seller, resources }));
+            cx.emit(Effect::Rear(ToRear::Forward { allocation, buyer, seller, resources }));
         }
     }
 
@@ -173,13 +173,13 @@ impl Manager {
     /// When the next hop's hold can't back a promise; the caller must then release it.
     pub(crate) fn sign_front_hold(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         name: OrderName,
         inner: &Reserved,
         since: Time,
         back: &mut HoldRecord,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
+        let now = cx.now;
         self.check_storage()?;
         let FrontDraft { signed, order, abroad, relay, .. } = self.front_draft(now, &name)?;
         let BackOrder { margin, leaves, .. } = relay;
@@ -193,11 +193,11 @@ impl Manager {
         let purchase_within = nest.within(inner.purchase_within)?;
         let reserved = Reserved { order: signed, price, term, purchase_within, at: now, extensions: Extensions::new() };
         back.link = Some(RelayLink { other: name, margin, leaves });
-        self.report_forwarding(&name, back_order, out);
+        self.report_forwarding(cx, &name, back_order);
         let phase = self.sales.get_mut(&name).map(|sale| std::mem::replace(&mut sale.phase, Phase::Held));
-        let answer = self.sign_hold(now, name, reserved, abroad, out);
+        let answer = self.sign_hold(cx, name, reserved, abroad);
         if let Some(Phase::Requested(pending)) = phase {
-            pending.waiters.respond_all(&answer, out);
+            pending.waiters.respond_all(cx, &answer);
         }
         Ok(())
     }

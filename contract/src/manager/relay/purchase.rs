@@ -6,7 +6,7 @@ use rear_proto::{Code, Extensions, Purchase, Refusal, Signed, Trace, message::Pu
 use crate::{
     config::MAX_DEADLINE,
     manager::Manager,
-    messages::Effect,
+    messages::Context,
     own_orders::{Stage, Tries},
     record::OrderName,
     refusals::key_reused,
@@ -19,13 +19,13 @@ impl Manager {
     /// Purchases the next hop's hold, after the requester's PURCHASE of the hold given here.
     pub(crate) fn forward_purchase(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         name: OrderName,
         request: &PurchaseRequest,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
+        let now = cx.now;
         let not_held = || Refusal::new(Code::NotFound, format!("no reservation {} is held for the sender", name.key));
         let deadline = request.deadline.min(MAX_DEADLINE);
         let since = self.promises_count_from(now, &request.extensions);
@@ -51,7 +51,7 @@ impl Manager {
         sale.phase = Phase::Purchasing(Box::new(purchasing));
         // The PURCHASE came in time; from here on, the next hop's response decides.
         self.expiries.cancel(&Expiry::Hold(name));
-        self.send_order_request(now, key, out);
+        self.send_order_request(cx, key);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! RENEW at a relay: the next hop signs first, then this node, and both renewals are stored in one batch.
 
-use kernel::{ContractId, OutgoingRequestId, Span, Ticket, Time};
+use kernel::{ContractId, OutgoingRequestId, Span, Ticket};
 use rear_proto::{
     Code, Extensions, Refusal, Renewal, RenewalRequest, Request, Response, Signed, Trace,
     local::{PeerOutcome, Side, ToRear},
@@ -11,7 +11,7 @@ use rear_proto::{
 use crate::{
     config::{LOST_AFTER, MAX_DEADLINE},
     manager::Manager,
-    messages::Effect,
+    messages::{Context, Effect},
     pending_requests::Purpose,
     refusals::{is_no_response, key_reused},
     relay::{self, ForwardedRenewal, NestedTime},
@@ -24,17 +24,16 @@ impl Manager {
     /// When another renewal of the same contract is pending, or too many callers wait.
     pub(crate) fn join_renewal(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         front: &ContractId,
         renew: &Renew,
-        out: &mut Vec<Effect>,
     ) -> Result<bool, Refusal> {
         let Some(entry) = self.contracts.get(front) else { return Ok(false) };
         let Some(link) = entry.record.link else { return Ok(false) };
         let Some(renewing) = self.renewing.get_mut(&link.other) else { return Ok(false) };
-        if renewing.lost <= now {
-            self.fail_forwarded_renewal(&link.other, Code::Timeout.into(), out);
+        if renewing.lost <= cx.now {
+            self.fail_forwarded_renewal(cx, &link.other, Code::Timeout.into());
             return Ok(false);
         }
         if renewing.request.digest() != renew.request.digest() {
@@ -46,12 +45,11 @@ impl Manager {
     /// Requests the renewal of the back contract from the next hop.
     pub(crate) fn forward_renewal(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         ticket: Ticket,
         front: ContractId,
         renew: &Renew,
         trace: Trace,
-        out: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
         let not_found = || Refusal::from(Code::NotFound);
         let request = renew.request.claimed().ok_or_else(not_found)?;
@@ -69,9 +67,10 @@ impl Manager {
             extensions: Extensions::new(),
         };
         let (own, to) = (Signed::new(own, &self.signer), back.record.peer.clone());
-        let request = Request::Renew(Renew { now, deadline, request: own.clone(), extensions: Extensions::new() });
-        let inflight = self.send_request(Purpose::Renew(link.other), to, request, deadline, trace, out);
-        let lost = now + deadline + LOST_AFTER;
+        let request =
+            Request::Renew(Renew { now: cx.now, deadline, request: own.clone(), extensions: Extensions::new() });
+        let inflight = self.send_request(cx, Purpose::Renew(link.other), to, request, deadline, trace);
+        let lost = cx.now + deadline + LOST_AFTER;
         let renewing =
             ForwardedRenewal { front, request: renew.request.clone(), own, inflight, lost, waiters: ticket.into() };
         self.renewing.insert(link.other, renewing);
@@ -82,18 +81,17 @@ impl Manager {
     /// then the renewal is this node's own.
     pub(crate) fn handle_forwarded_renewal(
         &mut self,
-        now: Time,
+        cx: &mut Context<'_>,
         back: ContractId,
         request_id: OutgoingRequestId,
         answer: &Result<Response, Refusal>,
-        out: &mut Vec<Effect>,
     ) -> bool {
         if self.contracts.get(&back).is_none_or(|back| back.record.link.is_none()) {
             return false;
         }
         let Some(renewing) = self.renewing.get(&back) else { return true };
         let done = match answer {
-            Ok(Response::Renewed(renewal)) => self.renew_both(now, back, renewal, out),
+            Ok(Response::Renewed(renewal)) => self.renew_both(cx, back, renewal),
             _ if renewing.inflight != request_id => return true,
             Ok(Response::Refused(refusal)) => Err(relay::anonymised(refusal)),
             Err(refusal) if is_no_response(refusal) => Err(Code::Timeout.into()),
@@ -101,26 +99,20 @@ impl Manager {
             Ok(_) => Err(Code::Unavailable.into()),
         };
         if let Err(refusal) = done {
-            self.fail_forwarded_renewal(&back, refusal, out);
+            self.fail_forwarded_renewal(cx, &back, refusal);
         }
         true
     }
 
     /// Ends the pending renewal of a back contract, and refuses the requester's.
-    pub(crate) fn fail_forwarded_renewal(&mut self, back: &ContractId, refusal: Refusal, out: &mut Vec<Effect>) {
+    pub(crate) fn fail_forwarded_renewal(&mut self, cx: &mut Context<'_>, back: &ContractId, refusal: Refusal) {
         if let Some(renewing) = self.renewing.remove(back) {
-            renewing.waiters.refuse(refusal, out);
+            renewing.waiters.refuse(cx, refusal);
         }
     }
 
     /// Stores the next hop's renewal, and signs this node's own for the requester.
-    fn renew_both(
-        &mut self,
-        now: Time,
-        back: ContractId,
-        signed: &Signed<Renewal>,
-        out: &mut Vec<Effect>,
-    ) -> Result<(), Refusal> {
+    fn renew_both(&mut self, cx: &mut Context<'_>, back: ContractId, signed: &Signed<Renewal>) -> Result<(), Refusal> {
         let unavailable = || Refusal::from(Code::Unavailable);
         // Refusing here loses nothing: the next hop repeats its response when asked again.
         self.check_storage()?;
@@ -134,7 +126,7 @@ impl Manager {
         let good = Renewal::verify(signed, &inner.digest, &self.me, &seller);
         let Some((renewal, _)) = good.ok().filter(|(renewal, request)| renewal.request == *own && request.n == n)
         else {
-            out.push(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Failed }));
+            cx.emit(Effect::Rear(ToRear::PeerObserved { peer: seller, outcome: PeerOutcome::Failed }));
             return Err(unavailable());
         };
         let margin = outer.record.link.map(|link| link.margin).ok_or_else(unavailable)?;
@@ -145,17 +137,17 @@ impl Manager {
             NestedTime::new(Span::ZERO, self.config.nesting_margin, &[renewal.term, inner.term, inner.activate_within]);
         let term = requested.term.min(outer.ends().until(inner_end - nest.margin));
         let (term, inner_term) = (term.min(renewal.term), renewal.term);
-        self.store_renewal(back, signed.clone(), inner_term, out);
-        out.push(Effect::Changed { contract: back });
+        self.store_renewal(cx, back, signed.clone(), inner_term);
+        cx.emit(Effect::Changed { contract: back });
         if term == Span::ZERO {
             return Err(Code::Expired.into());
         }
-        let renewal = Renewal { request, price, term, at: now, extensions: Extensions::new() };
+        let renewal = Renewal { request, price, term, at: cx.now, extensions: Extensions::new() };
         let renewal = Signed::new(renewal, &self.signer);
-        self.store_renewal(id, renewal.clone(), term, out);
-        out.push(Effect::Changed { contract: id });
+        self.store_renewal(cx, id, renewal.clone(), term);
+        cx.emit(Effect::Changed { contract: id });
         if let Some(renewing) = self.renewing.remove(&back) {
-            renewing.waiters.respond_all(&Response::Renewed(renewal), out);
+            renewing.waiters.respond_all(cx, &Response::Renewed(renewal));
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use crate::{
     allocation::forwarding,
     contract_entry::ContractEntry,
     manager::Manager,
-    messages::Effect,
+    messages::{Context, Effect},
     pending_releases::Notify,
     record::OrderName,
     relay::{BackOrder, join_message},
@@ -38,35 +38,35 @@ impl Manager {
     }
 
     /// Joins all linked contracts and holds again, once all of them are restored.
-    pub(crate) fn restore_links(&mut self, now: Time, out: &mut Vec<Effect>) {
+    pub(crate) fn restore_links(&mut self, cx: &mut Context<'_>) {
         let linked = |entry: &&ContractEntry| entry.is_live() && entry.record.link.is_some();
         let ids: Vec<ContractId> = self.contracts.iter().filter(linked).map(|entry| entry.id).collect();
         for id in ids {
-            self.rejoin_contract(now, id, out);
+            self.rejoin_contract(cx, id);
         }
         for name in self.holds.orphans() {
             if name.buyer == self.me {
-                self.end_order(now, name.key, EndReason::Released, Notify::Yes, out);
+                self.end_order(cx, name.key, EndReason::Released, Notify::Yes);
             } else {
-                self.end_sale(now, name, EndReason::Released, Notify::Yes, None, out);
+                self.end_sale(cx, name, EndReason::Released, Notify::Yes, None);
             }
         }
     }
 
-    fn rejoin_contract(&mut self, now: Time, id: ContractId, out: &mut Vec<Effect>) {
+    fn rejoin_contract(&mut self, cx: &mut Context<'_>, id: ContractId) {
         let Some(front) = self.contracts.live(&id) else { return };
         let Some(link) = front.record.link else { return };
         let Some(back) = self.contracts.live(&link.other) else {
-            return self.close_contract(now, id, EndReason::Lost, Notify::Yes, out);
+            return self.close_contract(cx, id, EndReason::Lost, Notify::Yes);
         };
         if front.record.side != Side::Provider {
             return;
         }
-        if front.ends() <= now || back.ends() <= now {
-            return self.close_contract(now, id, EndReason::Expired, Notify::Yes, out);
+        if front.ends() <= cx.now || back.ends() <= cx.now {
+            return self.close_contract(cx, id, EndReason::Expired, Notify::Yes);
         }
         let join = join_message(front, back, Trace::None);
-        out.push(Effect::Rear(ToRear::Bind { allocation: forwarding(&front.name()), contract: id }));
-        out.push(Effect::Network(join));
+        cx.emit(Effect::Rear(ToRear::Bind { allocation: forwarding(&front.name()), contract: id }));
+        cx.emit(Effect::Network(join));
     }
 }
