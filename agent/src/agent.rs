@@ -6,7 +6,7 @@ mod requests;
 
 use std::collections::BTreeMap;
 
-use kernel::{Manager, NodeId, OutgoingRequestId, Rng, Time, Wake};
+use kernel::{NodeId, OutgoingRequestId, Rng, Time, Wake};
 use rear_proto::{Code, RecordError, RequestMessage, Table, Trace, local::NodeIdentity};
 
 use crate::{
@@ -14,8 +14,8 @@ use crate::{
     config::Config,
     event::{Batch, Event, Output},
     input_queue::InputQueue,
-    managers::{MANAGERS, Managers},
-    route::{self, Destination, ManagerInput, Sender},
+    managers::{ALL, ManagerInput, Managers},
+    route::{self, Destination, Sender, routed},
     trace::StepCollector,
 };
 
@@ -29,8 +29,8 @@ pub struct Agent {
     queue: InputQueue,
     /// When each manager's next timer is due, and which of these times may have changed. This saves asking all
     /// managers.
-    wakes: [Option<Wake>; MANAGERS],
-    changed: [bool; MANAGERS],
+    wakes: [Option<Wake>; ALL.len()],
+    changed: [bool; ALL.len()],
     stories: StepCollector,
     /// Requests to other nodes that wait for a response.
     requests: BTreeMap<OutgoingRequestId, PendingRequest>,
@@ -59,8 +59,8 @@ impl Agent {
         Self {
             managers: Managers::new(config, identity, rng),
             queue: InputQueue::default(),
-            wakes: [None; MANAGERS],
-            changed: [true; MANAGERS],
+            wakes: [None; ALL.len()],
+            changed: [true; ALL.len()],
             stories: StepCollector::new(me, role),
             requests: BTreeMap::new(),
             next_request: 0,
@@ -85,33 +85,28 @@ impl Agent {
     ///
     /// `starts` is the number of this node's starts, including this one.
     pub fn start(&mut self, now: Time, starts: u32) -> Batch {
-        self.changed = [true; MANAGERS];
+        self.changed = [true; ALL.len()];
         let mut batch = Batch::default();
         // Federation starts first, because it provides the credentials; managers that depend on others start last.
-        let mut effects = Vec::new();
-        self.managers.federation.start(now, starts, &mut effects);
+        let started = routed(route::federation, |out| self.managers.federation.start(now, starts, out));
         self.managers.library.start(starts);
-        self.route_effects(now, effects, route::federation, &mut batch);
+        self.deliver(now, started, &mut batch);
         self.announce_identity(now, Vec::new());
-        let mut effects = Vec::new();
-        self.managers.rear.start(now, starts, &mut effects);
-        self.route_effects(now, effects, route::rear, &mut batch);
-        let mut effects = Vec::new();
-        self.managers.discovery.start(now, starts, &mut effects);
-        self.route_effects(now, effects, route::discovery, &mut batch);
-        let mut effects = Vec::new();
-        self.managers.vfabric.start(now, starts, &mut effects);
-        self.route_effects(now, effects, route::vfabric, &mut batch);
-        let mut effects = Vec::new();
-        self.managers.contract.start(now, starts, &mut effects);
-        self.route_effects(now, effects, route::contract, &mut batch);
+        let started = routed(route::rear, |out| self.managers.rear.start(now, starts, out));
+        self.deliver(now, started, &mut batch);
+        let started = routed(route::discovery, |out| self.managers.discovery.start(now, starts, out));
+        self.deliver(now, started, &mut batch);
+        let started = routed(route::vfabric, |out| self.managers.vfabric.start(now, starts, out));
+        self.deliver(now, started, &mut batch);
+        let started = routed(route::contract, |out| self.managers.contract.start(now, starts, out));
+        self.deliver(now, started, &mut batch);
         self.run(now, &mut batch);
-        let mut effects = Vec::new();
-        self.managers.federation.reconcile(now, self.managers.contract.orders(), &mut effects);
-        self.route_effects(now, effects, route::federation, &mut batch);
-        let mut effects = Vec::new();
-        self.managers.orchestrator.start(now, starts, &mut effects);
-        self.route_effects(now, effects, route::orchestrator, &mut batch);
+        let started = routed(route::federation, |out| {
+            self.managers.federation.reconcile(now, self.managers.contract.orders(), out)
+        });
+        self.deliver(now, started, &mut batch);
+        let started = routed(route::orchestrator, |out| self.managers.orchestrator.start(now, starts, out));
+        self.deliver(now, started, &mut batch);
         self.finish_batch(now, batch)
     }
 
@@ -124,34 +119,29 @@ impl Agent {
 
     /// Returns when the next timer is due, and why.
     pub fn next_wake(&self) -> Option<Wake> {
-        debug_assert!((0..MANAGERS).all(|number| self.wakes[number] == self.managers.next_wake(number)));
+        debug_assert!(ALL.iter().all(|&manager| self.wakes[manager as usize] == self.managers.next_wake(manager)));
         self.wakes.iter().flatten().min().copied()
     }
 
     /// Updates the times of the managers whose next timer may have changed.
     fn plan_wakes(&mut self) {
-        for number in 0..MANAGERS {
-            if std::mem::take(&mut self.changed[number]) {
-                self.wakes[number] = self.managers.next_wake(number);
+        for &manager in ALL {
+            if std::mem::take(&mut self.changed[manager as usize]) {
+                self.wakes[manager as usize] = self.managers.next_wake(manager);
             }
         }
     }
 
     /// Runs all timers that are due.
     pub fn wake(&mut self, now: Time) -> Batch {
-        /// Wakes a manager if one of its timers is due, and routes its effects.
-        macro_rules! wake {
-            ($batch:ident, $($manager:ident $number:expr),*) => {$(
-                if self.wakes[$number].is_some_and(|(at, _)| at <= now) {
-                    self.changed[$number] = true;
-                    let mut effects = Vec::new();
-                    self.managers.$manager.wake(now, &mut effects);
-                    self.route_effects(now, effects, route::$manager, &mut $batch);
-                }
-            )*};
-        }
         let mut batch = Batch::default();
-        wake!(batch, federation 6, rear 1, discovery 2, contract 3, network 4, vfabric 5, orchestrator 0);
+        for &manager in ALL {
+            if self.wakes[manager as usize].is_some_and(|(at, _)| at <= now) {
+                self.changed[manager as usize] = true;
+                let destinations = self.managers.wake(now, manager);
+                self.deliver(now, destinations, &mut batch);
+            }
+        }
         self.finish_batch(now, batch)
     }
 
@@ -241,26 +231,10 @@ impl Agent {
 
     /// Lets the managers handle inputs until the queue is empty.
     fn run(&mut self, now: Time, batch: &mut Batch) {
-        /// Delivers an input to its manager, and routes the effects.
-        macro_rules! serve {
-            ($manager:ident, $input:expr) => {{
-                let mut effects = Vec::new();
-                self.managers.$manager.handle(now, $input, &mut effects);
-                self.route_effects(now, effects, route::$manager, batch);
-            }};
-        }
         while let Some(input) = self.queue.pop() {
-            self.changed[input.manager()] = true;
-            match input {
-                ManagerInput::Orchestrator(input) => serve!(orchestrator, *input),
-                ManagerInput::Rear(input) => serve!(rear, input),
-                ManagerInput::Discovery(input) => serve!(discovery, input),
-                ManagerInput::Contract(input) => serve!(contract, input),
-                ManagerInput::Network(input) => serve!(network, input),
-                ManagerInput::Vfabric(input) => serve!(vfabric, input),
-                ManagerInput::Federation(input) => serve!(federation, input),
-                ManagerInput::Library(input) => serve!(library, *input),
-            }
+            self.changed[input.manager() as usize] = true;
+            let destinations = self.managers.handle(now, input);
+            self.deliver(now, destinations, batch);
         }
         // Inputs and requests come in bursts, so an idle agent frees their memory.
         self.queue.free_memory();
@@ -272,11 +246,9 @@ impl Agent {
         }
     }
 
-    /// Routes the effects of one manager.
-    fn route_effects<E>(&mut self, now: Time, effects: Vec<E>, route: fn(E, &mut Vec<Destination>), batch: &mut Batch) {
-        let mut routed = Vec::with_capacity(effects.len());
-        effects.into_iter().for_each(|effect| route(effect, &mut routed));
-        for destination in routed {
+    /// Passes the routed effects of one manager to other managers, or adds them to the batch.
+    fn deliver(&mut self, now: Time, destinations: Vec<Destination>, batch: &mut Batch) {
+        for destination in destinations {
             match destination {
                 Destination::Manager(input) => self.queue.push(self.add_clock_hint(input)),
                 Destination::Row(row) => batch.rows.push(row),

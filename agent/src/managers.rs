@@ -1,34 +1,100 @@
-//! The managers of a node, by name and by number.
+//! The list of a node's managers, and the calls that reach each of them.
 
 use std::collections::BTreeSet;
 
-use kernel::{Manager as _, Rng, Wake};
+use kernel::{ClockCorrection, Manager as _, Rng, Time, Wake};
 use rear_proto::{RecordError, Table, local::NodeIdentity};
 
-use crate::config::Config;
+use crate::{
+    config::Config,
+    route::{self, Destination, routed},
+};
 
-/// The number of managers.
-pub(crate) const MANAGERS: usize = 8;
+/// Defines everything that has a part for each manager. `route` must have a function with the name of each.
+macro_rules! managers {
+    ($($(#[$doc:meta])* $variant:ident: $name:ident($input:ty) $(=> $unbox:tt)?,)*) => {
+        /// The managers, for reading their tables.
+        #[derive(Debug)]
+        pub struct Managers {
+            $($(#[$doc])* pub $name: $name::Manager,)*
+        }
 
-/// The managers, for reading their tables.
-#[derive(Debug)]
-pub struct Managers {
-    /// Intents.
-    pub orchestrator: orchestrator::Manager,
-    /// Flavours, allocations, ratings.
-    pub rear: rear::Manager,
-    /// Candidates, endpoints.
-    pub discovery: discovery::Manager,
-    /// Reservations, contracts.
-    pub contract: contract::Manager,
-    /// Routers.
-    pub network: network::Manager,
-    /// Peerings, workloads.
-    pub vfabric: vfabric::Manager,
+        /// One of the managers.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum ManagerId {
+            $($variant,)*
+        }
+
+        /// An input for one manager.
+        #[derive(Debug)]
+        pub(crate) enum ManagerInput {
+            $($variant($input),)*
+        }
+
+        /// All managers, in the order in which they are woken.
+        pub(crate) const ALL: &[ManagerId] = &[$(ManagerId::$variant),*];
+
+        impl ManagerInput {
+            /// Returns the receiver.
+            pub(crate) const fn manager(&self) -> ManagerId {
+                match self {
+                    $(Self::$variant(_) => ManagerId::$variant,)*
+                }
+            }
+        }
+
+        impl Managers {
+            /// Delivers an input to its manager.
+            pub(crate) fn handle(&mut self, now: Time, input: ManagerInput) -> Vec<Destination> {
+                match input {
+                    $(ManagerInput::$variant(input) => {
+                        routed(route::$name, |out| self.$name.handle(now, $($unbox)? input, out))
+                    })*
+                }
+            }
+
+            /// Returns when a manager's next timer is due.
+            pub(crate) fn next_wake(&self, manager: ManagerId) -> Option<Wake> {
+                match manager {
+                    $(ManagerId::$variant => self.$name.next_wake(),)*
+                }
+            }
+
+            /// Runs the timers of a manager that are due.
+            pub(crate) fn wake(&mut self, now: Time, manager: ManagerId) -> Vec<Destination> {
+                match manager {
+                    $(ManagerId::$variant => routed(route::$name, |out| self.$name.wake(now, out)),)*
+                }
+            }
+
+            /// Adjusts the times of a manager to a clock that was set.
+            pub(crate) fn clock_set(&mut self, set: &ClockCorrection, manager: ManagerId) -> Vec<Destination> {
+                match manager {
+                    $(ManagerId::$variant => routed(route::$name, |out| self.$name.clock_set(set, out)),)*
+                }
+            }
+        }
+    };
+}
+
+// Large inputs are in boxes, so that the queue stays small; `*` takes them out.
+managers! {
     /// Members.
-    pub federation: federation::Manager,
+    Federation: federation(federation::Input),
     /// Models, images and components.
-    pub library: library::Manager,
+    Library: library(Box<library::Input>) => *,
+    /// Flavours, allocations, ratings.
+    Rear: rear(rear::Input),
+    /// Candidates, endpoints.
+    Discovery: discovery(discovery::Input),
+    /// Reservations, contracts.
+    Contract: contract(contract::Input),
+    /// Routers.
+    Network: network(network::Input),
+    /// Peerings, workloads.
+    Vfabric: vfabric(vfabric::Input),
+    /// Intents.
+    Orchestrator: orchestrator(Box<orchestrator::Input>) => *,
 }
 
 impl Managers {
@@ -77,20 +143,6 @@ impl Managers {
             | Table::Interconnect
             | Table::Governance => self.federation.restore(table, key, value),
             Table::Library => self.library.restore(table, key, value),
-        }
-    }
-
-    /// Returns when a manager's next timer is due, by the number of the manager.
-    pub(crate) fn next_wake(&self, number: usize) -> Option<Wake> {
-        match number {
-            0 => self.orchestrator.next_wake(),
-            1 => self.rear.next_wake(),
-            2 => self.discovery.next_wake(),
-            3 => self.contract.next_wake(),
-            4 => self.network.next_wake(),
-            5 => self.vfabric.next_wake(),
-            6 => self.federation.next_wake(),
-            _ => self.library.next_wake(),
         }
     }
 }

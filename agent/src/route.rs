@@ -18,36 +18,8 @@ use vfabric::messages::Target;
 use crate::{
     command::CommandResponse,
     event::{Output, Watch},
+    managers::ManagerInput,
 };
-
-/// An input for one manager.
-#[derive(Debug)]
-pub(crate) enum ManagerInput {
-    Orchestrator(Box<orchestrator::Input>),
-    Rear(rear::Input),
-    Discovery(discovery::Input),
-    Contract(contract::Input),
-    Network(network::Input),
-    Vfabric(vfabric::Input),
-    Federation(federation::Input),
-    Library(Box<library::Input>),
-}
-
-impl ManagerInput {
-    /// Returns the number of the manager that the input is for, as in [`Managers`](crate::Managers).
-    pub(crate) const fn manager(&self) -> usize {
-        match self {
-            Self::Orchestrator(_) => 0,
-            Self::Rear(_) => 1,
-            Self::Discovery(_) => 2,
-            Self::Contract(_) => 3,
-            Self::Network(_) => 4,
-            Self::Vfabric(_) => 5,
-            Self::Federation(_) => 6,
-            Self::Library(_) => 7,
-        }
-    }
-}
 
 /// The managers that send requests to other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,6 +59,15 @@ pub(crate) enum Destination {
     Row(Row),
     /// A completed step of a story.
     StepDone(Trace, Action),
+}
+
+/// Calls a manager, and returns the destinations of its effects.
+pub(crate) fn routed<E>(route: fn(E, &mut Vec<Destination>), call: impl FnOnce(&mut Vec<E>)) -> Vec<Destination> {
+    let mut effects = Vec::new();
+    call(&mut effects);
+    let mut destinations = Vec::with_capacity(effects.len());
+    effects.into_iter().for_each(|effect| route(effect, &mut destinations));
+    destinations
 }
 
 /// Delivers the messages for each manager as its inputs.

@@ -1,15 +1,14 @@
 //! Clock jumps and wrong clocks: all managers adjust their times, and users learn when a clock may have caused a
 //! failure.
 
-use kernel::{ClockCorrection, Manager as _, Rebase as _, Time};
+use kernel::{ClockCorrection, Rebase as _, Time};
 use orchestrator::Input;
 use rear_proto::{Code, Refusal, local::ToOrchestrator};
 
 use super::Agent;
 use crate::{
     event::Batch,
-    managers::MANAGERS,
-    route::{self, ManagerInput},
+    managers::{ALL, ManagerInput},
 };
 
 impl Agent {
@@ -21,16 +20,11 @@ impl Agent {
 
     /// Adjusts all remembered times to the new clock, before any manager compares them with it.
     pub(super) fn rebase_times(&mut self, now: Time, set: &ClockCorrection, batch: &mut Batch) {
-        /// Lets each manager adjust its own times, and stores the changed rows.
-        macro_rules! correct_clocks {
-            ($($manager:ident),*) => {$(
-                let mut effects = Vec::new();
-                self.managers.$manager.clock_set(set, &mut effects);
-                self.route_effects(now, effects, route::$manager, batch);
-            )*};
+        for &manager in ALL {
+            let destinations = self.managers.clock_set(set, manager);
+            self.deliver(now, destinations, batch);
         }
-        correct_clocks!(federation, library, rear, discovery, contract, network, vfabric, orchestrator);
-        self.changed = [true; MANAGERS];
+        self.changed = [true; ALL.len()];
         self.stories.rebase(set);
         self.requests.rebase(set);
         self.fabric_requests.values_mut().for_each(|(_, at)| at.rebase(set));

@@ -10,7 +10,8 @@ use rear_proto::{
 use super::{Agent, PendingRequest};
 use crate::{
     event::{Batch, Output},
-    route::{ManagerInput, Sender},
+    managers::ManagerInput,
+    route::Sender,
 };
 
 impl Agent {
