@@ -39,7 +39,7 @@ use crate::{
     intent::Intent,
     messages::Effect,
     story::{RecordedStep, Steps},
-    view::{IntentView, Log, LogPlace, Phase, Times, WorkloadView},
+    view::{IntentView, Log, LogPlace, Obstacle, Phase, Times, WorkloadView},
 };
 
 /// An intent with its replicas and everything requested for them.
@@ -51,7 +51,7 @@ pub(crate) struct IntentState {
     /// Contract made by hand that the intent must run on.
     contract: Option<ContractId>,
     target: TargetState,
-    reason: Option<String>,
+    reason: Option<Why>,
     /// Why a provider restarts or restarted a replica. Not written to disk, since it soon recurs or is over.
     restart_reason: Option<String>,
     /// Whether all replicas have run at the same time.
@@ -82,6 +82,19 @@ pub(crate) struct IntentState {
     is_dirty: bool,
     /// Whether watchers must be told of a change.
     changed: bool,
+}
+
+/// The reason for the phase of an intent: a text for people, and its cause for programs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Why {
+    text: String,
+    obstacle: Option<Obstacle>,
+}
+
+impl From<String> for Why {
+    fn from(text: String) -> Self {
+        Self { text, obstacle: None }
+    }
 }
 
 /// Target state of an intent.
@@ -255,7 +268,7 @@ impl IntentState {
         let waiting: Vec<_> = (0..self.replicas.len()).filter(|index| waits(&self.replicas[*index])).collect();
         self.cancel_wait_timer(context);
         self.target = TargetState::Deleting { was };
-        self.reason = Some("it is being deleted".to_owned());
+        self.reason = Some("it is being deleted".to_owned().into());
         self.stop_replaced(context, |_| true);
         (0..self.replicas.len()).for_each(|index| self.note_custody(context.now, index));
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(context, index));
@@ -267,13 +280,13 @@ impl IntentState {
     }
 
     /// Fails the intent: stops its workloads, releases everything, and keeps the reason for the user.
-    fn fail(&mut self, context: &mut Context<'_>, why: String) {
+    fn fail(&mut self, context: &mut Context<'_>, why: impl Into<Why>) {
         if self.target != TargetState::Live {
             return;
         }
         self.cancel_wait_timer(context);
         self.target = TargetState::Failed;
-        self.reason = Some(why);
+        self.reason = Some(why.into());
         self.stop_replaced(context, |_| true);
         (0..self.replicas.len()).for_each(|index| self.note_custody(context.now, index));
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(context, index));
@@ -378,6 +391,7 @@ impl IntentState {
             name: self.intent.name.clone(),
             phase: self.phase(),
             reason: self.reason().map(str::to_owned),
+            obstacle: self.obstacle(),
             story: self.steps.story(me),
             arrived: self.arrived,
             workloads: self.workloads(),
@@ -404,7 +418,12 @@ impl IntentState {
         let is_live = self.target == TargetState::Live;
         let is_stopped = is_live && self.replicas.iter().all(Replica::is_service) && self.intent.schedules.is_empty();
         let restart_reason = self.restart_reason.as_deref().filter(|_| is_live);
-        restart_reason.or(self.reason.as_deref()).or(is_stopped.then_some(NO_REPLICAS))
+        restart_reason.or(self.reason.as_ref().map(|why| &*why.text)).or(is_stopped.then_some(NO_REPLICAS))
+    }
+
+    /// Returns the cause for which the intent lacks a place.
+    pub(crate) fn obstacle(&self) -> Option<Obstacle> {
+        self.reason.as_ref()?.obstacle
     }
 
     /// Returns the host name of a replica's pages.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use kernel::{ContractId, IntentId, NodeId, RequestId, Span, Time};
 use rear_proto::{
-    Action, Selector, StepManager,
+    Action, Code, Selector, StepManager,
     price::Rate,
     workload::{Cause, LogLine},
 };
@@ -56,6 +56,15 @@ impl fmt::Display for Phase {
     }
 }
 
+/// The cause for which an intent lacks a place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// No provider has accepted it.
+    Refused(Code),
+    /// It has lost the place that it had.
+    Lost,
+}
+
 /// View of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -69,6 +78,9 @@ pub struct IntentView {
     /// Reason for the phase, if it needs one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The cause in that reason, if the intent lacks a place; not known after a restart.
+    #[serde(skip)]
+    pub obstacle: Option<Obstacle>,
     /// Number of the intent's story: 0 if everything runs here, 1 if another node of the domain offered capacity, 2 if
     /// a supernode of the domain was asked, 3 if the capacity is in another domain, 4 if a catalogue led to it.
     pub story: u8,
@@ -83,6 +95,16 @@ pub struct IntentView {
     /// The data that providers keep after the intent was deleted, or has failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+}
+
+impl IntentView {
+    /// Returns the code of the refusal for which the intent lacks a place.
+    pub const fn refusal(&self) -> Option<Code> {
+        match self.obstacle {
+            Some(Obstacle::Refused(code)) => Some(code),
+            Some(Obstacle::Lost) | None => None,
+        }
+    }
 }
 
 /// Data of a replica that its provider keeps.

@@ -225,7 +225,8 @@ impl Capacity {
 
     /// Returns the allocations, recently freed ones last.
     pub(crate) fn allocations(&self) -> impl Iterator<Item = &Allocation> {
-        self.allocations.values().chain(self.released.iter())
+        // A customer that returns to its data gets the same id again.
+        self.allocations.values().chain(self.released.iter().filter(|it| !self.allocations.contains_key(&it.id)))
     }
 
     pub(crate) fn live_allocations(&self) -> impl Iterator<Item = &Allocation> {
@@ -310,6 +311,7 @@ impl Capacity {
             self.changed(cx, flavour);
         }
         freed.status = Status::Released;
+        self.released.retain(|earlier| earlier.id != freed.id);
         self.released.push_back(freed.clone());
         while self.released.len() > self.released_shown {
             self.released.pop_front();

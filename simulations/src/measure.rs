@@ -20,6 +20,7 @@ use std::{
 use agent::{Batch, Output};
 use kernel::{AllocationId, IntentId, NodeId, Span};
 use orchestrator::Phase;
+use orchestrator::view::Obstacle;
 use rear_proto::{Response, Table};
 
 use self::{
@@ -234,7 +235,7 @@ impl Meter {
             return;
         }
         let Some(it) = world.managers(node).map(|managers| &managers.orchestrator) else { return };
-        let Some((times, reason)) = it.times(intent) else { return };
+        let Some((times, _)) = it.times(intent) else { return };
         if times.running.is_some() {
             if let Some(submission) = self.outcomes.ran(intent) {
                 self.count_outcome(IntentOutcome::Ran, submission);
@@ -243,7 +244,7 @@ impl Meter {
                 push_value(&mut self.to_running, at, took);
             }
         } else if it.phase(intent) == Some(Phase::Failed) {
-            self.ended(intent, Reason::of(reason.unwrap_or_default()));
+            self.ended(intent, Reason::of(it.obstacle(intent)));
         }
     }
 
@@ -420,10 +421,9 @@ fn push_value(buckets: &mut Vec<Vec<u32>>, at: usize, value: u32) {
 /// Returns why a deleted intent has not run: the refusal after which it waits for capacity, or else the deletion.
 fn reason_of_deleted(world: &World, node: NodeNo, intent: &IntentId) -> Reason {
     let orchestrator = world.managers(node).map(|managers| &managers.orchestrator);
-    let reason = orchestrator.and_then(|it| it.times(intent)).and_then(|(_, reason)| reason);
-    match reason.map(Reason::of) {
-        Some(refused @ Reason::Refused(_)) => refused,
-        Some(Reason::Lost | Reason::Workload | Reason::Deleted | Reason::Down | Reason::Open) | None => Reason::Deleted,
+    match orchestrator.and_then(|it| it.obstacle(intent)) {
+        Some(Obstacle::Refused(code)) => Reason::Refused(code),
+        Some(Obstacle::Lost) | None => Reason::Deleted,
     }
 }
 

@@ -12,6 +12,7 @@ use axum::{
 
 use super::{
     State,
+    list::{self, List, RowType},
     openapi::{Documented, Operation},
     problem::Problem,
     schema::Scope,
@@ -37,6 +38,8 @@ pub(super) struct Route {
     pub(super) text: &'static str,
     /// Describes its inputs and its output.
     pub(super) describe: fn(&mut Operation<'_>),
+    /// The type of its rows, if it returns a list of which callers can choose parts.
+    pub(super) rows: Option<RowType>,
 }
 
 /// Routes, each with its scope and its documentation.
@@ -62,6 +65,21 @@ impl Routes {
         H: Handler<T, State> + Documented<T>,
     {
         self.add::<T, H>(Method::GET, Some(scope), path, on(MethodFilter::GET, handler), text)
+    }
+
+    /// Adds a `GET` call that returns a list.
+    pub(super) fn list<T, H, F, L>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T> + Fn(Extract<State>) -> F,
+        F: Future<Output = Result<L, Problem>>,
+        L: List,
+    {
+        let rows = RowType::of::<L::Row>();
+        let handler = list::with_parts(on(MethodFilter::GET, handler), rows);
+        let mut routes = self.add::<T, H>(Method::GET, Some(scope), path, handler, text);
+        routes.listed.last_mut().into_iter().for_each(|route| route.rows = Some(rows));
+        routes
     }
 
     pub(super) fn post<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
@@ -121,7 +139,7 @@ impl Routes {
             None => handler,
         };
         let (group, describe) = (self.group, H::describe);
-        self.listed.push(Route { method, path: path.to_owned(), scope, group, text, describe });
+        self.listed.push(Route { method, path: path.to_owned(), scope, group, text, describe, rows: None });
         Self { router: self.router.route(path, handler), ..self }
     }
 

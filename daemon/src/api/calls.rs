@@ -1,11 +1,11 @@
 //! All calls of the API, with the scope that each needs and a sentence for its documentation.
 
-use axum::{extract::DefaultBodyLimit, middleware};
+use axum::extract::DefaultBodyLimit;
 use rear_proto::pod::MAX_BUNDLE;
 
 use super::{
-    access::Routes, applications, doctor, events, explain, federations, interconnect, library, list, manifests,
-    openapi, operators, overview, partners, reachability, routes, schema::Scope, subscriptions, tokens, zones,
+    access::Routes, applications, doctor, events, explain, federations, interconnect, library, manifests, openapi,
+    operators, overview, partners, reachability, routes, schema::Scope, subscriptions, tokens, zones,
 };
 
 /// Maximum size of a JSON body: enough for an intent with the largest environment.
@@ -19,15 +19,15 @@ pub(super) fn guarded(modules: usize) -> Routes {
     use Scope::{Admin, Operate, Read};
     let api = Routes::new()
         .group("This node")
-        .get(Read, "/v1/status", routes::status, "The identity and state of this node, as a list with one row")
-        .get(Read, "/v1/peers", routes::peers, "The nodes to which this one is or was connected")
+        .list(Read, "/v1/status", routes::status, "The identity and state of this node, as a list with one row")
+        .list(Read, "/v1/peers", routes::peers, "The nodes to which this one is or was connected")
         .get(Read, "/v1/map", overview::map, "The nodes of this domain and its partners, with their capacity")
-        .get(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
-        .get(Read, "/v1/virtual-nodes", overview::virtual_nodes, "Virtual nodes of this node's cluster")
+        .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
+        .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "Virtual nodes of this node's cluster")
         .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
         .get(Admin, "/v1/log", routes::log, "The last 2,000 lines of the daemon's log")
         .get(Read, "/v1/events", events::stream, "Changes, as server-sent events")
-        .get(Admin, "/v1/tokens", tokens::list, "The tokens of this API")
+        .list(Admin, "/v1/tokens", tokens::list, "The tokens of this API")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
         .delete(Admin, "/v1/tokens/{name}", tokens::revoke, "Revokes a token")
         .post(
@@ -44,7 +44,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .get(Operate, "/v1/doctor", doctor::check, "Checks this node and its surroundings")
         .group("Intents")
-        .get(Read, "/v1/intents", routes::intents, "All intents, without their steps")
+        .list(Read, "/v1/intents", routes::intents, "All intents, without their steps")
         .post(Operate, "/v1/intents", routes::submit, "Submits an intent")
         .get(Read, "/v1/intents/{id}", routes::intent, "An intent; with `after`, as soon as its `version` exceeds that")
         .put(Operate, "/v1/intents/{id}", routes::update, "Changes a live intent")
@@ -75,12 +75,12 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Operate, "/v1/intents/{id}/logs", routes::logs, "Lines of a replica's log")
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
         .group("Offers and contracts")
-        .get(Read, "/v1/flavours", routes::flavours, "This node's offers")
+        .list(Read, "/v1/flavours", routes::flavours, "This node's offers")
         .post(Operate, "/v1/flavours", routes::offer, "Offers capacity")
         .delete(Operate, "/v1/flavours/{id}", routes::withdraw, "Withdraws an offer")
-        .get(Read, "/v1/candidates", routes::candidates, "Known offers of other nodes")
+        .list(Read, "/v1/candidates", routes::candidates, "Known offers of other nodes")
         .post(Read, "/v1/discover", routes::discover, "Asks other nodes for offers")
-        .get(Read, "/v1/reservations", routes::reservations, "Reservations")
+        .list(Read, "/v1/reservations", routes::reservations, "Reservations")
         .post(
             Operate,
             "/v1/reservations",
@@ -88,7 +88,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Reserves a part of an offer, and signs a contract unless `hold` is set",
         )
         .post(Operate, "/v1/reservations/{id}/purchase", routes::purchase, "Signs the contract of a reservation")
-        .get(Read, "/v1/contracts", routes::contracts, "Contracts, also ended ones")
+        .list(Read, "/v1/contracts", routes::contracts, "Contracts, also ended ones")
         .post(Operate, "/v1/contracts/{id}/renew", routes::renew, "Renews a contract")
         .post(Operate, "/v1/release", routes::release, "Releases a reservation, a contract or an allocation")
         .post(
@@ -97,16 +97,16 @@ pub(super) fn guarded(modules: usize) -> Routes {
             routes::drain,
             "Withdraws all capacity of this node, or offers it again; repeat the call until `left` is 0",
         )
-        .get(Read, "/v1/allocations", routes::allocations, "Allocated capacity")
-        .get(Read, "/v1/routers", routes::routers, "Virtual routers")
-        .get(Read, "/v1/ratings", routes::ratings, "Ratings of other nodes")
+        .list(Read, "/v1/allocations", routes::allocations, "Allocated capacity")
+        .list(Read, "/v1/routers", routes::routers, "Virtual routers")
+        .list(Read, "/v1/ratings", routes::ratings, "Ratings of other nodes")
         .group("Domain")
-        .get(Read, "/v1/domain/members", routes::members, "The domain's present and former nodes, this one first")
+        .list(Read, "/v1/domain/members", routes::members, "The domain's present and former nodes, this one first")
         .delete(Admin, "/v1/domain/members/{node}", routes::remove, "Removes a node from the domain")
         .get(Read, "/v1/domain/names", routes::names, "The names of the domain's nodes, by their ids")
         .post(Admin, "/v1/domain/invite", routes::invite, "Creates a token with which one node can join")
         .group("Partners")
-        .get(Read, "/v1/partners", partners::list, "Partner domains")
+        .list(Read, "/v1/partners", partners::list, "Partner domains")
         .post(Admin, "/v1/partners", operators::plan, "Adds a partner, with the details that its operator has provided")
         .post(
             Admin,
@@ -117,10 +117,10 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/partners/accept", partners::accept, "Accepts an invitation")
         .delete(Admin, "/v1/partners/{name}", partners::remove, "Ends a partnership")
         .post(Admin, "/v1/partners/request", operators::request, "Asks another domain for a partnership")
-        .get(Read, "/v1/partners/requests", operators::requests, "Requests of other domains")
+        .list(Read, "/v1/partners/requests", operators::requests, "Requests of other domains")
         .post(Admin, "/v1/partners/requests/{domain}/approve", operators::approve, "Accepts a request")
         .post(Admin, "/v1/partners/requests/{domain}/reject", operators::reject, "Rejects a request")
-        .get(Read, "/v1/partners/known", operators::known, "Domains that partners have introduced")
+        .list(Read, "/v1/partners/known", operators::known, "Domains that partners have introduced")
         .post(Admin, "/v1/partners/{name}/ping", operators::ping, "Measures the way to a partner")
         .post(Admin, "/v1/partners/{name}/register", operators::register_with, "Registers with a partner")
         .post(Admin, "/v1/partners/{name}/deregister", operators::deregister_from, "Ends a registration")
@@ -144,7 +144,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .put(Admin, "/v1/federator", zones::describe, "Changes that description")
         .delete(Admin, "/v1/federator", zones::undescribe, "Deletes that description")
         .post(Admin, "/v1/federator/secret", zones::secret, "Creates the secret with which planned partners connect")
-        .get(Read, "/v1/zones", zones::list, "This domain's zones, and those that partners share with it")
+        .list(Read, "/v1/zones", zones::list, "This domain's zones, and those that partners share with it")
         .post(Admin, "/v1/zones", zones::create, "Creates a zone")
         .delete(Admin, "/v1/zones/{zone}", zones::delete, "Deletes a zone")
         .post(Admin, "/v1/zones/take-over/{node}", zones::take_over, "Takes over the zones of a lost supernode")
@@ -154,19 +154,19 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/zones/{zone}/unshare", zones::unshare, "Stops sharing a zone with a partner")
         .post(Admin, "/v1/zones/{zone}/register", zones::register, "Registers for a partner's zone")
         .post(Admin, "/v1/zones/{zone}/deregister", zones::deregister, "Ends a registration")
-        .get(Read, "/v1/subscriptions", subscriptions::list, "Subscriptions to offers of partners")
+        .list(Read, "/v1/subscriptions", subscriptions::list, "Subscriptions to offers of partners")
         .post(Operate, "/v1/subscriptions", subscriptions::create, "Subscribes to offers of a partner")
         .delete(Operate, "/v1/subscriptions/{id}", subscriptions::remove, "Ends a subscription")
         .post(Operate, "/v1/subscriptions/{id}/run", subscriptions::run, "Asks the partner now")
         .group("Federations")
-        .get(Read, "/v1/federations", federations::list, "Federations, without their decisions")
+        .list(Read, "/v1/federations", federations::list, "Federations, without their decisions")
         .post(Admin, "/v1/federations", federations::create, "Proposes a federation")
         .get(Read, "/v1/federations/{which}", federations::show, "A federation with its signed decisions")
         .delete(Admin, "/v1/federations/{which}", federations::delete, "Deletes a federation that has ended")
         .post(Admin, "/v1/federations/{which}/proposals", federations::propose, "Submits a proposal")
         .post(Admin, "/v1/proposals/{proposal}/vote", federations::vote, "Votes on a proposal")
         .group("Library")
-        .get(Read, "/v1/library", library::list, "Revisions of items")
+        .list(Read, "/v1/library", library::list, "Revisions of items")
         .get(Admin, "/v1/library/login", library::login, "The login of this library's registry")
         .get(Operate, "/v1/library/blobs/{digest}", library::download, "The bytes of a file")
         .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft of uploaded files")
@@ -182,11 +182,10 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/library/remove", library::remove, "Removes a revision")
         .post(Admin, "/v1/library/share", library::share, "Shares an item with a partner")
         .post(Admin, "/v1/library/unshare", library::unshare, "Stops sharing an item with a partner")
-        .get(Read, "/v1/library/subscriptions", library::subscriptions, "Subscriptions to libraries of partners")
+        .list(Read, "/v1/library/subscriptions", library::subscriptions, "Subscriptions to libraries of partners")
         .post(Operate, "/v1/library/subscriptions", library::subscribe, "Subscribes to a partner's library")
         .delete(Operate, "/v1/library/subscriptions/{id}", library::unsubscribe, "Ends a subscription")
         .post(Operate, "/v1/library/subscriptions/{id}/run", library::ask, "Asks the partner now")
-        .map(|router| router.layer(middleware::from_fn(list::part)))
         .merge(interconnect::routes())
         .map(|router| router.layer(DefaultBodyLimit::max(MAX_BODY)));
     // The library has a limit of its own.

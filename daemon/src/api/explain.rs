@@ -78,8 +78,9 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
     }
     Ok(axum::Json(Explanation {
         id,
-        name: view.name,
         phase: view.phase.name().into(),
+        refusal: view.refusal().map(|code| code.name().into()),
+        name: view.name,
         reason: view.reason,
         waited_s: wait.map(|(waited, _)| waited.as_secs()),
         remaining_s: wait.and_then(|(_, remaining)| remaining).map(|remaining| remaining.as_secs()),
@@ -147,7 +148,7 @@ async fn workload(
     let disconnected = nodes.iter().filter(|node| neighbours.lost.contains(node)).copied().collect();
     let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
     let lost: Vec<_> = lost.map(|name| format!("start {name}, a node of this domain: it is not connected")).collect();
-    let refused = intent.reason.as_deref().and_then(remedies::refused);
+    let refused = intent.refusal().and_then(remedies::refused);
     let remedies = match capacity {
         _ if replica_count.waiting == 0 || has_ended && !has_given_up => Vec::new(),
         capacity if capacity >= replica_count.waiting && has_given_up => vec![remedies::again()],

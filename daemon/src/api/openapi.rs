@@ -135,9 +135,11 @@ impl Operation<'_> {
 
     /// Returns the operation as the document has it.
     fn described(mut self, route: &Route) -> Value {
-        let is_list = self.response.as_ref().is_some_and(|(_, schema)| schema.get("type") == Some(&json!("array")));
-        if is_list && route.method == Method::GET {
+        if let Some(rows) = route.rows {
             self.add_query::<Part>();
+            if let Some((_, after, _)) = self.query.iter_mut().find(|(name, ..)| name == "after") {
+                after["description"] = json!(format!("Only the rows behind the one with this `{}`.", rows.key));
+            }
             // `limit=0` leaves nothing of a list.
             self.response.iter_mut().for_each(|(_, schema)| drop(schema.remove("minItems")));
         }

@@ -18,6 +18,7 @@
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
+//! | `rows.rs` | the key and the state of each kind of row |
 //! | `doctor.rs`, `problem.rs` | results of checks; errors |
 
 mod allocations;
@@ -41,6 +42,7 @@ mod problem;
 mod ratings;
 mod reservations;
 mod routers;
+mod rows;
 mod sessions;
 mod status;
 mod subscriptions;
@@ -87,6 +89,7 @@ pub use problem::{ApiError, STOPPING};
 pub use ratings::Rating;
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
+pub use rows::Row;
 pub use sessions::{ExchangeBody, Session, SessionBody, SessionCode};
 pub use status::{Domain, DuplicateNode, FederationState, PeerSupernode, Status, Warning};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};

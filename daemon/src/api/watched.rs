@@ -68,52 +68,41 @@ impl Watched {
     }
 }
 
-/// The tables that clients can watch.
-const TABLES: [&str; 19] = [
-    "allocations",
-    "candidates",
-    "contracts",
-    "federations",
-    "flavours",
-    "hosted",
-    "intents",
-    "library",
-    "map",
-    "members",
-    "partners",
-    "peers",
-    "requests",
-    "reservations",
-    "status",
-    "subscriptions",
-    "tokens",
-    "virtual-nodes",
-    "zones",
-];
+/// Defines the tables that clients can watch, each with its content.
+macro_rules! tables {
+    (|$state:ident| $($name:literal => $page:expr,)*) => {
+        const TABLES: &[&str] = &[$($name),*];
 
-async fn read(state: &State, name: &str) -> Result<Bytes, Problem> {
-    let state = Extract(state.clone());
-    Ok(match name {
-        "allocations" => routes::allocations(state).await?.into_bytes(),
-        "candidates" => routes::candidates(state).await?.into_bytes(),
-        "contracts" => routes::contracts(state).await?.into_bytes(),
-        "federations" => federations::list(state).await?.into_bytes(),
-        "flavours" => routes::flavours(state).await?.into_bytes(),
-        "hosted" => overview::hosted(state).await?.into_bytes(),
-        "intents" => routes::intents(state).await?.into_bytes(),
-        "library" => library::list(state).await?.into_bytes(),
-        "map" => overview::map(state).await?.into_bytes(),
-        "members" => routes::members(state).await?.into_bytes(),
-        "partners" => partners::list(state).await?.into_bytes(),
-        "peers" => routes::peers(state).await?.into_bytes(),
-        "requests" => Page::of(&operators::requests(state).await?.0).into_bytes(),
-        "reservations" => routes::reservations(state).await?.into_bytes(),
-        "status" => routes::status(state).await?.into_bytes(),
-        "subscriptions" => subscriptions::list(state).await?.into_bytes(),
-        "tokens" => Page::of(&tokens::list(state).await?.0).into_bytes(),
-        "virtual-nodes" => overview::virtual_nodes(state).await?.into_bytes(),
-        _ => zones::list(state).await?.into_bytes(),
-    })
+        async fn read(state: &State, name: &str) -> Result<Bytes, Problem> {
+            let $state = Extract(state.clone());
+            match name {
+                $($name => Ok($page.into_bytes()),)*
+                _ => Err(Problem::not_found(format!("there is no table '{name}'"))),
+            }
+        }
+    };
+}
+
+tables! { |state|
+    "allocations" => routes::allocations(state).await?,
+    "candidates" => routes::candidates(state).await?,
+    "contracts" => routes::contracts(state).await?,
+    "federations" => federations::list(state).await?,
+    "flavours" => routes::flavours(state).await?,
+    "hosted" => overview::hosted(state).await?,
+    "intents" => routes::intents(state).await?,
+    "library" => library::list(state).await?,
+    "map" => overview::map(state).await?,
+    "members" => routes::members(state).await?,
+    "partners" => partners::list(state).await?,
+    "peers" => routes::peers(state).await?,
+    "requests" => Page::of(&operators::requests(state).await?.0),
+    "reservations" => routes::reservations(state).await?,
+    "status" => routes::status(state).await?,
+    "subscriptions" => subscriptions::list(state).await?,
+    "tokens" => Page::of(&tokens::list(state).await?.0),
+    "virtual-nodes" => overview::virtual_nodes(state).await?,
+    "zones" => zones::list(state).await?,
 }
 
 /// Returns the hash of a table without the fields that change by themselves.

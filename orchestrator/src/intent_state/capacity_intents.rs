@@ -51,7 +51,7 @@ impl IntentState {
         let replica = &mut self.replicas[index];
         if replica.exit.is_none() {
             let node = replica.place().map(|place| place.node);
-            self.reason = Some(why.clone());
+            self.reason = Some(why.clone().into());
             replica.exit = Some(ReplicaExit {
                 status: Status::Failed { reason: Reason::new(Cause::Lost, why) },
                 node,

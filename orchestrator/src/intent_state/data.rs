@@ -22,14 +22,14 @@ use rear_proto::{
 };
 
 use super::{
-    IntentState, PendingRelease, TargetState,
+    IntentState, PendingRelease, TargetState, Why,
     replica::{Replica, State},
     silence::is_job,
 };
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
-    view::KeptData,
+    view::{KeptData, Obstacle},
 };
 
 /// Pause between two searches for data that was not where it should be.
@@ -178,7 +178,7 @@ impl IntentState {
         } else {
             // A relay of an earlier version doesn't pass on the key to the data.
             let why = format!("waits for its data on node {}: no path led to it. {EMPTY_START}", data.node);
-            self.reason = Some(self.about(index, &why));
+            self.reason = Some(self.about(index, &why).into());
             self.wait(context, index, SEARCH_PAUSE);
         }
         true
@@ -221,7 +221,7 @@ impl IntentState {
             return self.finish(context, index, Status::Failed { reason }, Vec::new());
         }
         let why = format!("node {node} no longer has its data. {EMPTY_START}");
-        self.reason = Some(self.about(index, &why));
+        self.reason = Some(self.about(index, &why).into());
         if data.kept_for == Span::ZERO {
             self.rest(context, index)
         } else {
@@ -265,7 +265,7 @@ impl IntentState {
         } else {
             format!("waits for its result on node {node}{left}: {obstacle}")
         };
-        self.reason = Some(self.about(index, &why));
+        self.reason = Some(Why { text: self.about(index, &why), obstacle: Some(Obstacle::Refused(refusal.code())) });
         let losses = &mut self.replicas[index].losses;
         *losses = losses.saturating_add(1);
         let delay = super::placing::backoff(context.config, *losses, self.replicas[index].origin.0[0]);

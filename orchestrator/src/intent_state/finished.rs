@@ -110,7 +110,7 @@ impl IntentState {
             if !self.goes_on_without(index) {
                 return self.fail(context, why);
             }
-            self.reason = Some(why);
+            self.reason = Some(why.into());
         }
         self.stop_replaced(context, |replaced| replaced.by == index);
         self.end_services(context);

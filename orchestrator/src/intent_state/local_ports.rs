@@ -54,8 +54,10 @@ impl IntentState {
         let replica = &self.replicas[index];
         // An old replica may have the port until this one runs.
         if matches!(replica.state, State::Deployed { .. }) && !self.replaces(index) {
-            self.reason =
-                Some(format!("workload '{}': cannot open port '{name}' on this machine: {why}", replica.workload.name));
+            self.reason = Some(
+                format!("workload '{}': cannot open port '{name}' on this machine: {why}", replica.workload.name)
+                    .into(),
+            );
             self.changed = true;
         }
     }

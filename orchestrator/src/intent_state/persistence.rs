@@ -80,7 +80,7 @@ impl IntentState {
         state.scheduled = latest;
         state.known_accounts = kept.uses.accounts.into_iter().map(Into::into).collect();
         state.target = kept.going.into();
-        state.reason = kept.reason;
+        state.reason = kept.reason.map(Into::into);
         state.has_run = kept.ran;
         state.was_placed = kept.established;
         state.times = kept.times.into();
@@ -117,7 +117,7 @@ impl IntentState {
             arrived: self.arrived,
             contract: self.contract,
             going: self.target.into(),
-            reason: self.reason.clone(),
+            reason: self.reason.as_ref().map(|why| why.text.clone()),
             ran: self.has_run,
             established: self.was_placed,
             times: self.times.into(),

@@ -14,7 +14,7 @@ use rear_proto::{
 };
 
 use super::{
-    IntentState, PendingRelease, TargetState,
+    IntentState, PendingRelease, TargetState, Why,
     replica::{Assignment, PhaseTimes, Replica, Run, Stage, State},
     silence::is_job,
 };
@@ -23,7 +23,7 @@ use crate::{
     context::{Context, TimerKind, trace},
     messages::Effect,
     selector::selector,
-    view::Need,
+    view::{Need, Obstacle},
 };
 
 impl IntentState {
@@ -243,7 +243,7 @@ impl IntentState {
         self.lost_replicas += u32::from(self.replicas[index].on().is_some());
         self.note_interruption(context.now);
         self.note_custody(context.now, index);
-        let why = self.about(index, &why);
+        let why = Why { text: self.about(index, &why), obstacle: Some(Obstacle::Lost) };
         // Nothing depends any more on whether the old workload could be stopped, so don't wait for it.
         let has_result = self.replicas[index].awaits_result();
         if !has_result {
@@ -286,7 +286,7 @@ impl IntentState {
         if self.refused_at_data(context, index, refusal) {
             return;
         }
-        let why = self.about(index, refusal);
+        let why = Why { text: self.about(index, refusal), obstacle: Some(Obstacle::Refused(refusal.code())) };
         let replica = &mut self.replicas[index];
         if let Some(request) = replica.request() {
             // REAR has released everything already.

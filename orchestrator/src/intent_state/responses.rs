@@ -174,7 +174,7 @@ impl IntentState {
         let is_settled = |replica: &super::Replica| replica.is_running() || replica.is_ended_pod();
         if self.target == TargetState::Live && self.replicas.iter().all(is_settled) {
             // Only failed pods still need an explanation.
-            let failure = self.failure();
+            let failure = self.failure().map(Into::into);
             self.is_dirty |= self.reason != failure || !self.has_run;
             self.reason = failure;
             self.interrupted = None;

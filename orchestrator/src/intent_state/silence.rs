@@ -130,7 +130,7 @@ impl IntentState {
         }
         self.lost_replicas += 1;
         self.note_interruption(context.now);
-        self.reason = Some(self.about(index, &why));
+        self.reason = Some(self.about(index, &why).into());
         self.start_attempt(context, index);
         (self.is_dirty, self.changed) = (true, true);
     }

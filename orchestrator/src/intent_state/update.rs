@@ -365,7 +365,7 @@ impl IntentState {
             format!("workload '{name}' failed, and will be tried again: {reason}")
         };
         self.stop_and_release(context, index);
-        self.reason = Some(why);
+        self.reason = Some(why.into());
         self.wait(context, index, context.config.longest_retry);
         (self.is_dirty, self.changed) = (true, true);
     }

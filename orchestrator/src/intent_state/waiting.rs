@@ -8,7 +8,7 @@ use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};
 
 use super::{
-    IntentState,
+    IntentState, Why,
     placing::backoff,
     replica::{Replica, State},
 };
@@ -77,7 +77,7 @@ impl IntentState {
         context: &mut Context<'_>,
         index: usize,
         refusal: &Refusal,
-        why: String,
+        why: Why,
     ) {
         if self.is_final(refusal) {
             return self.fail(context, why);
@@ -154,9 +154,13 @@ impl IntentState {
 
     /// Fails the intent with the last reason for missing capacity and the time it waited.
     pub(super) fn fail_wait(&mut self, context: &mut Context<'_>) {
-        let why = self.reason.take().unwrap_or_else(|| "the node stopped before it found capacity".to_owned());
+        let mut why =
+            self.reason.take().unwrap_or_else(|| "the node stopped before it found capacity".to_owned().into());
         let limit = self.wait_limit();
-        self.fail(context, if limit == Span::ZERO { why } else { format!("{why}; gave up after {limit}") });
+        if limit > Span::ZERO {
+            why.text = format!("{}; gave up after {limit}", why.text);
+        }
+        self.fail(context, why);
     }
 
     /// Cancels the timer for the end of the wait.

@@ -119,6 +119,11 @@ impl Manager {
         self.intents.get(id).map(|state| (state.times(), state.reason())).or_else(deleted)
     }
 
+    /// Returns the cause for which an intent lacks a place.
+    pub fn obstacle(&self, id: &IntentId) -> Option<crate::view::Obstacle> {
+        self.intents.get(id)?.obstacle()
+    }
+
     /// Returns how many replicas of an intent have lost their provider since the start of this node.
     pub fn lost_replicas(&self, id: &IntentId) -> u32 {
         self.intents.get(id).map_or(0, IntentState::lost_replicas)

@@ -341,6 +341,7 @@ fn an_intent_without_wait_fails_with_the_reason_if_no_node_has_capacity() {
         (view.phase, view.reason.as_deref()),
         (Phase::Failed, Some("workload 'web': Unavailable: no node has capacity"))
     );
+    assert_eq!(view.obstacle, Some(crate::view::Obstacle::Refused(Code::Unavailable)));
     assert!(harness.manager.next_wake().is_none());
 }
 

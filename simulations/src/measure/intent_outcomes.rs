@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::IntentId;
+use orchestrator::view::Obstacle;
 use rear_proto::Code;
 
 use crate::outcome::{Tally, is_intent_refused};
@@ -121,11 +122,13 @@ impl IntentOutcomes {
 }
 
 impl Reason {
-    /// Parses the reason that the orchestrator gives, such as `workload 'web': Unavailable: there is no room for it`.
-    pub(super) fn of(reason: &str) -> Self {
-        let Some((_, refusal)) = reason.split_once("': ") else { return Self::Workload };
-        let code = refusal.split_once(':').and_then(|(name, _)| Code::from_name(name));
-        code.map_or(Self::Lost, Self::Refused)
+    /// Returns the reason of a failed intent; without an obstacle, a workload has failed.
+    pub(super) const fn of(obstacle: Option<Obstacle>) -> Self {
+        match obstacle {
+            Some(Obstacle::Refused(code)) => Self::Refused(code),
+            Some(Obstacle::Lost) => Self::Lost,
+            None => Self::Workload,
+        }
     }
 
     /// Returns the name in the report.
@@ -154,23 +157,11 @@ impl Reason {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use rear_proto::Refusal;
 
     use super::*;
 
     fn id(number: u32) -> IntentId {
         IntentId::derive("test", &[&number.to_le_bytes()])
-    }
-
-    #[test]
-    fn reasons_of_the_orchestrator_are_parsed() {
-        for &code in Code::ALL {
-            let refusal = Refusal::from(code);
-            assert_eq!(Reason::of(&format!("workload 'web': {refusal}")), Reason::Refused(code));
-        }
-        assert_eq!(Reason::of("workload 'web' failed: it trapped: out of fuel"), Reason::Workload);
-        assert_eq!(Reason::of("workload 'web': the contract has ended: Lost"), Reason::Lost);
-        assert_eq!(Reason::of(""), Reason::Workload);
     }
 
     #[derive(Debug, Clone)]

@@ -84,9 +84,8 @@ pub(super) fn again() -> String {
 }
 
 /// Returns the remedy for a refusal, if offers match nevertheless.
-pub(super) fn refused(reason: &str) -> Option<String> {
-    let mut codes = reason.split(|letter: char| !letter.is_ascii_alphabetic()).filter_map(Code::from_name);
-    let remedy = match codes.find(|code| *code != Code::NotFound)? {
+pub(super) fn refused(code: Code) -> Option<String> {
+    let remedy = match code {
         Code::Timeout => "start the provider, or check its connection: `tombolo peers`",
         Code::Storage => "free space on the disk of the provider: `tombolo doctor` there shows how much it needs",
         Code::ClockSkew => "correct the clock of the provider or of this node: `timedatectl set-ntp true`",

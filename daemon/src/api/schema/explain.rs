@@ -18,6 +18,9 @@ pub struct Explanation {
     pub phase: EnumValue,
     /// The reason for its phase, if there is one.
     pub reason: Option<String>,
+    /// The code of the refusal in that reason, such as `QuotaExceeded`; `null` for other reasons.
+    #[serde(default)]
+    pub refusal: Option<EnumValue>,
     /// Seconds for which it has waited to run; `null` if it has run.
     pub waited_s: Option<u64>,
     /// Seconds until it stops waiting; `null` if it has run.

@@ -1,0 +1,78 @@
+//! The key and the state of each kind of row, by which callers choose parts of lists.
+
+use super::{
+    Allocation, Candidate, Contract, Federation, Flavour, HostedWorkload, Intent, IntroducedDomain,
+    LibrarySubscription, ListedPartner, Member, PartnershipRequest, Peer, Rating, Reservation, Revision, Router,
+    Status, Subscription, Token, VirtualNode, Zone,
+};
+
+/// A row of a list.
+pub trait Row {
+    /// The form of [`key`](Self::key), with the names of its fields.
+    const KEY: &'static str;
+    /// The field with the state; `None` if such rows have none.
+    const STATE: Option<&'static str>;
+
+    /// Returns the text that no other row of its list has.
+    fn key(&self) -> String;
+
+    /// Returns a shorter name, which works as the key while no other row has it.
+    fn short_key(&self) -> Option<String>;
+
+    /// Returns its state, if it has one.
+    fn state(&self) -> Option<&str>;
+}
+
+/// Implements [`Row`]: `Type, |row| "FORM" => (format of the key), short: …, "field" => state;`.
+macro_rules! rows {
+    ($($row:ty, |$it:ident| $form:literal => ($($key:tt)*) $(, short: $short:expr)? $(, $field:literal => $state:expr)?;)*) => {$(
+        impl Row for $row {
+            const KEY: &'static str = $form;
+            const STATE: Option<&'static str> = rows!(@or_none $(Some($field))?);
+
+            fn key(&self) -> String {
+                let $it = self;
+                format!($($key)*)
+            }
+
+            fn short_key(&self) -> Option<String> {
+                rows!(@or_none $({ let $it = self; $short })?)
+            }
+
+            fn state(&self) -> Option<&str> {
+                rows!(@or_none $({ let $it = self; $state })?)
+            }
+        }
+    )*};
+    (@or_none) => { None };
+    (@or_none $value:expr) => { $value };
+}
+
+rows! {
+    Allocation, |it| "id" => ("{}", it.id), "status" => Some(&it.status);
+    Candidate, |it| "id/provider" => ("{}/{}", it.seen.flavour.id, it.seen.flavour.provider),
+        short: Some(it.seen.flavour.id.to_string());
+    Contract, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
+    Federation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
+    Flavour, |it| "id" => ("{}", it.id);
+    HostedWorkload, |it| "contract/workload" => ("{}/{}", it.contract, it.workload),
+        short: Some(it.contract.to_string()), "status" => it.status.as_deref();
+    Intent, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
+    IntroducedDomain, |it| "federationId/via" => ("{}/{}", it.federation_id, it.via), short: Some(it.domain.clone());
+    LibrarySubscription, |it| "id" => ("{}", it.id);
+    ListedPartner, |it| "name" => ("{}", it.partner.name), short: it.partner.domain.clone(),
+        "state" => Some(&it.partner.state);
+    Member, |it| "node" => ("{}", it.node);
+    PartnershipRequest, |it| "key" => ("{}", it.key), short: Some(it.domain.clone()), "state" => Some(&it.state);
+    Peer, |it| "node" => ("{}", it.node);
+    Rating, |it| "peer" => ("{}", it.peer);
+    Reservation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
+    Revision, |it| "item:revision" => ("{}:{}", it.item, it.revision),
+        short: Some(it.digest.map_or_else(|| it.item.clone(), |digest| digest.to_string())), "state" => Some(&it.state);
+    Router, |it| "contract" => ("{}", it.contract);
+    Status, |it| "id" => ("{}", it.id);
+    Subscription, |it| "id" => ("{}", it.id);
+    Token, |it| "name" => ("{}", it.name);
+    VirtualNode, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
+    Zone, |it| "owner/zone" => ("{}/{}", it.owner, it.zone), short: Some(it.zone.clone()), "state" => Some(&it.state);
+}
