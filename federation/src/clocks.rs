@@ -4,7 +4,7 @@ use std::fmt;
 
 use kernel::{NodeId, Span, Time};
 
-use crate::warning::Warning;
+use crate::warning::{Warning, WarningKind};
 
 /// Maximum accepted difference between two clocks: sellers refuse orders from buyers whose clocks differ more.
 const MAX_OFFSET: Span = Span::secs(30);
@@ -100,7 +100,7 @@ impl ClockProblem {
                 "synchronize the clock of that node, for example with NTP",
             ),
         };
-        Warning::new("clock", text, remedy)
+        Warning::new(WarningKind::Clock, text, remedy)
     }
 }
 

@@ -49,4 +49,4 @@ pub use config::Config;
 pub use manager::{Duplicate, IntroducedDomain, Manager, PartnerRequestView, Status, is_node_name};
 pub use messages::{Effect, Input};
 pub use record::{owner, owner_role};
-pub use warning::Warning;
+pub use warning::{Warning, WarningKind};

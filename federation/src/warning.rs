@@ -6,16 +6,79 @@ use std::fmt;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     /// Its kind, for programs.
-    pub kind: &'static str,
+    pub kind: WarningKind,
     /// The problem.
     pub text: String,
     /// The way to fix it.
     pub remedy: String,
 }
 
+/// Defines the kinds together with their list, from which `doctor` and the metrics take them.
+macro_rules! kinds {
+    ($($(#[$doc:meta])* $kind:ident = $name:literal, stops_work: $stops_work:literal;)*) => {
+        /// The kind of a [`Warning`].
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum WarningKind {
+            $($(#[$doc])* $kind,)*
+        }
+
+        impl WarningKind {
+            /// All kinds.
+            pub const ALL: &[Self] = &[$(Self::$kind),*];
+
+            /// Returns its name, for programs.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$kind => $name,)*
+                }
+            }
+
+            /// Returns whether the problem stops a part of the node's work.
+            pub const fn stops_work(self) -> bool {
+                match self {
+                    $(Self::$kind => $stops_work,)*
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    /// The domain has removed this node.
+    Removed = "removed", stops_work: true;
+    /// Another node runs with this node's key.
+    DuplicateKey = "duplicate-key", stops_work: true;
+    /// The node's certificate ends soon.
+    Certificate = "certificate", stops_work: false;
+    /// The clock differs from those of other nodes.
+    Clock = "clock", stops_work: true;
+    /// The disk is nearly full.
+    Disk = "disk", stops_work: true;
+    /// The list of issuers ends soon.
+    Issuers = "issuers", stops_work: false;
+    /// Other supernodes lack a part of this one's state.
+    Replication = "replication", stops_work: false;
+    /// The node is being drained.
+    Draining = "draining", stops_work: false;
+    /// A contract has reached its limit of connections.
+    Connections = "connections", stops_work: false;
+    /// No supernode of the domain is connected.
+    Supernodes = "supernodes", stops_work: true;
+    /// No supernode of a partner is connected.
+    Partners = "partners", stops_work: false;
+    /// An intent doesn't run.
+    Intents = "intents", stops_work: false;
+    /// The latest run of a schedule has failed.
+    Schedules = "schedules", stops_work: false;
+    /// A provider has long been silent.
+    Silence = "silence", stops_work: false;
+    /// Data was removed early.
+    Data = "data", stops_work: false;
+}
+
 impl Warning {
     /// Creates a warning.
-    pub fn new(kind: &'static str, text: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub fn new(kind: WarningKind, text: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { kind, text: text.into(), remedy: remedy.into() }
     }
 }

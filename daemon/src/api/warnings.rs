@@ -1,7 +1,7 @@
 //! The problems of a node that its operator should solve, for `status`, the log, `doctor` and the metrics.
 
 use agent::Managers;
-use federation::Warning;
+use federation::{Warning, WarningKind};
 use kernel::{Span, Time};
 use rear_proto::{membership::Role, partner::PartnerState};
 
@@ -18,19 +18,19 @@ const MAX_NAMES: usize = 3;
 pub(crate) fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item = Warning>) -> Vec<Warning> {
     let disk = || {
         let text = "the disk of this node is nearly full, so it refuses new contracts, and commands wait";
-        Warning::new("disk", text, "free space, or lower storage.floor-mib")
+        Warning::new(WarningKind::Disk, text, "free space, or lower storage.floor-mib")
     };
     let drain = || {
         let text = "this node is being drained: it offers nothing until its next start";
-        Warning::new("draining", text, "`tombolo node drain --end` ends that now")
+        Warning::new(WarningKind::Draining, text, "`tombolo node drain --end` ends that now")
     };
     let full = || {
         let text = "a contract has reached the limit of open connections (`tombolo routers`)";
-        Warning::new("connections", text, "raise network.streams-per-contract, at both ends")
+        Warning::new(WarningKind::Connections, text, "raise network.streams-per-contract, at both ends")
     };
     let data = |_| {
         let text = "this node has removed data of ended contracts before its time, for lack of room";
-        Warning::new("data", text, "offer more storage, or raise rear.kept-storage")
+        Warning::new(WarningKind::Data, text, "offer more storage, or raise rear.kept-storage")
     };
     let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
@@ -49,7 +49,9 @@ fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
         && !supernodes.is_empty()
         && supernodes.iter().all(|it| !it.connected && it.last_heard.is_some_and(|at| now.since(at) >= PATIENCE));
     let text = "no supernode of this domain is connected";
-    is_lost.then(|| Warning::new("supernodes", text, "start one of them; `tombolo peers` lists their addresses"))
+    is_lost.then(|| {
+        Warning::new(WarningKind::Supernodes, text, "start one of them; `tombolo peers` lists their addresses")
+    })
 }
 
 fn partners(managers: &Managers, now: Time) -> Option<Warning> {
@@ -64,7 +66,11 @@ fn partners(managers: &Managers, now: Time) -> Option<Warning> {
         [name] => format!("no supernode of partner {name} is connected"),
         _ => format!("no supernodes of partners {} are connected", listed(&names)),
     };
-    Some(Warning::new("partners", text, format!("ask its operator; `tombolo partner ping {}` tries again", names[0])))
+    Some(Warning::new(
+        WarningKind::Partners,
+        text,
+        format!("ask its operator; `tombolo partner ping {}` tries again", names[0]),
+    ))
 }
 
 fn intents(managers: &Managers, now: Time) -> Option<Warning> {
@@ -78,7 +84,7 @@ fn intents(managers: &Managers, now: Time) -> Option<Warning> {
         (_, true) => format!("{} intents wait for capacity: {}", names.len(), listed(&names)),
         (_, false) => format!("{} intents don't run: {}", names.len(), listed(&names)),
     };
-    Some(Warning::new("intents", text, format!("`tombolo explain {}` says why", names[0])))
+    Some(Warning::new(WarningKind::Intents, text, format!("`tombolo explain {}` says why", names[0])))
 }
 
 fn schedules(managers: &Managers) -> Option<Warning> {
@@ -89,7 +95,7 @@ fn schedules(managers: &Managers) -> Option<Warning> {
         [name] => format!("the latest run of the schedule {name} has failed"),
         _ => format!("the latest runs of {} schedules have failed: {}", names.len(), listed(&names)),
     };
-    Some(Warning::new("schedules", text, format!("`tombolo logs {}` shows its output", failed[0].1)))
+    Some(Warning::new(WarningKind::Schedules, text, format!("`tombolo logs {}` shows its output", failed[0].1)))
 }
 
 fn silence(managers: &Managers, now: Time) -> Option<Warning> {
@@ -100,7 +106,11 @@ fn silence(managers: &Managers, now: Time) -> Option<Warning> {
         [name] => format!("a provider of intent {name} has long been silent"),
         _ => format!("providers of {} intents have long been silent: {}", names.len(), listed(&names)),
     };
-    Some(Warning::new("silence", text, format!("start its machine; `tombolo intents show {}` names it", names[0])))
+    Some(Warning::new(
+        WarningKind::Silence,
+        text,
+        format!("start its machine; `tombolo intents show {}` names it", names[0]),
+    ))
 }
 
 fn listed(names: &[String]) -> String {

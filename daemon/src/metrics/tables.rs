@@ -10,7 +10,7 @@ use rear_proto::membership::Role;
 
 use super::{Float, Labels, add, float};
 use crate::{
-    api::{schema::Warning, warnings},
+    api::{schema::WarningKind, warnings},
     virtual_nodes,
 };
 
@@ -18,7 +18,7 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Sums {
     role: &'static str,
-    warnings: Vec<&'static str>,
+    warnings: Vec<WarningKind>,
     certificate_end: Option<f64>,
     /// All own capacity, and the parts of it that are held and allocated.
     capacity: [Resources; 3],
@@ -88,10 +88,10 @@ impl Sums {
         };
         let build = vec![("version", env!("CARGO_PKG_VERSION").to_owned()), ("role", self.role.to_owned())];
         add(to, "build_info", "The version of the daemon, and the role of the node", family(vec![(build, 1.0)]));
-        let warned = |kind: &str| if self.warnings.contains(&kind) { 1.0 } else { 0.0 };
+        let warned = |kind: &WarningKind| if self.warnings.contains(kind) { 1.0 } else { 0.0 };
         // Each kind has a value also while it is absent.
-        let rows = Warning::KINDS.map(|(kind, _)| (vec![("kind", kind.to_owned())], warned(kind)));
-        add(to, "warning", "Whether `tombolo status` shows a warning of this kind", family(rows.into()));
+        let rows = WarningKind::ALL.iter().map(|kind| (vec![("kind", kind.name().to_owned())], warned(kind)));
+        add(to, "warning", "Whether `tombolo status` shows a warning of this kind", family(rows.collect()));
         if let Some(end) = self.certificate_end {
             let text = "When the node's certificate ends, in seconds since 1970";
             add(to, "certificate_expiry_timestamp_seconds", text, float(end));

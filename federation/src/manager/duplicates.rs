@@ -3,7 +3,7 @@
 use kernel::{NodeId, Span, Time};
 
 use super::Manager;
-use crate::warning::Warning;
+use crate::warning::{Warning, WarningKind};
 
 /// How long a report is valid: peers repeat it whenever the refused node tries again, at least once a minute.
 const REPORT_LIFETIME: Span = Span::secs(180);
@@ -38,7 +38,11 @@ impl Duplicate {
                 "stop the copy, and create it again with `tombolo init --join`, in its own data directory",
             )
         };
-        Warning::new("duplicate-key", format!("another node runs with this node's key, at {address}; {why}"), remedy)
+        Warning::new(
+            WarningKind::DuplicateKey,
+            format!("another node runs with this node's key, at {address}; {why}"),
+            remedy,
+        )
     }
 }
 

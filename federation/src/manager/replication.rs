@@ -31,7 +31,7 @@ use crate::{
     messages::Effect,
     record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord, ZoneRecord},
     timers::Timer,
-    warning::Warning,
+    warning::{Warning, WarningKind},
 };
 
 /// Extension of a report: the names of partners as they were written, where these differ from the local names.
@@ -159,7 +159,11 @@ impl Manager {
             link.name(),
             MAX_CONTENT >> 10
         );
-        Some(Warning::new("replication", text, "share fewer zones with the partner, or shorten their descriptions"))
+        Some(Warning::new(
+            WarningKind::Replication,
+            text,
+            "share fewer zones with the partner, or shorten their descriptions",
+        ))
     }
 
     // -- receiving --------------------------------------------------------------------------------------

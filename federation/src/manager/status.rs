@@ -8,7 +8,12 @@ use rear_proto::{
 };
 
 use super::{Duplicate, Manager};
-use crate::{clocks::ClockProblem, domain_trust::DomainTrust, messages::MemberView, warning::Warning};
+use crate::{
+    clocks::ClockProblem,
+    domain_trust::DomainTrust,
+    messages::MemberView,
+    warning::{Warning, WarningKind},
+};
 
 /// This node's status in its domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,7 +82,7 @@ impl Manager {
         let name = &trust.domain().name;
         if trust.issuers().expires <= now {
             let text = format!("the issuer list of domain {name} has expired");
-            return Some(Warning::new("issuers", text, "sign a new one with the domain's key"));
+            return Some(Warning::new(WarningKind::Issuers, text, "sign a new one with the domain's key"));
         }
         let (text, remedy) = if own.expires <= now {
             (
@@ -97,7 +102,7 @@ impl Manager {
         } else {
             return None;
         };
-        Some(Warning::new("certificate", text, remedy))
+        Some(Warning::new(WarningKind::Certificate, text, remedy))
     }
 
     /// Returns the clock that is so far off that orders are refused, if there is one.
@@ -112,7 +117,7 @@ impl Manager {
             format!("this node was removed from domain {}, and its members no longer accept it", trust.domain().name);
         let remedy = "if that was a mistake, ask an issuer for a token (`tombolo domain invite`), and join again with a new \
                       key (`tombolo init --join TOKEN`) in an empty data directory";
-        Some(Warning::new("removed", text, remedy))
+        Some(Warning::new(WarningKind::Removed, text, remedy))
     }
 
     /// Returns this node's own addresses, as the transport knows them.

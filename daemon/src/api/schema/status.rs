@@ -108,7 +108,7 @@ pub struct DuplicateNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
     /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`,
-    /// `supernodes`, `partners`, `intents`, `silence` or `data`.
+    /// `supernodes`, `partners`, `intents`, `schedules`, `silence` or `data`.
     pub kind: EnumValue,
     /// The problem.
     pub text: String,
@@ -116,29 +116,28 @@ pub struct Warning {
     pub remedy: String,
 }
 
-impl Warning {
-    /// All kinds, each with whether it stops a part of the node's work.
-    pub const KINDS: [(&'static str, bool); 14] = [
-        ("removed", true),
-        ("duplicate-key", true),
-        ("certificate", false),
-        ("clock", true),
-        ("disk", true),
-        ("issuers", false),
-        ("replication", false),
-        ("draining", false),
-        ("connections", false),
-        ("supernodes", true),
-        ("partners", false),
-        ("intents", false),
-        ("silence", false),
-        ("data", false),
-    ];
-}
-
 impl From<federation::Warning> for Warning {
     fn from(it: federation::Warning) -> Self {
         let federation::Warning { kind, text, remedy } = it;
-        Self { kind: kind.into(), text, remedy }
+        Self { kind: kind.name().into(), text, remedy }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use federation::WarningKind;
+
+    #[test]
+    fn the_manual_names_every_kind_of_warning() {
+        let objects = include_str!("../../../../docs/api-objects.md");
+        let field = objects.lines().find(|line| line.contains("`duplicate-key`")).unwrap_or_default();
+        let checks = include_str!("../../../../docs/monitoring.md");
+        for kind in WarningKind::ALL {
+            let name = format!("`{}`", kind.name());
+            assert!(field.contains(&name), "the comment on `Warning::kind` lacks {name}");
+            // `doctor` has checks with other names for these.
+            let has_own_check = matches!(kind, WarningKind::Disk | WarningKind::Partners);
+            assert!(has_own_check || checks.contains(&name), "monitoring.md lacks {name}");
+        }
     }
 }

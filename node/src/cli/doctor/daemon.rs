@@ -4,7 +4,7 @@ use std::{fs, net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, anyhow};
 use daemon::{
-    api::schema::{Flavour, ListedPartner, Peer, Reachability, Status, VirtualNode, Warning},
+    api::schema::{Flavour, ListedPartner, Peer, Reachability, Status, VirtualNode, Warning, WarningKind},
     config::{Config, ContainerEngine},
     measure,
 };
@@ -62,8 +62,9 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     };
     let mut checks = vec![version(&status)];
     // These have checks of their own.
-    let kinds = Warning::KINDS.into_iter().filter(|(kind, _)| !["disk", "partners", "supernodes"].contains(kind));
-    checks.extend(kinds.map(|(kind, is_failure)| warning(kind, is_failure, &status.warnings)));
+    let others = [WarningKind::Disk, WarningKind::Partners, WarningKind::Supernodes];
+    let kinds = WarningKind::ALL.iter().filter(|kind| !others.contains(kind));
+    checks.extend(kinds.map(|kind| warning(kind.name(), kind.stops_work(), &status.warnings)));
     checks.extend([supernodes(&status), members(&status, &peers), overload(&status), restart(global)]);
     let uses_machine = config.is_none_or(|config| config.runtime.containers != ContainerEngine::Kubernetes);
     checks.extend(offers(&flavours).filter(|_| uses_machine));
