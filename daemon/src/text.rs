@@ -87,7 +87,7 @@ fn read_from(source: impl Read, most: usize) -> io::Result<String> {
 }
 
 /// Returns the text with line ends and indentation as on this machine, so that it is the same wherever it was saved.
-fn normalised(mut text: String) -> String {
+pub(crate) fn normalised(mut text: String) -> String {
     if text.contains('\r') {
         text = text.replace("\r\n", "\n");
         // The line ends of early Macs.

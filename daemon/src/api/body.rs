@@ -65,7 +65,7 @@ pub(crate) fn lower_names(value: Value) -> Value {
     }
 }
 
-/// A text in YAML or JSON, in any supported encoding.
+/// A text in YAML or JSON, in any supported encoding, and cleaned like a file: users paste it into the dashboard.
 pub(crate) struct Text(pub(crate) String);
 
 impl<S: Send + Sync> FromRequest<S> for Text {
@@ -74,7 +74,7 @@ impl<S: Send + Sync> FromRequest<S> for Text {
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let bytes = Bytes::from_request(request, state).await.map_err(|error| too_large(&error))?;
         let text = crate::text::decode(&bytes).map_err(|error| Problem::malformed(format!("invalid body: {error}")))?;
-        Ok(Self(text.into_owned()))
+        Ok(Self(crate::text::normalised(text.into_owned())))
     }
 }
 
