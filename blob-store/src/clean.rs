@@ -16,6 +16,8 @@ use crate::{
 const BLOB_GRACE: Span = Span::secs(60 * 60);
 /// The same if the library is nearly full, as after many pushes with the same tag.
 const SHORT_GRACE: Span = Span::secs(60);
+/// A store is nearly full if it has used this many times its free space: the rest is for uploads that grow as they arrive.
+const NEARLY_FULL: u64 = 3;
 /// How long a transfer without progress stays: a machine that is off at night can continue in the morning.
 const TRANSFER_GRACE: Span = Span::secs(24 * 60 * 60);
 
@@ -75,12 +77,30 @@ impl Store {
         self.clean_after(BLOB_GRACE, now, keep)
     }
 
-    /// Does the same, but blobs that were needed at an earlier cleaning only stay for a minute after their last use.
+    /// Does the same, but [replaced](Self::note_replaced) blobs only stay for a minute after their last use.
     ///
     /// # Errors
     /// After a failure, the rest is cleaned nevertheless.
     pub fn make_room(&self, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
         self.clean_after(SHORT_GRACE, now, keep)
+    }
+
+    /// Notes that revisions have named these blobs, and no longer do, so that [`Self::make_room`] may remove them.
+    pub fn note_replaced<'a>(&self, digests: impl IntoIterator<Item = &'a Digest>) {
+        let mut state = lock(&self.state);
+        for digest in digests {
+            if let Some(known) = state.blobs.get_mut(digest) {
+                known.is_replaced = true;
+            }
+        }
+    }
+
+    /// Returns whether the quota or the disk is nearly full, or too small for a blob of this size. A blob of unknown size counts
+    /// as large as the largest one here, whose next revision it may be.
+    pub fn lacks_room_for(&self, size: Option<u64>) -> bool {
+        let state = lock(&self.state);
+        let size = size.or_else(|| state.blobs.values().map(|known| known.size).max()).unwrap_or(0);
+        state.free().min(state.free_on_disk()) < size.max(state.used / NEARLY_FULL)
     }
 
     fn clean_after(&self, grace: Span, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
@@ -178,8 +198,7 @@ fn clean_blobs(
     let linked = state.linked();
     let mut unused = Vec::new();
     for (digest, known) in &mut state.blobs {
-        known.was_needed |= keep.contains(digest);
-        let grace = if known.was_needed { grace } else { BLOB_GRACE };
+        let grace = if known.is_replaced { grace } else { BLOB_GRACE };
         if idle(&mut known.last_use, now) < grace {
             if is_busy {
                 known.last_use = Some(now);

@@ -41,7 +41,7 @@ fn read_blobs(folder: &Path, state: &mut State) -> io::Result<ByInode> {
         let metadata = entry.metadata()?;
         if let Some(digest) = digest(&entry).filter(|_| metadata.is_file()) {
             by_inode.insert(metadata.ino(), digest);
-            state.blobs.insert(digest, KnownBlob { size: metadata.len(), last_use: None, was_needed: false });
+            state.blobs.insert(digest, KnownBlob { size: metadata.len(), last_use: None, is_replaced: false });
             state.used = state.used.saturating_add(metadata.len());
         }
     }

@@ -36,8 +36,9 @@ pub(crate) struct State {
 pub(crate) struct KnownBlob {
     pub(crate) size: u64,
     pub(crate) last_use: LastUse,
-    /// Whether something needed it at an earlier cleaning. Otherwise it may belong to an upload whose other files still arrive.
-    pub(crate) was_needed: bool,
+    /// Whether it has lost its last revision since it was stored or touched. Otherwise it may belong to an upload whose other
+    /// files still arrive.
+    pub(crate) is_replaced: bool,
 }
 
 /// An unfinished copy. Its whole size counts.
@@ -73,15 +74,20 @@ impl State {
         self.limit.saturating_sub(self.used)
     }
 
+    /// Returns the free bytes of the disk above its floor.
+    pub(crate) fn free_on_disk(&self) -> u64 {
+        // A failed measurement says nothing; a full disk then fails the write.
+        let disk = rustix::fs::statvfs(&self.disk).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        disk.saturating_sub(self.floor)
+    }
+
     /// Counts `needed` more bytes, if they fit.
     pub(crate) fn reserve(&mut self, needed: u64) -> Result<(), StoreError> {
         let free = self.free();
         if needed > free {
             return Err(StoreError::Full { needed, free });
         }
-        // A failed measurement says nothing; a full disk then fails the write.
-        let disk = rustix::fs::statvfs(&self.disk).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
-        let free = disk.saturating_sub(self.floor);
+        let free = self.free_on_disk();
         if needed > free {
             return Err(StoreError::DiskFull { needed, free });
         }

@@ -74,12 +74,12 @@ impl Store {
         self.find(&mut lock(&self.state), digest).map(|blob| blob.size)
     }
 
-    /// Protects a blob from [`Self::clean`] for an hour, and returns its size; `None` if it isn't here. For each answer
-    /// that says that the blob is here: the receiver won't send it again.
+    /// Protects a blob from [`Self::clean`] and [`Self::make_room`] for an hour, and returns its size; `None` if it isn't here.
+    /// For each answer that says that the blob is here: the receiver won't send it again.
     pub fn touch(&self, digest: Digest, now: Time) -> Option<u64> {
         let mut state = lock(&self.state);
         let blob = self.find(&mut state, digest)?;
-        blob.last_use = Some(now);
+        (blob.last_use, blob.is_replaced) = (Some(now), false);
         Some(blob.size)
     }
 
@@ -153,7 +153,7 @@ impl Store {
     ) -> Result<Option<PathBuf>, StoreError> {
         let Blob { digest, size } = blob;
         if let Some(known) = self.find(state, digest) {
-            known.last_use = last_use;
+            (known.last_use, known.is_replaced) = (last_use, false);
             let removed = self.folders.take_out(path).during("remove a second copy of a blob", path)?;
             state.release(size);
             return Ok(removed);
@@ -163,7 +163,7 @@ impl Store {
             fs::rename(path, self.folders.blob(digest))
         };
         move_file().during("store a finished blob", path)?;
-        state.blobs.insert(digest, KnownBlob { size, last_use, was_needed: false });
+        state.blobs.insert(digest, KnownBlob { size, last_use, is_replaced: false });
         Ok(None)
     }
 

@@ -40,7 +40,12 @@ use blob_store::{
 };
 use kernel::{Digest, DomainKey, NodeId, Time};
 use library::SubscriptionId;
-use rear_proto::{Code, Refusal, library::Position, wire::codec, workload::Image};
+use rear_proto::{
+    Code, Refusal,
+    library::{Blob, Position},
+    wire::codec,
+    workload::Image,
+};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
@@ -127,12 +132,23 @@ impl Library {
         }
     }
 
-    /// Removes replaced files early if the library is nearly full, before more arrive.
-    pub(crate) async fn make_room(&self) {
-        let (used, free) = (self.0.store.used(), self.0.store.free());
-        if free < used / 3 {
+    /// Removes replaced files early if the library is nearly full, before a blob of this size arrives.
+    pub(crate) async fn make_room(&self, size: Option<u64>) {
+        if self.0.store.lacks_room_for(size) {
             self.remove_unused(Store::make_room).await;
         }
+    }
+
+    /// Begins or continues the copy of a blob from another node.
+    async fn begin_copy(&self, Blob { digest, size }: Blob) -> Result<Arc<blob_store::Copy>, Refusal> {
+        self.make_room(Some(size)).await;
+        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        on_disk(move || store.begin_copy(digest, size, now)).await.map(Arc::new)
+    }
+
+    /// Returns the blobs that revisions need.
+    async fn named_blobs(&self) -> Option<BTreeSet<Digest>> {
+        self.0.agent.read(|managers, _| managers.library.blobs().collect::<BTreeSet<_>>()).await.ok()
     }
 
     /// Removes files that nothing needs; `clean` decides how soon.
@@ -162,12 +178,37 @@ impl Library {
     /// # Errors
     /// The agent's refusal.
     pub(crate) async fn change(&self, command: library::Command) -> Result<Option<SubscriptionId>, Refusal> {
+        let before = if may_replace(&command) { self.named_blobs().await } else { None };
         let response = self.0.agent.command(Command::Library(command)).await;
+        if let Some(before) = before
+            && let Some(after) = self.named_blobs().await
+        {
+            self.0.store.note_replaced(before.difference(&after));
+        }
         self.0.changed.notify_one();
         match response? {
             CommandResponse::Library(subscription) => Ok(subscription),
             _ => Err(Refusal::from(Code::Unavailable)),
         }
+    }
+}
+
+/// Returns whether a command can replace or remove a revision.
+fn may_replace(command: &library::Command) -> bool {
+    use library::Command::{
+        Ask, Fail, Find, Learn, Release, Remove, Share, Store, Subscribe, Unshare, Unsubscribe, Withdraw,
+    };
+    match command {
+        Store { .. } | Remove { .. } | Find { .. } => true,
+        Learn { changes, .. } => !changes.is_empty(),
+        Release { .. }
+        | Withdraw { .. }
+        | Share { .. }
+        | Unshare { .. }
+        | Subscribe { .. }
+        | Unsubscribe(_)
+        | Ask(_)
+        | Fail { .. } => false,
     }
 }
 

@@ -66,6 +66,21 @@ impl Manager {
         revisions.flat_map(|revision| revision.blobs.iter().map(|blob| blob.digest))
     }
 
+    /// Checks that a draft of this name can be stored.
+    ///
+    /// # Errors
+    /// If the revision was released, or the library has too many.
+    pub fn may_store(&self, item: &ItemName, revision: &RevisionName) -> Result<(), Refusal> {
+        self.may_create(item, revision)?;
+        // Also after its removal: partners may have copies.
+        let known = self.items.get(item).and_then(|item| item.revisions.get(revision));
+        if known.is_some_and(|known| known.state != State::Draft) {
+            let text = format!("{item}:{revision} was released and never changes: publish another revision");
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        Ok(())
+    }
+
     pub(crate) const fn run(&self) -> u32 {
         self.run
     }
@@ -103,13 +118,7 @@ impl Manager {
     ) -> Result<Option<SubscriptionId>, Refusal> {
         match command {
             Command::Store { item, revision, blobs } => {
-                self.may_create(&item, &revision)?;
-                // Also after its removal: partners may have copies.
-                let known = self.items.get(&item).and_then(|item| item.revisions.get(&revision));
-                if known.is_some_and(|known| known.state != State::Draft) {
-                    let text = format!("{item}:{revision} was released and never changes: publish another revision");
-                    return Err(Refusal::new(Code::Closed, text));
-                }
+                self.may_store(&item, &revision)?;
                 let new = Revision { blobs, state: State::Draft, from: None, may_pass_on: true, change: 0 };
                 self.put(item, revision, new, out);
             }

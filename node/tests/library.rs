@@ -66,6 +66,65 @@ async fn partner_gets_released_revisions_and_nobody_else() {
     beta.until("/v1/library", is_withdrawn).await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn publish_refuses_names_before_it_copies_a_file() {
+    let sandbox = support::sandbox();
+    let create = |name: &'static str| sandbox.create_domain_as(name, name, "supernode", FAST);
+    let (alpha, beta) = (create("alpha").await.unwrap(), create("beta").await.unwrap());
+    sandbox.make_partners(&alpha, &beta, "beta", "alpha").await.unwrap();
+    let [small, weights] = ["small", "weights"].map(|name| {
+        fs::write(sandbox.path().join(name), name).unwrap();
+        sandbox.path().join(name).to_str().unwrap().to_owned()
+    });
+    alpha.expect(&["library", "publish", "heart:1", &small, "--release", "--licence", "MIT"]).await.unwrap();
+    let cases = [
+        (&["Heart:2", &weights][..], "Heart"),
+        (&["heart:1", &weights], "never changes"),
+        (&["beta/heart:1", &weights], "copy from a partner"),
+        (&["heart:2", &weights, &weights], "two files have the name"),
+    ];
+    for (arguments, reason) in cases {
+        let output = alpha.command(&[&["library", "publish"], arguments].concat()).await.unwrap();
+        assert!(output.code != Some(0) && output.stderr.contains(reason), "{output:?}");
+    }
+    let blob = format!("/v1/library/blobs/{}", kernel::Digest::of(b"weights"));
+    assert_eq!(alpha.get(&blob).await.unwrap()["reason"], "NotFound");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn publish_leaves_out_hidden_files_and_prints_the_size_of_the_list() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("alpha", "alpha", FAST).await.unwrap();
+    let model = sandbox.path().join("model");
+    fs::create_dir_all(model.join(".cache")).unwrap();
+    for name in ["weights", ".cache/lock"] {
+        fs::write(model.join(name), name).unwrap();
+    }
+    let published = node.command(&["library", "publish", "heart:1", model.to_str().unwrap()]).await.unwrap();
+    assert!(published.stderr.contains("left out") && published.stderr.contains(".cache"), "{published:?}");
+    let (_, size) = published.stdout.trim().split_once("1 file, ").unwrap();
+    let list = node.expect(&["library", "list"]).await.unwrap();
+    assert!(list.contains(&format!(" {size} ")), "{size}: {list}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fetch_that_cannot_write_a_whole_file_keeps_the_older_one() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("alpha", "alpha", FAST).await.unwrap();
+    let (weights, copy) = (sandbox.path().join("weights"), sandbox.path().join("copy"));
+    fs::write(&weights, vec![7; 1 << 20]).unwrap();
+    node.expect(&["library", "publish", "heart:1", weights.to_str().unwrap()]).await.unwrap();
+    fs::create_dir(&copy).unwrap();
+    fs::write(copy.join("weights"), "older").unwrap();
+    // A limit on the size of files fails a write as a full disk does.
+    let mut fetch = tokio::process::Command::new("sh");
+    fetch.args(["-c", "trap '' XFSZ; ulimit -f 16; exec \"$@\"", "sh", env!("CARGO_BIN_EXE_tombolo"), "--data-dir"]);
+    let output = fetch.arg(node.dir()).args(["library", "fetch", "heart:1", "--to"]).arg(&copy).output().await.unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("cannot write"), "{output:?}");
+    assert_eq!(fs::read_to_string(copy.join("weights")).unwrap(), "older");
+    assert_eq!(fs::read_dir(&copy).unwrap().count(), 1);
+}
+
 /// Without Docker and a static busybox, this test only says so.
 #[tokio::test(flavor = "multi_thread")]
 async fn docker_pushes_drafts_and_pulls_revisions() {

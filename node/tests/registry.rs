@@ -232,3 +232,25 @@ async fn signatures_are_found_by_the_digest_of_their_image_and_listed_nowhere() 
     assert!(page.headers()[header::LINK].to_str().unwrap().contains("last=2"));
     assert_eq!(page.json::<Value>().await.unwrap()["tags"], json!(["2"]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_index_inside_of_an_index_is_refused() {
+    const INDEX: &str = "application/vnd.oci.image.index.v1+json";
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("alpha", "alpha", FAST).await.unwrap();
+    let registry = Registry::of(&node).await;
+    registry.push_image("image", b"layer").await;
+    let image =
+        registry.send(Method::GET, "/v2/team/app/manifests/image", &[], Vec::new()).await.bytes().await.unwrap();
+    let index =
+        |child: Value| json!({ "schemaVersion": 2, "mediaType": INDEX, "manifests": [child] }).to_string().into_bytes();
+    let inner = index(described("application/vnd.oci.image.manifest.v1+json", &image));
+    let outer = index(described(INDEX, &inner));
+    assert_eq!(
+        registry.send(Method::PUT, "/v2/team/app/manifests/inner", &[], inner).await.status(),
+        StatusCode::CREATED
+    );
+    let (status, _, message) =
+        error(registry.send(Method::PUT, "/v2/team/app/manifests/outer", &[], outer).await).await;
+    assert!(status == 400 && message.contains("another index"), "{status} {message}");
+}

@@ -92,10 +92,30 @@ fn a_full_store_keeps_replaced_blobs_for_a_minute_only() {
     // Nothing has needed this one yet: the other files of its upload still arrive.
     let coming = store.add(&b"coming"[..], hours(1)).unwrap().digest;
     let now = hours(1) + Span::secs(62);
-    store.clean(now, &BTreeSet::from([old, new])).unwrap();
+    store.note_replaced(&[old, new]);
     assert_eq!(store.clean(now, &none()).unwrap().blobs, 0);
     assert_eq!(store.make_room(now, &none()).unwrap().blobs, 1);
     assert_eq!([old, new, coming].map(|digest| store.size(digest)), [None, Some(8), Some(6)]);
+}
+
+#[test]
+fn a_replaced_blob_that_a_client_has_found_stays_for_its_next_revision() {
+    let folder = Folder::new();
+    let store = folder.open(100);
+    let weights = store.add(&b"weights"[..], hours(1)).unwrap().digest;
+    store.note_replaced(&[weights]);
+    store.touch(weights, hours(2)).unwrap();
+    assert_eq!(store.make_room(hours(2) + Span::secs(1800), &none()).unwrap().blobs, 0);
+}
+
+#[test]
+fn a_store_that_is_far_from_full_lacks_room_for_a_large_blob() {
+    let folder = Folder::new();
+    let store = folder.open(100);
+    store.add(&[1; 35][..], hours(1)).unwrap();
+    assert_eq!([None, Some(65), Some(66)].map(|size| store.lacks_room_for(size)), [false, false, true]);
+    store.add(&[2; 35][..], hours(1)).unwrap();
+    assert_eq!([None, Some(30)].map(|size| store.lacks_room_for(size)), [true, false]);
 }
 
 #[test]

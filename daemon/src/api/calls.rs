@@ -169,6 +169,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Read, "/v1/library", library::list, "Revisions of items")
         .get(Admin, "/v1/library/login", library::login, "The login of this library's registry")
         .get(Operate, "/v1/library/blobs/{digest}", library::download, "The bytes of a file")
+        .post(Operate, "/v1/library/check", library::check, "Checks the names of a draft before its upload")
         .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft of uploaded files")
         .post(Operate, "/v1/library/files", library::files, "The files of a revision")
         .post(

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use agent::Managers;
-use axum::{body::Body, extract::State as Extract};
+use axum::{
+    body::{Body, HttpBody as _},
+    extract::State as Extract,
+};
 use futures::TryStreamExt as _;
 use kernel::{Digest, DomainKey, Span, Time};
 use library::{Command, State as RevisionState, SubscriptionId, subject};
@@ -20,8 +23,8 @@ use super::{
     problem::Problem,
     resolve,
     schema::{
-        Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody, Revision,
-        RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
+        CheckRevisionBody, Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription,
+        PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
     },
 };
 use crate::library::{Login, NewRevision, PublishedFile};
@@ -84,7 +87,8 @@ pub(crate) async fn login(Extract(state): Extract<State>) -> Answer<LibraryLogin
 
 /// Stores the bytes of a file.
 pub(crate) async fn upload(Extract(state): Extract<State>, body: Body) -> Answer<Uploaded> {
-    let stored = state.library()?.upload(body.into_data_stream().map_err(std::io::Error::other)).await?;
+    let size = body.size_hint().exact();
+    let stored = state.library()?.upload(body.into_data_stream().map_err(std::io::Error::other), size).await?;
     Ok(axum::Json(Uploaded { digest: stored.digest, size: usize::try_from(stored.size).unwrap_or(usize::MAX) }))
 }
 
@@ -92,6 +96,8 @@ pub(crate) async fn upload(Extract(state): Extract<State>, body: Body) -> Answer
 pub(crate) async fn download(Extract(state): Extract<State>, Path(digest): Path<String>) -> Result<Body, Problem> {
     let digest = parsed::<Digest>(&digest)?;
     let missing = || Problem::not_found(format!("the file {digest} is not on this machine"));
+    // A client that finds a file doesn't upload it.
+    state.library()?.touch(digest).ok_or_else(missing)?;
     let file = state.library()?.store().open_blob(digest).map_err(|_| missing())?;
     Ok(Body::from_stream(tokio_util::io::ReaderStream::with_capacity(tokio::fs::File::from_std(file), 256 << 10)))
 }
@@ -101,6 +107,13 @@ pub(crate) async fn publish(Extract(state): Extract<State>, Json(body): Json<Pub
     let (item, revision) = named(&item, &revision)?;
     let files = files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
     state.library()?.publish(NewRevision { item, revision, files }).await?;
+    Ok(axum::Json(DONE))
+}
+
+/// Checks the names of a draft before its files are uploaded.
+pub(crate) async fn check(Extract(state): Extract<State>, Json(body): Json<CheckRevisionBody>) -> Answer<Done> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    state.library()?.check(item, revision, body.files).await?;
     Ok(axum::Json(DONE))
 }
 

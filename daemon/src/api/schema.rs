@@ -72,8 +72,8 @@ pub use intents::{
     SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use library::{
-    Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody, Revision, RevisionBody,
-    ShareItemBody,
+    CheckRevisionBody, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody,
+    Revision, RevisionBody, ShareItemBody,
 };
 pub use logs::{LogLine, Logs};
 pub use members::{InviteBody, Invited, Member, Removed};

@@ -81,8 +81,7 @@ impl Library {
     pub(super) async fn copy_blob(&self, source: &dyn Source, item: &ItemName, blob: Blob) -> Result<bool, Refusal> {
         let _turn = self.0.turns.wait(blob.digest).await;
         let was_known = self.0.store.received(blob.digest) > 0;
-        let (store, now) = (self.0.store.clone(), self.0.clock.read());
-        let copy = Arc::new(on_disk(move || store.begin_copy(blob.digest, blob.size, now)).await?);
+        let copy = self.begin_copy(blob).await?;
         let (mut running, mut streams) = (FuturesUnordered::new(), 1_usize);
         loop {
             let free = streams.saturating_sub(running.len()) as u64;

@@ -37,12 +37,16 @@ pub(crate) struct PublishedFile {
 }
 
 impl Library {
-    /// Stores the bytes of a stream as a blob.
+    /// Stores the bytes of a stream as a blob. `size` is their announced number.
     ///
     /// # Errors
     /// If there is no space, or the stream breaks.
-    pub(crate) async fn upload(&self, bytes: impl Stream<Item = io::Result<Bytes>>) -> Result<Blob, Refusal> {
-        self.make_room().await;
+    pub(crate) async fn upload(
+        &self,
+        bytes: impl Stream<Item = io::Result<Bytes>>,
+        size: Option<u64>,
+    ) -> Result<Blob, Refusal> {
+        self.make_room(size).await;
         let (store, now) = (self.0.store.clone(), self.0.clock.read());
         let (pieces, received) = mpsc::channel(PIECES);
         let storing = on_disk(move || store.add(Received { pieces: received, rest: Bytes::new() }, now));
@@ -64,17 +68,11 @@ impl Library {
     /// # Errors
     /// If a file is missing or has an invalid name, or the revision is released.
     pub(crate) async fn publish(&self, NewRevision { item, revision, files }: NewRevision) -> Result<(), Refusal> {
-        let malformed = |text: String| Refusal::new(Code::Malformed, text);
-        let mut named = BTreeMap::new();
-        for PublishedFile { name, digest } in files {
-            let size = self.0.store.touch(digest, self.0.clock.read());
-            let size =
-                size.ok_or_else(|| Refusal::new(Code::NotFound, format!("the file '{name}' is not uploaded")))?;
-            let file = name.parse::<FileName>().map_err(|error| malformed(error.to_string()))?;
-            if named.insert(file, blob_store::Blob { digest, size }).is_some() {
-                return Err(malformed(format!("two files have the name '{name}'")));
-            }
-        }
+        let find = |PublishedFile { name, digest }| match self.touch(digest) {
+            Some(size) => Ok((name, blob_store::Blob { digest, size })),
+            None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' is not uploaded"))),
+        };
+        let named = by_name(files.into_iter().map(find).collect::<Result<Vec<_>, _>>()?)?;
         let built = manifest::for_files(&named, &BTreeMap::new()).map_err(|error| malformed(error.to_string()))?;
         let (store, now) = (self.0.store.clone(), self.0.clock.read());
         let add =
@@ -87,24 +85,72 @@ impl Library {
         self.store_draft(Command::Store { item, revision, blobs }).await
     }
 
+    /// Returns the size of a blob, and keeps it for the revision that is about to name it; `None` if it isn't here.
+    pub(crate) fn touch(&self, digest: Digest) -> Option<u64> {
+        self.0.store.touch(digest, self.0.clock.read())
+    }
+
+    /// Checks the names of a draft and of its files, before these are uploaded.
+    ///
+    /// # Errors
+    /// The refusal of [`Self::publish`] for these names.
+    pub(crate) async fn check(
+        &self,
+        item: ItemName,
+        revision: RevisionName,
+        files: Vec<String>,
+    ) -> Result<(), Refusal> {
+        let empty = blob_store::Blob { digest: Digest::of(b""), size: 0 };
+        let named = by_name(files.into_iter().map(|name| (name, empty)).collect())?;
+        manifest::for_files(&named, &BTreeMap::new()).map_err(|error| malformed(error.to_string()))?;
+        self.check_own(&item).await?;
+        self.0
+            .agent
+            .read(move |managers, _| managers.library.may_store(&item, &revision))
+            .await
+            .map_err(|_| Refusal::from(Code::Unavailable))?
+    }
+
     /// Stores a draft, unless its name is that of a partner's copies.
     ///
     /// # Errors
     /// `NotShared` for such a name, or the agent's refusal.
     pub(super) async fn store_draft(&self, command: Command) -> Result<(), Refusal> {
         if let Command::Store { item, .. } = &command {
-            let owner = item.as_ref().split_once('/').map(|(owner, _)| owner.to_owned());
-            let is_partner = move |managers: &Managers, now: Time| {
-                let mut names = partner_names(managers, now).into_values();
-                names.any(|name| Some(name) == owner)
-            };
-            if self.0.agent.read(is_partner).await.map_err(|_| Refusal::from(Code::Unavailable))? {
-                let text = format!("{item} would be a copy from a partner: choose another name");
-                return Err(Refusal::new(Code::NotShared, text));
-            }
+            self.check_own(item).await?;
         }
         self.change(command).await.map(drop)
     }
+
+    /// Refuses a name that begins with that of a partner.
+    async fn check_own(&self, item: &ItemName) -> Result<(), Refusal> {
+        let owner = item.as_ref().split_once('/').map(|(owner, _)| owner.to_owned());
+        let is_partner = move |managers: &Managers, now: Time| {
+            let mut names = partner_names(managers, now).into_values();
+            names.any(|name| Some(name) == owner)
+        };
+        if self.0.agent.read(is_partner).await.map_err(|_| Refusal::from(Code::Unavailable))? {
+            let text = format!("{item} would be a copy from a partner: choose another name");
+            return Err(Refusal::new(Code::NotShared, text));
+        }
+        Ok(())
+    }
+}
+
+/// Parses the names of files, which must differ.
+fn by_name(files: Vec<(String, blob_store::Blob)>) -> Result<BTreeMap<FileName, blob_store::Blob>, Refusal> {
+    let mut named = BTreeMap::new();
+    for (name, blob) in files {
+        let file = name.parse::<FileName>().map_err(|error| malformed(error.to_string()))?;
+        if named.insert(file, blob).is_some() {
+            return Err(malformed(format!("two files have the name '{name}'")));
+        }
+    }
+    Ok(named)
+}
+
+fn malformed(text: String) -> Refusal {
+    Refusal::new(Code::Malformed, text)
 }
 
 /// The bytes of a stream, for a thread that may block.

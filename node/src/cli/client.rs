@@ -132,7 +132,12 @@ impl Client {
             bar.inc(count as u64);
             Ok::<_, std::io::Error>((count > 0).then_some((chunk, (open, bar))))
         });
-        let response = self.send(self.request(Method::POST, path).body(Body::wrap_stream(chunks))).await;
+        let mut request = self.request(Method::POST, path).body(Body::wrap_stream(chunks));
+        // The daemon makes room for that much. Files of /proc have the length 0, although they have content.
+        if length > 0 {
+            request = request.header(reqwest::header::CONTENT_LENGTH, length);
+        }
+        let response = self.send(request).await;
         bar.finish_and_clear();
         response
     }
@@ -226,7 +231,7 @@ impl Client {
 }
 
 /// Returns a word of a command line, quoted for a shell if that is necessary.
-fn quoted(word: &str) -> String {
+pub(super) fn quoted(word: &str) -> String {
     let is_plain = |letter: char| letter.is_alphanumeric() || "/._-~=,:@%+".contains(letter);
     if !word.is_empty() && word.chars().all(is_plain) {
         word.to_owned()

@@ -5,8 +5,8 @@ use std::path::{Component, Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use daemon::api::schema::{
-    Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, PublishBody, RevisionBody, ShareItemBody,
-    SubscriptionChanged, Uploaded,
+    CheckRevisionBody, Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, PublishBody, Revision,
+    RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
 };
 use kernel::{Digest, Span};
 use rear_proto::library::{ItemName, MAX_BLOBS, RevisionName};
@@ -251,11 +251,12 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
             first.display()
         ));
     }
-    let (mut files, mut bytes) = (Vec::new(), 0);
+    let names = found.iter().map(|(_, name)| name.clone()).collect();
+    let body = CheckRevisionBody { item: revision.item.clone(), revision: revision.revision.clone(), files: names };
+    client.post("/v1/library/check", &body).await?;
+    let mut files = Vec::new();
     for (path, name) in found {
-        let (digest, size) = store(client, &path).await?;
-        bytes += size;
-        files.push(LibraryFile { name, digest });
+        files.push(LibraryFile { name, digest: store(client, &path).await? });
     }
     let count = files.len();
     let body = PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files };
@@ -265,23 +266,23 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
     }
     let state = if release { "released" } else { "stored as a draft" };
     let files = if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
-    print_confirmation(global, &response, &format!("{revision} {state}: {files}, {}", size(bytes)))
+    // The size in the list includes the manifest, and counts equal files once.
+    let listed: Vec<Revision> = client.read("/v1/library").await?;
+    let stored = listed.iter().find(|it| it.item == revision.item && it.revision == revision.revision);
+    let size = stored.map(|stored| format!(", {}", size(stored.bytes))).unwrap_or_default();
+    print_confirmation(global, &response, &format!("{revision} {state}: {files}{size}"))
 }
 
-/// Stores a file, unless the library has its content already. Returns its digest and size.
-async fn store(client: &Client, path: &Path) -> anyhow::Result<(Digest, u64)> {
+/// Stores a file, unless the library has its content already. Returns its digest.
+async fn store(client: &Client, path: &Path) -> anyhow::Result<Digest> {
     let (cannot, file) = (|| format!("cannot read {}", path.display()), path.to_owned());
-    let reading = move || {
-        let file = std::fs::File::open(file)?;
-        let size = file.metadata()?.len();
-        Ok::<_, std::io::Error>((Digest::of_content(file)?, size))
-    };
-    let (digest, size) = tokio::task::spawn_blocking(reading).await?.with_context(cannot)?;
+    let reading = move || Digest::of_content(std::fs::File::open(file)?);
+    let digest = tokio::task::spawn_blocking(reading).await?.with_context(cannot)?;
     if client.has(ApiPath::from("/v1/library/blobs").push_name("DIGEST", &digest.to_string())?).await? {
-        return Ok((digest, size));
+        return Ok(digest);
     }
-    let Uploaded { digest, size } = read(&client.upload_file("/v1/library/blobs", path).await?)?;
-    Ok((digest, size as u64))
+    let Uploaded { digest, .. } = read(&client.upload_file("/v1/library/blobs", path).await?)?;
+    Ok(digest)
 }
 
 /// Collects the files at a path, each with its name in the revision. Hidden files in folders are for the programs that have

@@ -196,6 +196,7 @@ pub(crate) const LIBRARY: Table<Revision> = Table {
         ("LICENCE", |it| it.licence.cell()),
         ("SHARED WITH", |it| it.shared_with.cell()),
     ],
+    elastic: &[ShrinkableColumn { column: 1, min_width: 12 }, ShrinkableColumn { column: 0, min_width: 16 }],
     ..Table::PLAIN
 };
 pub(crate) const LIBRARY_SUBSCRIPTIONS: Table<LibrarySubscription> = Table {

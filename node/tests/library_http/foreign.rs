@@ -50,6 +50,9 @@ impl Registry {
     }
 
     fn respond(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
+        if request.uri().path() == "/library" && self.0.lock().unwrap().contains_key("/v2/portal") {
+            return Response::builder().header(header::CONTENT_TYPE, "text/html").body(Full::from("<html>")).unwrap();
+        }
         let Some(content) = self.0.lock().unwrap().get(request.uri().path()).cloned() else {
             return Response::builder().status(404).body(Full::default()).unwrap();
         };
@@ -138,6 +141,19 @@ async fn a_domain_follows_the_registry_of_a_partner_without_tombolo() {
     beta.expect(&["partner", "certificate", "gamma", &"ab".repeat(32)]).await.unwrap();
     let command = format!("run 'tombolo partner certificate gamma {fingerprint}'");
     beta.until("/v1/library/subscriptions", |table| text(&table[1], "failure").ends_with(&command)).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_registry_that_answers_other_paths_with_its_portal_is_followed() {
+    let registry = Registry::default();
+    registry.put("portal", "");
+    registry.put("team/app/tags/list", json!({ "tags": ["1"] }).to_string());
+    registry.tag("1", b"the first");
+    let sandbox = support::sandbox();
+    let (beta, _) = domain(&sandbox, "beta").await;
+    plan(&beta, "gamma", &"f3".repeat(32), &registry.serve().await).await;
+    beta.expect(&["library", "subscribe", "gamma", "team/app", "--every", "1s"]).await.unwrap();
+    beta.until("/v1/library", |table| table[0]["item"] == "gamma/team/app").await.unwrap();
 }
 
 /// Restarts a node with another limit for its library.

@@ -56,6 +56,18 @@ pub struct PublishBody {
     pub files: Vec<LibraryFile>,
 }
 
+/// The body of `POST /v1/library/check`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CheckRevisionBody {
+    /// The item's name.
+    pub item: String,
+    /// The revision's name.
+    pub revision: String,
+    /// The names of its files.
+    pub files: Vec<String>,
+}
+
 /// The response to `POST /v1/library/fetch`, which copies missing files for at most 20 seconds. Repeat it until both are equal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

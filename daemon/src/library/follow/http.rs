@@ -116,8 +116,7 @@ impl Library {
         blob: Blob,
     ) -> Result<(), Refusal> {
         let _turn = self.0.turns.wait(blob.digest).await;
-        let (store, now) = (self.0.store.clone(), self.0.clock.read());
-        let copy = Arc::new(on_disk(move || store.begin_copy(blob.digest, blob.size, now)).await?);
+        let copy = self.begin_copy(blob).await?;
         let path = format!("/v2/{item}/blobs/{}", digest_text(blob.digest));
         try_join_all((0..CONNECTIONS).map(|_| copy_pieces(gateway, &path, &copy))).await?;
         on_disk(move || copy.finish()).await.map(drop)
@@ -138,7 +137,13 @@ async fn list_changes(
         Err(Failure::Refused { status: StatusCode::NOT_FOUND, .. }) => return Ok(None),
         Err(failure) => return Err(refusal(&failure)),
     };
+    // Harbor answers each unknown path with the page of its portal.
+    let is_page =
+        response.headers().get(header::CONTENT_TYPE).is_some_and(|it| it.as_bytes().starts_with(b"text/html"));
     let body = collected(response, MAX_CHANGES).await.map_err(|error| refusal(&error.into()))?;
+    if is_page {
+        return Ok(None);
+    }
     let malformed = |_| Refusal::new(Code::Malformed, "the partner's gateway has sent no list of changes");
     serde_json::from_slice(&body).map(Some).map_err(malformed)
 }

@@ -98,6 +98,9 @@ impl Library {
             if blob.digest != child.digest {
                 return Err(malformed("has a manifest with another digest"));
             }
+            if !manifest.manifests.is_empty() {
+                return Err(malformed("has an index inside of its index, and the library keeps only one level"));
+            }
             blobs.push(blob);
             blobs.extend(of(&manifest));
             if blobs.len() > MAX_BLOBS {
@@ -137,26 +140,32 @@ impl Library {
 async fn list(client: &mut GatewayClient<'_>, path: &str, field: &str) -> Result<Vec<String>, Refusal> {
     let malformed = |text: &str| Refusal::new(Code::Malformed, format!("the partner's registry has sent {text}"));
     let mut names = Vec::<String>::new();
+    let mut address = path.to_owned();
     loop {
-        let after = names.last().map(|last| form_urlencoded::byte_serialize(last.as_bytes()).collect::<String>());
-        let page = after.map_or_else(|| path.to_owned(), |after| format!("{path}?last={after}"));
-        let response = client.get(&page, (header::ACCEPT, "application/json")).await;
+        let response = client.get(&address, (header::ACCEPT, "application/json")).await;
         let response = response.map_err(|failure| refusal(&failure))?;
-        let has_more = response.headers().contains_key(header::LINK);
+        let links = response.headers().get_all(header::LINK).iter();
+        let next = links.filter_map(|links| links.to_str().ok()).find_map(|links| next_page(path, links));
         let body = collected(response, MAX_PAGE).await.map_err(|error| refusal(&error.into()))?;
         let mut body: Value = serde_json::from_slice(&body).map_err(|_| malformed("no list of names"))?;
         let field = body.get_mut(field).map(Value::take).unwrap_or_default();
         let page: Option<Vec<String>> = serde_json::from_value(field).map_err(|_| malformed("no list of names"))?;
         let page = page.unwrap_or_default();
-        let is_last = !has_more || page.is_empty();
+        let next = next.filter(|_| !page.is_empty());
         names.extend(page);
         if names.len() > MAX_NAMES {
             return Err(malformed(&format!("a list of over {MAX_NAMES} names")));
         }
-        if is_last {
-            return Ok(names);
-        }
+        let Some(next) = next else { return Ok(names) };
+        address = next;
     }
+}
+
+/// Returns the address of the next page in a header `Link`. Only its query counts: the partner's key goes to no other host or path.
+fn next_page(path: &str, links: &str) -> Option<String> {
+    let mut links = links.split('<').filter_map(|link| link.split_once('>'));
+    let (address, _) = links.find(|(_, parameters)| parameters.replace(['"', ' '], "").contains("rel=next"))?;
+    Some(format!("{path}?{}", address.split_once('?')?.1))
 }
 
 /// Returns the last tags by name, because registries don't tell their ages: `1.10` comes after `1.9`, and `latest` last.
@@ -194,5 +203,17 @@ mod tests {
         assert_eq!(newest(&["v10", "v9.1", "v09"], 3), ["v09", "v9.1", "v10"]);
         assert_eq!(newest(&["1", &format!("sha256-{}.sig", "0".repeat(64))], 2), ["1"]);
         assert!(newest(&[], 2).is_empty());
+    }
+
+    #[test]
+    fn the_next_page_has_the_query_of_its_link() {
+        let next = |links| next_page("/v2/a/tags/list", links);
+        assert_eq!(
+            next(r#"</v2/a/tags/list?n=2&token=x>; rel="next""#).as_deref(),
+            Some("/v2/a/tags/list?n=2&token=x")
+        );
+        let both = r#"</v2/a/tags/list?page=1>; rel="prev", <https://other.example/x?page=3>; rel=next"#;
+        assert_eq!(next(both).as_deref(), Some("/v2/a/tags/list?page=3"));
+        assert_eq!(next(r#"</v2/a/tags/list?page=1>; rel="prev""#), None);
     }
 }

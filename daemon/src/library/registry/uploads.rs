@@ -30,7 +30,6 @@ pub(super) async fn begin(library: &Library, item: ItemName, request: Request) -
     {
         return Ok(created(&item, digest));
     }
-    library.make_room().await;
     let (store, now) = (library.store().clone(), library.now());
     let id = on_disk(move || store.begin_upload(now)).await?;
     if query.contains_key("digest") {
@@ -79,6 +78,10 @@ async fn append(library: &Library, id: UploadId, request: Request) -> Result<u64
     let offset = range.and_then(|range| range.trim_start_matches("bytes ").split_once('-')?.0.parse::<u64>().ok());
     let (pieces, mut received) = mpsc::channel::<axum::body::Bytes>(PIECES);
     let announced = request.headers().get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    // The request that ends an upload is usually empty.
+    if announced != Some(0) {
+        library.make_room(announced).await;
+    }
     let (store, now) = (library.store().clone(), library.now());
     let storing = on_disk(move || {
         let mut append_all = || {
