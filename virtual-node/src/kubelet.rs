@@ -145,11 +145,14 @@ fn acceptor(certificate: &Arc<Certificate>, authorities: &Authorities) -> io::Re
 }
 
 async fn answer(context: &Context, caller: &Caller, request: Request<Incoming>) -> Response<Body> {
-    if let "/metrics" | "/metrics/cadvisor" | "/metrics/probes" | "/metrics/resource" = request.uri().path() {
+    let path = request.uri().path();
+    let node = path.strip_prefix("/metrics/resource/");
+    let is_usage = node.is_some() || path == "/metrics/resource";
+    if is_usage || matches!(path, "/metrics" | "/metrics/cadvisor" | "/metrics/probes") {
         return match check(&context.client, caller, &request, ("metrics", "")).await {
             // Monitoring reads the other paths of each kubelet, too, and reports one that doesn't have them.
-            Ok(()) if request.uri().path() != "/metrics/resource" => measured(String::new()),
-            Ok(()) => measured(metrics::read(context).await),
+            Ok(()) if !is_usage => measured(String::new()),
+            Ok(()) => measured(metrics::read(context, node).await),
             Err((status, why)) => text(status, why),
         };
     }

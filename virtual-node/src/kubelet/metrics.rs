@@ -1,7 +1,7 @@
 //! The usage of all remote pods, in the format of a kubelet's `/metrics/resource`.
 //!
-//! The cluster's metrics server reads it for `kubectl top` and for autoscalers. All virtual nodes have one endpoint, so it can't tell
-//! the usage of a single node.
+//! The cluster's metrics server reads it for `kubectl top` and for autoscalers. All virtual nodes have one endpoint, so an annotation
+//! gives each a path of its own. Metrics servers before 0.7.0 ignore it, and get all pods for each node.
 
 use std::{
     collections::BTreeMap,
@@ -59,10 +59,11 @@ impl CpuTimes {
     }
 }
 
-/// Returns the usage of all remote pods whose providers tell it.
-pub(super) async fn read(context: &Context) -> String {
-    let pods: Vec<_> = context.pods.all().into_iter().filter(|remote| !has_ended(&remote.pod)).collect();
+/// Returns the usage of the remote pods whose providers tell it: of one virtual node, or of all.
+pub(super) async fn read(context: &Context, node: Option<&str>) -> String {
+    let mut pods: Vec<_> = context.pods.all().into_iter().filter(|remote| !has_ended(&remote.pod)).collect();
     context.cpu_times.retain(&pods);
+    pods.retain(|remote| node.is_none() || remote.pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()) == node);
     let usage = |remote: RemotePod| async move {
         let usage = timeout(CALL_TIMEOUT, usage(context, &remote)).await.ok()??;
         Some((remote, usage))

@@ -22,6 +22,8 @@ use crate::{
     pool::NodeClaim,
 };
 
+/// Annotation with the path at which metrics servers read the usage of a node's pods.
+const METRICS_PATH: &str = "metrics.k8s.io/resource-metrics-path";
 /// Annotation with the intent of the claim.
 const CLAIM: &str = "tombolo.io/intent";
 /// Annotation of a node that only this program has cordoned, because it had no pods.
@@ -111,11 +113,12 @@ impl NodeTemplate {
         labels.extend(claim.labels.iter().cloned());
         let taint = Taint { key: TAINT.to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() };
         let provider_id = self.has_provider_id.then(|| provider_id(&name));
+        let metrics = (METRICS_PATH.to_owned(), format!("/metrics/resource/{name}"));
         let mut node = Node {
             metadata: ObjectMeta {
                 name: Some(name),
                 labels: Some(labels),
-                annotations: Some(BTreeMap::from([(CLAIM.to_owned(), claim.id.to_string())])),
+                annotations: Some(BTreeMap::from([(CLAIM.to_owned(), claim.id.to_string()), metrics])),
                 finalizers: Some(vec![FINALIZER.to_owned()]),
                 ..ObjectMeta::default()
             },
