@@ -157,7 +157,8 @@ export function Partners({ node }) {
           ["Partner", (it) => html`${it.name}${it.domain && it.domain !== it.name && html` <small>${it.domain}</small>`}`],
           ["State", (it) => html`<${State} name=${it.state} />${it.trouble && html`<br /><small>${it.trouble}</small>`}`],
           ["May use ours", (it) => yes(it.usedBy)],
-          ["We may use theirs", (it) => yes(it.uses)],
+          // Only supernodes hear that from a partner.
+          ...(isSupernode ? [["We may use theirs", (it) => yes(it.uses)]] : []),
           ["", (it) => isSupernode && html`<${PartnerActions} it=${it} />`],
         ]} />
     <//>

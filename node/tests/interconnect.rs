@@ -237,6 +237,7 @@ async fn a_federation_is_proposed_agreed_to_and_checked_without_any_daemon() {
         let is_active = |table: &Value| rows(table).first().is_some_and(|it| it["state"] == "Activated");
         let table = node.until("/v1/federations", is_active).await.unwrap();
         assert_eq!(rows(&table[0]["members"]).len(), 2);
+        node.until("/v1/status", |status| status[0]["federations"][0]["name"] == "islands").await.unwrap();
     }
     let record = sb.json(&["federation", "show", "islands"]).await.unwrap();
     assert_eq!(member.json(&["federation", "show", "islands"]).await.unwrap(), record);

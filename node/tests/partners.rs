@@ -167,3 +167,26 @@ async fn an_explanation_names_the_partners_that_have_nothing_that_fits() {
     let plain = sa.json(&["discover", "cpu>=1000"]).await.unwrap();
     assert_eq!(plain["remarks"], serde_json::json!([]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn peers_have_the_name_that_this_domain_gives_a_partner() {
+    let sandbox = support::sandbox();
+    let create = |name: &'static str| sandbox.create_domain_as(name, "home", "supernode", FAST);
+    let (sa, sb) = (create("sa").await.unwrap(), create("sb").await.unwrap());
+    sandbox.make_partners(&sa, &sb, "ben", "mira").await.unwrap();
+    let peers = sa.until("/v1/peers", |peers| !rows(peers).is_empty()).await.unwrap();
+    assert_eq!(text(&peers[0], "domain"), "ben");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_zones_of_a_deregistered_partner_do_not_look_usable() {
+    let sandbox = support::sandbox();
+    let (sa, sb) = two_domains(&sandbox).await;
+    sb.expect(&["zone", "create", "turin-edge", "--node", sb.id(), "--country", "IT"]).await.unwrap();
+    sb.expect(&["zone", "share", "turin-edge", "--partner", "alpha"]).await.unwrap();
+    sa.until("/v1/zones", |zones| rows(zones).len() == 1).await.unwrap();
+    partner_is(&sa, |partner| partner["uses"] == true).await;
+    sa.expect(&["partner", "deregister", "beta"]).await.unwrap();
+    partner_is(&sa, |partner| partner["uses"] == false).await;
+    sa.until("/v1/zones", |zones| rows(zones).is_empty()).await.unwrap();
+}

@@ -27,12 +27,14 @@ use super::{
     resolve::{self, NamedObject},
     schema::{
         CreateFederationBody, Federation, FederationDeleted, FederationMember, FederationState, FormerMember, Proposal,
-        ProposeBody, Proposed, SignedDecision, StatuteBody, VoteBody,
+        ProposeBody, Proposed, SignedDecision, Status, StatuteBody, VoteBody,
     },
 };
 
 /// How long a supernode may take to answer.
 const SUPERNODE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+/// The same for `status`, which users call when something hangs.
+const STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(500);
 /// Default duration of a vote.
 const LASTS: Span = Span::secs(86_400);
 
@@ -71,6 +73,22 @@ pub(crate) fn states(managers: &Managers) -> Vec<FederationState> {
         state: state.name().into(),
     };
     governance.federations().map(state).collect()
+}
+
+/// Adds the federations to the status of a node that is no supernode, if one tells them at once.
+pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> Page<[Status; 1]> {
+    let Ok([mut status]) = serde_json::from_slice::<[Status; 1]>(&page.clone().into_bytes()) else { return page };
+    let can_ask =
+        status.role.as_deref() != Some(Role::Supernode.name()) && status.supernodes.iter().any(|it| it.connected);
+    // The members of a federation are partners.
+    if !can_ask || status.partners == 0 {
+        return page;
+    }
+    let Ok(Ok(Some(known))) = tokio::time::timeout(STATUS_TIMEOUT, of_supernode(state, None)).await else {
+        return page;
+    };
+    status.federations = known.into_iter().map(|it| FederationState { name: it.name, state: it.state }).collect();
+    Page::of(&[status])
 }
 
 /// Returns one federation with its signed decisions, so that anybody can verify them.

@@ -56,7 +56,8 @@ pub(crate) async fn status(Extract(state): Extract<State>) -> Result<Page<[schem
         starts: state.0.starts,
         refused_requests: state.0.agent.overloaded(),
     };
-    Ok(state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?)
+    let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
+    Ok(super::federations::added_to_status(&state, page).await)
 }
 
 pub(crate) async fn peers(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Peer>>, Problem> {
@@ -229,8 +230,8 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
     }
     let name = &container.name;
     Err(Problem::malformed(format!(
-        "workload '{name}' has an 'image', but no known node can run containers: create one with `tombolo init --runtime \
-         docker`, or build a WebAssembly component and set 'wasm' to its file"
+        "workload '{name}' has an 'image', but no known node can run containers: run `tombolo init --runtime \
+         docker` at a node and restart it, or build a WebAssembly component and set 'wasm' to its file"
     )))
 }
 

@@ -146,7 +146,8 @@ pub(crate) fn peers(managers: &Managers, now: Time, connections: &Connections) -
         connection: None,
     });
     let abroad = managers.federation.partners(now).flat_map(|partner| {
-        let domain = partner.domain.name;
+        // Many domains call themselves `home`, so commands and intents use this domain's name for a partner.
+        let domain = partner.name;
         partner.supernodes.into_iter().map(move |(party, connected)| schema::Peer {
             node: party.node,
             name: None,
