@@ -182,7 +182,9 @@ impl WorkloadExecutor {
         self.tasks.spawn(async move {
             let id = instance.to_string();
             let mut chunk = driver.logs(&id, from).await;
+            // A log that ends before `from` has begun again. The reader must learn that before it grows beyond `from`.
             if chunk.lines.is_empty()
+                && chunk.next >= from
                 && let Some(mut next_line) = driver.follow(&id)
             {
                 let first_line = tokio::time::timeout(wait.to_std(), next_line.wait_for(|next| *next > from));

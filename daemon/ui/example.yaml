@@ -6,8 +6,8 @@ metadata: { name: hello }
 spec:
   workloads:
     - name: web
-      # A component that comes with Tombolo. `image: NAME` runs a container instead, and `tombolo submit` also takes the path of your
-      # own component.
+      # A component that comes with Tombolo. `image: NAME` runs a container instead, and with `tombolo submit`, `wasm` also takes the
+      # path of your own component.
       wasm: example:hello
       resources: { cpu: 100m, memory: 64Mi }
       # The port of the program. `local: 8080` also chooses the one on this machine.

@@ -12,6 +12,8 @@ import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 const COLOURS = /\\u\{1b\}\[[\d;]*m/g;
 /** Lines of a log that the page keeps. */
 const MOST_LINES = 2000;
+/** Milliseconds before a failed request for a log is repeated. */
+const RETRY_PAUSE = 1000;
 
 export const Phase = ({ intent }) => html`<${State} name=${intent.phase} />`;
 
@@ -145,17 +147,41 @@ function Log({ intent }) {
     setLines([]);
     const follow = async () => {
       let from = 0;
+      let replica = null;
+      let key = 0;
+      const show = (added) => {
+        const keyed = added.map((line) => ({ ...line, key: key++ }));
+        if (keyed.length) setLines((before) => [...before, ...keyed].slice(-MOST_LINES));
+      };
+      const note = (text) => show([{ stream: "soft", text: `(${text})` }]);
       while (!abort.signal.aborted) {
         const query = new URLSearchParams({ from, waitMs: 20_000, ...(workload && { workload }) });
-        const log = await call("GET", `/v1/intents/${intent.id}/logs?${query}`, undefined, abort.signal);
-        from = log.next;
+        const log = await call("GET", `/v1/intents/${intent.id}/logs?${query}`, undefined, abort.signal).catch((problem) => {
+          if (!abort.signal.aborted) setError(problem.message);
+        });
+        if (!log) {
+          // The replica of a live intent gets a place again, and daemons restart.
+          if (ENDED.includes(intent.phase)) return;
+          await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE));
+          continue;
+        }
         setError(null);
-        if (log.lines.length) setLines((before) => [...before, ...log.lines].slice(-MOST_LINES));
+        const hasBegunAgain = log.next < from || Boolean(replica && log.workload && log.workload !== replica);
+        replica = log.workload;
+        if (hasBegunAgain) {
+          note("The workload has restarted or moved: its log follows from its start.");
+          from = 0;
+          continue;
+        }
+        const missing = (log.lines[0]?.seq ?? log.next) - from;
+        if (missing > 0) note(`${count(missing, "line")} missing: logs keep only the latest.`);
+        from = log.next;
+        show(log.lines);
         if (log.ended) return;
         await new Promise((resolve) => setTimeout(resolve, 300));
       }
     };
-    follow().catch((problem) => !abort.signal.aborted && setError(problem.message));
+    follow();
     return () => abort.abort();
   }, [intent.id, workload, intent.phase]);
   useEffect(() => {
@@ -168,7 +194,7 @@ function Log({ intent }) {
         ${intent.workloads.map((it, number) => html`<option value=${number ? it.name : ""}>${it.name}</option>`)}
       </select>`}>
       ${error && html`<p class="soft">${error}</p>`}
-      <pre ref=${end} tabindex="0" role="region" aria-label="Log">${lines.length ? lines.map((line) => html`<span key=${line.seq} class=${line.stream}>${line.text.replace(COLOURS, "")}${"\n"}</span>`) : "No output yet."}</pre>
+      <pre ref=${end} tabindex="0" role="region" aria-label="Log">${lines.length ? lines.map((line) => html`<span key=${line.key} class=${line.stream}>${line.text.replace(COLOURS, "")}${"\n"}</span>`) : "No output yet."}</pre>
     <//>`;
 }
 

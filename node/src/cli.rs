@@ -13,6 +13,7 @@ mod federation;
 mod global;
 mod intents;
 mod library;
+mod logs;
 mod maintenance;
 mod market;
 mod node;
@@ -44,7 +45,8 @@ use domain::DomainCommand;
 pub use exit::{Exit, WrongUsage};
 pub use global::Global;
 pub(crate) use global::{RoleArg, TableArgs, paths};
-use intents::{DeleteArgs, IntentsArgs, LogsArgs};
+use intents::{DeleteArgs, IntentsArgs};
+use logs::LogsArgs;
 use market::{DiscoverArgs, FlavoursArgs, ReserveArgs};
 use node::{InitArgs, NodeCommand, RunArgs, RunOnly};
 use partner::PartnerCommand;
@@ -314,7 +316,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Debug(args) => debug::debug(&global, &args).await,
         Command::Doctor(args) => doctor::doctor(&global, &args).await,
         Command::Explain { id } => explain::explain(&global, &id).await,
-        Command::Logs(args) => intents::logs(&global, &args).await,
+        Command::Logs(args) => logs::logs(&global, &args).await,
         Command::Wait(args) => wait::wait(&global, args).await,
         Command::Delete(args) => intents::delete(&global, &args).await,
         Command::Audit(args) => maintenance::audit(&global, args.against.as_deref()),

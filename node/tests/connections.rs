@@ -114,6 +114,11 @@ async fn a_changed_workload_refuses_no_connection() {
         assert_eq!(text(&apply(greeting).await, "outcome"), "changed");
         while !request_page(address.clone()).await.contains(greeting) {}
     }
+    // These replace versions that have not started yet.
+    for number in 1..=10 {
+        assert_eq!(text(&apply(&format!("version {number}")).await, "outcome"), "changed");
+    }
+    while !request_page(address.clone()).await.contains("version 10") {}
     drop(stop);
     visits.await.unwrap();
 }

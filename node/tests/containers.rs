@@ -14,7 +14,7 @@ use serde_json::Value;
 use tombolo::sandbox::{Node, Sandbox};
 
 use crate::support::{
-    FAST, Pair, available, borders::TwoDomains, fetch, intent, offer, restored, rows, running, submit, text,
+    self, FAST, Pair, available, borders::TwoDomains, fetch, intent, offer, restored, rows, running, submit, text,
 };
 
 const BUSYBOX: &str = "/bin/busybox";
@@ -216,12 +216,57 @@ async fn container_has_no_network_but_its_own_and_its_exit_code_is_the_reason() 
     let Some(pair) = containers().await else { return };
     let script = "busybox ls /sys/class/net; echo $TOMBOLO_NODE >&2; exit 3";
     let id = submit(&pair.consumer, &intent(&pair.sandbox, "once", &spec(script, "restart: never"))).await;
+    assert_eq!(pair.consumer.command(&["wait", "once"]).await.unwrap().code, Some(3), "`wait` ends with it");
     let failed = pair.consumer.follow(&id, |intent| intent["phase"] == "Failed").await.unwrap();
     assert!(text(&failed, "reason").ends_with("exited with code 3"), "{failed:#}");
     let log = pair.consumer.expect(&["logs", "once"]).await.unwrap();
     // Standard output and standard error arrive separately, so lines may be in another order.
     let lines: BTreeSet<_> = log.lines().collect();
     assert_eq!(lines, BTreeSet::from(["lo", pair.provider.id()]));
+    pair.audited().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn submit_does_not_report_a_server_that_ends_at_once_as_running() {
+    let Some(pair) = containers().await else { return };
+    let file = intent(&pair.sandbox, "web", &spec("exit 3", "ports: [{ name: http, port: 80 }]\n      restart: never"));
+    let submitted = pair.consumer.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
+    support::refused(&submitted, 1, &["exited with code 3"]);
+    pair.audited().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_container_without_root_resolves_names_under_the_umask_of_the_system_service() {
+    if !create_image() {
+        return;
+    }
+    let sandbox = support::sandbox();
+    let settings = format!("{SETTINGS}\n{}", container_offer("2", 8));
+    let mut provider = sandbox.create_domain("provider", "test", &settings).await.unwrap();
+    provider.stop().await.unwrap();
+    provider.use_umask(0o077);
+    provider.start().await.unwrap();
+    let consumer = sandbox.join("consumer", &provider, SETTINGS).await.unwrap();
+    let pair = Pair { provider, consumer, sandbox };
+    let file = pair.sandbox.path().join("names.yaml");
+    let pod = format!(
+        "apiVersion: v1
+kind: Pod
+metadata: {{ name: names }}
+spec:
+  restartPolicy: Never
+  containers:
+    - name: names
+      image: {IMAGE}
+      securityContext: {{ runAsUser: 4711 }}
+      command: [sh, -ec, 'busybox id -u; cat /etc/hostname /etc/resolv.conf /etc/hosts; busybox hostname -i']
+"
+    );
+    fs::write(&file, pod).unwrap();
+    let id = submit(&pair.consumer, &file).await;
+    let waited = pair.consumer.command(&["wait", &id]).await.unwrap();
+    let log = pair.consumer.expect(&["logs", &id]).await.unwrap();
+    assert!(waited.code == Some(0) && log.starts_with("4711\n"), "{waited:?}\n{log}");
     pair.audited().await;
 }
 

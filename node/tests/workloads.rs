@@ -117,6 +117,22 @@ async fn a_failed_job_keeps_its_reason_and_its_log_over_restarts_and_does_not_ru
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn wait_tells_whether_a_job_has_succeeded() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), FAST).await;
+    std::fs::write(pair.sandbox.path().join("fails.wasm"), failing_component()).unwrap();
+    for (name, code) in [("batch", 0), ("fails", 1)] {
+        let resources = "resources: { cpu: 100m, memory: 64Mi }";
+        let spec = format!("  workloads: [{{ name: w, wasm: ./{name}.wasm, restart: never, {resources} }}]\n");
+        submit(&pair.consumer, &intent(&pair.sandbox, name, &spec)).await;
+        let waited = pair.consumer.command(&["wait", name]).await.unwrap();
+        assert_eq!(waited.code, Some(code), "{waited:?}");
+    }
+    running(&pair.consumer, &submit(&pair.consumer, &pages(&pair.sandbox, "page", 1)).await).await;
+    let waited = pair.consumer.command(&["wait", "page", "--timeout", "100ms"]).await.unwrap();
+    support::refused(&waited, 1, &["page is still Running"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_followed_log_goes_on_as_the_workload_prints() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
     let id = submit(&pair.consumer, &pages(&pair.sandbox, "page", 1)).await;

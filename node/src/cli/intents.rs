@@ -1,11 +1,11 @@
-//! Commands that list, show, follow and delete intents.
+//! Commands that list, show, await and delete intents.
 
-use std::{collections::BTreeSet, pin::pin, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use daemon::{
-    api::schema::{ApiError, Intent, KeptData, Logs, Silent, Step, Submitted, Workload},
+    api::schema::{ApiError, Intent, KeptData, Silent, Step, Submitted, Workload},
     clock::{self, Stopwatch},
 };
 use kernel::{IntentId, Span};
@@ -17,7 +17,6 @@ use super::{
     cells::{Cell, short_node_id},
     client::Client,
     complete, names,
-    patient::PatientClient,
     response::read,
     tables,
     terminal::{self, BAD, DIM, GOOD, HEADING},
@@ -49,22 +48,6 @@ pub(crate) enum IntentsCommand {
         #[arg(add = complete::intents())]
         id: String,
     },
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct LogsArgs {
-    /// The intent's id, its start, or the intent's name
-    #[arg(add = complete::intents())]
-    id: String,
-    /// The replica whose log to print, if there are several
-    #[arg(long)]
-    workload: Option<String>,
-    /// Keep printing new lines until the workload ends
-    #[arg(short, long)]
-    follow: bool,
-    /// Begin with the last lines, this number of them
-    #[arg(long, value_name = "LINES")]
-    tail: Option<u64>,
 }
 
 #[derive(Debug, Args)]
@@ -110,18 +93,18 @@ pub(super) async fn wait_until_running(
     let mut shown = BTreeSet::new();
     let mut reason = None;
     let mut version = 0;
-    let mut running = None;
+    let mut running: Option<Duration> = None;
     loop {
         let remaining = timeout.saturating_sub(watch.elapsed());
-        let wait = if running.is_some() { SETTLING } else { remaining };
+        let wait = running.map_or(remaining, |since| (since + SETTLING).saturating_sub(watch.elapsed()));
         let response = wait_for_change(client, id, version, wait).await?;
         let intent: Intent = read(&response)?;
         version = intent.version.unwrap_or(0);
         let phase = &*intent.phase;
         if phase != "Running" {
             running = None;
-        } else if running.is_none() {
-            running = Some(watch.elapsed());
+        } else if *running.get_or_insert_with(|| watch.elapsed()) + SETTLING > watch.elapsed() {
+            // Other changes, such as a further step, don't shorten that time.
             continue;
         }
         // Steps of different replicas arrive in any order, so print each when it is first seen. Until the node has
@@ -261,59 +244,6 @@ async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
 fn node_name(workload: &Workload) -> String {
     let id = workload.node.cell();
     names::of(&id).unwrap_or(id)
-}
-
-/// Prints a workload's log. With `--follow`, runs until the workload ends, which counts as success.
-pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()> {
-    let mut client = PatientClient::find(global)?;
-    let intent: Intent = read(&client.get(path(&args.id)?).await?)?;
-    let replicas = intent.workloads.len();
-    let mut has_noted = global.json() || replicas < 2;
-    let lines_from = |from: u64, wait: Duration| {
-        let mut path = path(&intent.id.to_string())?.push("logs");
-        path = path.with_query("from", &from.to_string())?.with_query("waitMs", &wait.as_millis().to_string())?;
-        match &args.workload {
-            Some(workload) => path.with_query("workload", workload),
-            None => Ok(path),
-        }
-    };
-    let mut from = 0;
-    if let Some(tail) = args.tail {
-        // Nothing has the greatest number, so the response only tells where the log ends.
-        let end: Logs = read(&client.get(lines_from(u64::MAX, Duration::ZERO)?).await?)?;
-        from = end.next.saturating_sub(tail);
-    }
-    // With `--tail`, others before the first line are no surprise.
-    let mut expected = args.tail.is_none().then_some(from);
-    let mut closed = pin!(terminal::closed());
-    loop {
-        let path = lines_from(from, if args.follow { LONG_POLL } else { Duration::ZERO })?;
-        let response = tokio::select! {
-            response = client.get(path) => response?,
-            error = &mut closed => return Err(error.into()),
-        };
-        let Logs { lines, next, ended, workload } = read(&response)?;
-        let replica = workload.filter(|replica| args.workload.as_ref() != Some(replica));
-        if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
-            terminal::eprint_line(&format!(
-                "tombolo: this is the log of '{replica}', one of {replicas} replicas; --workload NAME shows another"
-            ));
-        }
-        if let Some((first, expected)) = lines.first().zip(expected).filter(|(first, expected)| first.seq > *expected) {
-            let missing = first.seq - expected;
-            terminal::eprint_line(&format!("tombolo: {missing} lines before this are gone: logs keep only the latest"));
-        }
-        if global.json() {
-            let lines = response.get("lines").and_then(Value::as_array).into_iter().flatten();
-            lines.map(Value::to_string).try_for_each(|line| terminal::print_line(&line))?;
-        } else {
-            lines.iter().try_for_each(|line| terminal::print_line(&line.text.cell()))?;
-        }
-        (from, expected) = (next, Some(next));
-        if ended || !args.follow && lines.is_empty() {
-            return Ok(());
-        }
-    }
 }
 
 /// Deletes an intent, and waits until its resources are released if `--wait` is set.

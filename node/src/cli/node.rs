@@ -19,6 +19,7 @@ use rear_proto::{
     flavour::Party,
     membership::{Role, Token},
 };
+use runtime::EngineError;
 use serde_json::json;
 
 use super::{Global, RoleArg, domain, drain::DrainArgs, exit::WrongUsage, paths, system, terminal};
@@ -104,6 +105,14 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     if is_only_runtime && args.runtime.contains(&RuntimeArg::Docker) && data.has_node()? {
         return add_containers(global, &data).await;
     }
+    if role == Some(Role::Supernode) && args.join.is_none() && data.has_node()? {
+        anyhow::bail!(
+            "{} already contains a node; nothing was changed: to make the first node of a domain its supernode, write \
+             `role = \"supernode\"` at the top of {}, and restart it",
+            data.path().display(),
+            data.config().display()
+        );
+    }
     let domain = match args.join {
         Some(token) => Domain::Join(token.parse::<Token>().map_err(|error| WrongUsage(error.to_string()))?),
         None => Domain::Found(args.domain.unwrap_or_else(|| init::DEFAULT_DOMAIN.to_owned())),
@@ -125,7 +134,8 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         runtimes.insert(RuntimeArg::Wasm);
     }
     let engine = runtime::check_engine().await;
-    if !is_chosen && engine.is_ok() && role != Some(Role::Catalogue) {
+    let wants_engine = !is_chosen && role != Some(Role::Catalogue);
+    if wants_engine && engine.is_ok() {
         runtimes.insert(RuntimeArg::Docker);
     }
     let in_cluster = runtimes.contains(&RuntimeArg::Kubernetes);
@@ -182,7 +192,13 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         }
         // The node would not start.
         Err(problem) if in_engine => terminal::eprint_line(&format!("before the node can start: {problem}")),
-        _ => {}
+        Err(problem @ (EngineError::Unusable { .. } | EngineError::Remote(_))) if wants_engine => {
+            let command = global.command("tombolo init --runtime docker");
+            terminal::eprint_line(&format!(
+                "note: this node runs no containers: {problem}. Then `{command}` adds them"
+            ));
+        }
+        Ok(_) | Err(_) => {}
     }
     if data.path() == std::path::Path::new(daemon::system::DATA) {
         return Ok(()); // `init --system` starts the service.

@@ -8,9 +8,9 @@ use std::{
 };
 
 use anyhow::{Context as _, ensure};
-use daemon::{data_dir::DataDir, system::DATA};
+use daemon::{api::schema::Check, data_dir::DataDir, system::DATA};
 
-use super::{Global, exit::AlreadyReported, terminal};
+use super::{Global, client::quoted, exit::AlreadyReported, terminal};
 
 /// The user of the service, which the package creates.
 const USER: &str = "tombolo";
@@ -105,12 +105,44 @@ pub(crate) fn use_folder(folder: &Path) -> anyhow::Result<()> {
     fs::write(&setting, folder_setting(folder)).context("cannot change the service")
 }
 
+/// Checks that the service of this user runs the node that its commands mean; `None` without such a service.
+pub(crate) fn check_folder(global: &Global) -> Option<Check> {
+    let has_service = has_systemd() && Path::new(USER_UNIT).exists();
+    let home = std::env::home_dir().filter(|_| has_service && global.has_default_dir() && !global.means_system())?;
+    Some(folder_check(&home, global.own_data_dir().path()))
+}
+
+fn folder_check(home: &Path, folder: &Path) -> Check {
+    const ID: &str = "service";
+    if serves_in(home, folder) {
+        return Check::ok(ID, "the service of this user runs this node");
+    }
+    let found = format!(
+        "commands use the node in {}, but the service of this user has another folder: it doesn't know the XDG_DATA_HOME of shells",
+        folder.display()
+    );
+    let setting = home.join(FOLDER_SETTING);
+    let change = if folder == home.join(USUAL_FOLDER) {
+        format!("remove {}", setting.display())
+    } else {
+        let lines: Vec<_> = folder_setting(folder).lines().map(quoted).collect();
+        let [parent, file] = [setting.parent().unwrap_or(home), &setting].map(|path| quoted(&path.to_string_lossy()));
+        format!("`mkdir -p {parent}; printf '%s\\n' {} >{file}`", lines.join(" "))
+    };
+    let remedy = format!("{change}; then `systemctl --user daemon-reload`, and restart the service");
+    Check::warning(ID, found, remedy)
+}
+
 /// Returns whether the service of this user runs the node of a folder.
 fn serves(folder: &Path) -> bool {
-    std::env::home_dir().is_some_and(|home| match fs::read_to_string(home.join(FOLDER_SETTING)) {
+    std::env::home_dir().is_some_and(|home| serves_in(&home, folder))
+}
+
+fn serves_in(home: &Path, folder: &Path) -> bool {
+    match fs::read_to_string(home.join(FOLDER_SETTING)) {
         Ok(setting) => setting == folder_setting(folder),
         Err(_) => folder == home.join(USUAL_FOLDER),
-    })
+    }
 }
 
 fn folder_setting(folder: &Path) -> String {
@@ -146,4 +178,23 @@ fn run(command: &mut Command) -> anyhow::Result<()> {
     let name = command.get_program().to_string_lossy().into_owned();
     let status = command.status().with_context(|| format!("cannot run {name}"))?;
     if status.success() { Ok(()) } else { Err(AlreadyReported.into()) }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use daemon::api::schema::Outcome;
+
+    use super::*;
+
+    #[test]
+    fn doctor_warns_of_a_service_with_another_folder() {
+        let home = tempfile::tempdir().unwrap();
+        let folders = [USUAL_FOLDER, "data/tombolo"].map(|folder| home.path().join(folder));
+        let results = || folders.each_ref().map(|folder| folder_check(home.path(), folder).result);
+        assert_eq!(results(), [Outcome::Ok, Outcome::Warning]);
+        let remedy = folder_check(home.path(), &folders[1]).remedy.unwrap();
+        assert!(Command::new("sh").args(["-c", remedy.split('`').nth(1).unwrap()]).status().unwrap().success());
+        assert_eq!(results(), [Outcome::Warning, Outcome::Ok]);
+    }
 }

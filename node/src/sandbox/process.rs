@@ -45,6 +45,8 @@ pub struct Node {
     id: String,
     /// The node's own file system, if it has one.
     disk: Option<PrivateDisk>,
+    /// The umask of its programs, if it is not that of this process.
+    umask: Option<u32>,
 }
 
 /// A running daemon.
@@ -90,6 +92,7 @@ impl Node {
             addresses: Vec::new(),
             id: String::new(),
             disk: None,
+            umask: None,
         }
     }
 
@@ -171,9 +174,17 @@ impl Node {
         ))
     }
 
+    /// Sets the umask of the daemon from its next start on, and of commands.
+    pub const fn use_umask(&mut self, umask: u32) {
+        self.umask = Some(umask);
+    }
+
     /// Returns the program with this node's data directory, ready for the arguments of a command.
     pub fn program(&self) -> Command {
-        let enter = self.disk.as_ref().map_or(&[][..], PrivateDisk::command_prefix);
+        let mut enter = self.disk.as_ref().map_or(&[][..], PrivateDisk::command_prefix).to_vec();
+        if let Some(umask) = self.umask {
+            enter.extend(["sh", "-c", &format!("umask {umask:o}; exec \"$@\""), "sh"].map(Into::into));
+        }
         let mut command = match enter.split_first() {
             Some((first, words)) => {
                 let mut command = Command::new(first);

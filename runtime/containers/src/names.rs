@@ -160,6 +160,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("hosts");
         change(&path, b"a longer content").unwrap();
+        // The mode that the umask of the system's service leaves.
+        fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
         let mut mounted = File::open(&path).unwrap();
         change(&path, b"a name").unwrap();
         let mut seen = String::new();

@@ -9,7 +9,10 @@ use std::{
 
 use daemon::{clock::Stopwatch, config::Config, data_dir::DataDir, measure, open_files};
 
-use super::{super::Global, Check, engine};
+use super::{
+    super::{Global, system},
+    Check, engine,
+};
 
 /// Time for storing a small file from which on a disk is slow: each contract waits for it several times.
 const SLOW: Duration = Duration::from_millis(100);
@@ -31,6 +34,7 @@ pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
     if !has_node {
         return (checks, None);
     }
+    checks.extend(system::check_folder(global));
     let config = match Config::read(&data.used_config()) {
         Ok(config) => config,
         Err(error) => {

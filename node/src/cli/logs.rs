@@ -1,0 +1,229 @@
+//! `tombolo logs`: prints the log of a replica, and follows it over restarts and moves.
+//!
+//! Lines have numbers from 0. A log has begun again if it ends before the next line that this command expects.
+
+use std::{pin::pin, time::Duration};
+
+use clap::Args;
+use daemon::{
+    api::schema::{ApiError, Intent, Logs},
+    clock::Stopwatch,
+};
+use serde_json::Value;
+
+use super::{
+    Global, api_path::ApiPath, cells::Cell, complete, intents::path, patient::PatientClient, response::read, terminal,
+};
+
+/// Maximum time for which the daemon delays a response to wait for a line.
+const LONG_POLL: Duration = Duration::from_secs(5);
+/// Pause before the next request while the replica doesn't run.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Args)]
+pub(crate) struct LogsArgs {
+    /// The intent's id, its start, or the intent's name
+    #[arg(add = complete::intents())]
+    id: String,
+    /// The replica whose log to print, if there are several
+    #[arg(long)]
+    workload: Option<String>,
+    /// Keep printing new lines until the workload ends
+    #[arg(short, long)]
+    follow: bool,
+    /// Begin with the last lines, this number of them
+    #[arg(long, value_name = "LINES")]
+    tail: Option<u64>,
+}
+
+/// Prints a workload's log. With `--follow`, runs until the workload ends, which counts as success.
+pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()> {
+    let mut client = PatientClient::find(global)?;
+    let intent: Intent = read(&client.get(path(&args.id)?).await?)?;
+    let replicas = intent.workloads.len();
+    let mut has_noted = global.json() || replicas < 2;
+    let mut source = Source { client, args, intent, has_answered: false };
+    let mut position = Position::default();
+    if let Some(tail) = args.tail {
+        // Nothing has the greatest number, so the response only tells where the log ends.
+        let Some(end) = source.lines(u64::MAX, Duration::ZERO).await? else { return Ok(()) };
+        position = Position::tail(&read(&end)?, tail);
+    }
+    let mut closed = pin!(terminal::closed());
+    loop {
+        let response = tokio::select! {
+            response = source.lines(position.next, if args.follow { LONG_POLL } else { Duration::ZERO }) => response?,
+            error = &mut closed => return Err(error.into()),
+        };
+        let Some(response) = response else { return Ok(()) };
+        let log: Logs = read(&response)?;
+        let replica = log.workload.as_ref().filter(|replica| args.workload.as_ref() != Some(replica));
+        if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
+            note(&format!("this is the log of '{replica}', one of {replicas} replicas; --workload NAME shows another"));
+        }
+        match position.advance(&log) {
+            Progress::BegunAgain => {
+                let replica = log.workload.cell();
+                note(&format!("the workload has restarted or moved: the log of '{replica}' follows from its start"));
+                continue;
+            }
+            Progress::Missing(1) => note("1 line before this is gone: logs keep only the latest"),
+            Progress::Missing(count) => note(&format!("{count} lines before this are gone: logs keep only the latest")),
+            Progress::Whole => {}
+        }
+        if global.json() {
+            let lines = response.get("lines").and_then(Value::as_array).into_iter().flatten();
+            lines.map(Value::to_string).try_for_each(|line| terminal::print_line(&line))?;
+        } else {
+            log.lines.iter().try_for_each(|line| terminal::print_line(&line.text.cell()))?;
+        }
+        if log.ended || !args.follow && log.lines.is_empty() {
+            return Ok(());
+        }
+    }
+}
+
+fn note(text: &str) {
+    terminal::eprint_line(&format!("tombolo: {text}"));
+}
+
+/// Requests the lines of a log.
+struct Source<'a> {
+    client: PatientClient<'a>,
+    args: &'a LogsArgs,
+    /// The intent before the latest request.
+    intent: Intent,
+    has_answered: bool,
+}
+
+impl Source<'_> {
+    /// Returns the lines from a number on. With `--follow`, waits while the replica has no place or its provider is away, and
+    /// returns `None` if the intent ends without a log.
+    async fn lines(&mut self, from: u64, wait: Duration) -> anyhow::Result<Option<Value>> {
+        let mut is_waiting = false;
+        loop {
+            let (request, watch) = (self.request(from, wait)?, Stopwatch::start());
+            let error = match self.client.get(request).await {
+                Ok(response) => {
+                    self.has_answered = true;
+                    // A provider that has not started the workload yet responds at once.
+                    if !wait.is_zero() && response["next"] == from && response["ended"] != true {
+                        tokio::time::sleep(RETRY_PAUSE.saturating_sub(watch.elapsed())).await;
+                    }
+                    return Ok(Some(response));
+                }
+                Err(error) => error,
+            };
+            // Waiting gives no token more rights.
+            let refusal = error.downcast_ref::<ApiError>().filter(|refusal| !matches!(refusal.status, 401 | 403));
+            if refusal.is_none() || !self.args.follow {
+                return Err(error);
+            }
+            if !self.expects_lines() {
+                return if self.has_answered { Ok(None) } else { Err(error) };
+            }
+            self.intent = read(&self.client.get(path(&self.intent.id.to_string())?).await?)?;
+            if self.expects_lines() && !std::mem::replace(&mut is_waiting, true) {
+                note("the replica has no place, or its provider doesn't answer: waiting for it");
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn request(&self, from: u64, wait: Duration) -> Result<ApiPath, ApiError> {
+        let path = path(&self.intent.id.to_string())?.push("logs").with_query("from", &from.to_string())?;
+        let path = path.with_query("waitMs", &wait.as_millis().to_string())?;
+        match &self.args.workload {
+            Some(workload) => path.with_query("workload", workload),
+            None => Ok(path),
+        }
+    }
+
+    /// Returns whether the intent is live, and has the chosen replica or workload.
+    fn expects_lines(&self) -> bool {
+        let is_chosen = |replica: &str| {
+            let workload = replica.rsplit_once('-').filter(|(_, number)| number.parse::<u16>().is_ok());
+            self.args.workload.as_deref().is_none_or(|name| name == replica || workload.is_some_and(|it| it.0 == name))
+        };
+        !matches!(&*self.intent.phase, "Succeeded" | "Failed" | "Deleted")
+            && self.intent.workloads.iter().any(|replica| is_chosen(&replica.name))
+    }
+}
+
+/// The place in a log up to which lines were printed.
+#[derive(Default)]
+struct Position {
+    next: u64,
+    replica: Option<String>,
+}
+
+/// How a response continues the lines before it.
+#[derive(Debug, PartialEq, Eq)]
+enum Progress {
+    Whole,
+    /// The log has dropped this number of lines before them.
+    Missing(u64),
+    /// It belongs to another log, which is to be read from its start.
+    BegunAgain,
+}
+
+impl Position {
+    /// Returns the place before the last lines.
+    fn tail(end: &Logs, lines: u64) -> Self {
+        // A log without any line repeats the number of the request.
+        let next = if end.next == u64::MAX { 0 } else { end.next.saturating_sub(lines) };
+        Self { next, replica: end.workload.clone() }
+    }
+
+    fn advance(&mut self, log: &Logs) -> Progress {
+        let is_other = self.replica.as_ref().zip(log.workload.as_ref()).is_some_and(|(before, now)| before != now);
+        self.replica.clone_from(&log.workload);
+        if is_other || log.next < self.next {
+            self.next = 0;
+            return Progress::BegunAgain;
+        }
+        let first = log.lines.first().map_or(log.next, |line| line.seq);
+        match first.saturating_sub(std::mem::replace(&mut self.next, log.next)) {
+            0 => Progress::Whole,
+            missing => Progress::Missing(missing),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use daemon::api::schema::LogLine;
+
+    use super::*;
+
+    fn log(replica: &str, numbers: Range<u64>) -> Logs {
+        let line = |seq| LogLine { seq, stream: "stdout".into(), text: String::new() };
+        Logs { next: numbers.end, lines: numbers.map(line).collect(), ended: false, workload: Some(replica.to_owned()) }
+    }
+
+    #[test]
+    fn dropped_lines_are_counted() {
+        let mut position = Position::default();
+        let progress = [3..5, 5..5, 5..7, 17..18].map(|numbers| position.advance(&log("web", numbers)));
+        assert_eq!(progress, [Progress::Missing(3), Progress::Whole, Progress::Whole, Progress::Missing(10)]);
+    }
+
+    #[test]
+    fn a_shorter_log_and_that_of_another_replica_are_read_from_their_start() {
+        for other in [log("web-0", 2..2), log("web-1", 5..9)] {
+            let mut position = Position::default();
+            position.advance(&log("web-0", 0..5));
+            assert_eq!((position.advance(&other), position.next), (Progress::BegunAgain, 0));
+        }
+    }
+
+    #[test]
+    fn a_tail_misses_only_lines_that_belong_to_it() {
+        let end = log("web", 100..100);
+        assert_eq!(Position::tail(&end, 10).advance(&log("web", 90..100)), Progress::Whole);
+        assert_eq!(Position::tail(&end, 30).advance(&log("web", 90..100)), Progress::Missing(20));
+        assert_eq!(Position::tail(&log("web", u64::MAX..u64::MAX), 10).next, 0);
+    }
+}

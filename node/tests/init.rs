@@ -1,0 +1,56 @@
+//! `init` with container engines, and on a node that exists.
+
+use std::fs;
+
+use crate::containers::create_image;
+use crate::support::{self, refused};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_names_an_engine_that_it_cannot_use() {
+    let sandbox = support::sandbox();
+    // Nobody listens behind a plain file.
+    let socket = sandbox.path().join("docker.sock");
+    fs::write(&socket, "").unwrap();
+    let mut init = sandbox.node("node").program();
+    let output = init
+        .args(["init", "--no-offer"])
+        .env("DOCKER_HOST", format!("unix://{}", socket.display()))
+        .output()
+        .await
+        .unwrap();
+    let notes = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{notes}");
+    for part in ["runs no containers", socket.to_str().unwrap(), "init --runtime docker"] {
+        assert!(notes.contains(part), "{notes}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn init_names_the_setting_that_makes_a_node_a_supernode() {
+    let sandbox = support::sandbox();
+    let node = sandbox.node("node");
+    node.expect(&["init", "--no-offer", "--runtime", "wasm"]).await.unwrap();
+    let again = node.command(&["init", "--role", "supernode"]).await.unwrap();
+    refused(&again, 1, &["nothing was changed", "role = \"supernode\"", "config.toml"]);
+    assert!(!again.stderr.contains("remove"), "{again:?}");
+}
+
+/// Without Docker and a static busybox, this test only says so.
+#[tokio::test(flavor = "multi_thread")]
+async fn init_adds_containers_to_a_node_that_exists() {
+    if !create_image() {
+        return;
+    }
+    let sandbox = support::sandbox();
+    let mut node = sandbox.node("node");
+    node.expect(&["init", "--runtime", "wasm"]).await.unwrap();
+    for answer in ["from its next start on", "runs containers already"] {
+        let printed = node.expect(&["init", "--runtime", "docker"]).await.unwrap();
+        assert!(printed.contains(answer), "{printed}");
+    }
+    node.use_loopback().unwrap();
+    node.start().await.unwrap();
+    let offer = support::flavour(&node).await;
+    assert!(offer.to_string().contains("\"oci\""), "{offer:#}");
+    node.stop().await.unwrap();
+}

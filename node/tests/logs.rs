@@ -1,0 +1,93 @@
+//! `logs`: its tail, lines that are gone, and following over restarts.
+
+use std::{process::Stdio, time::Duration};
+
+use crate::support::{self, FAST, Pair, lasting, offer, page, refused, running, submit, text};
+use serde_json::Value;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, BufReader, Lines};
+
+/// Returns the next line that contains a text.
+async fn line_with(lines: &mut Lines<impl AsyncBufRead + Unpin>, part: &str) -> String {
+    let find = async {
+        loop {
+            let line = lines.next_line().await.unwrap().unwrap_or_else(|| panic!("it has ended before '{part}'"));
+            if line.contains(part) {
+                return line;
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), find).await.unwrap_or_else(|_| panic!("no line with '{part}'"))
+}
+
+/// Opens a path of the page, which logs one line for it.
+async fn visit(intent: &Value, path: &str) {
+    let url = format!("{}{path}", text(&intent["workloads"][0]["endpoints"][0], "url"));
+    while !reqwest::get(&url).await.is_ok_and(|response| response.status().is_success()) {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_lines_are_counted_unless_they_are_before_the_tail() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("node", "alpha", &format!("{FAST}{}", offer("2", "512Mi", 4))).await.unwrap();
+    let id = submit(&node, &page(&sandbox, "page")).await;
+    let intent = running(&node, &id).await;
+    // More than the MiB that a log keeps.
+    for number in 0..300 {
+        visit(&intent, &format!("{number:04000}")).await;
+    }
+    node.until(&format!("/v1/intents/{id}/logs?from=299"), |log| log["next"] == 300).await.unwrap();
+    let all = node.command(&["logs", &id]).await.unwrap();
+    let lines: Vec<_> = all.stdout.lines().collect();
+    assert!(all.stderr.contains(&format!(" {} lines before this are gone", 300 - lines.len())), "{}", all.stderr);
+    let tail = node.command(&["logs", &id, "--tail", "2"]).await.unwrap();
+    assert_eq!((tail.stdout.lines().collect::<Vec<_>>(), &*tail.stderr), (lines[lines.len() - 2..].to_vec(), ""));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_followed_log_goes_on_over_restarts_of_both_daemons() {
+    let mut pair = Pair::new(&offer("4", "4Gi", 8), &lasting(FAST, "1h")).await;
+    let id = submit(&pair.consumer, &page(&pair.sandbox, "page")).await;
+    let intent = running(&pair.consumer, &id).await;
+    let mut command = pair.consumer.program();
+    let mut following =
+        command.args(["logs", "page", "-f"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(following.stdout.take().unwrap()).lines();
+    let mut notes = BufReader::new(following.stderr.take().unwrap()).lines();
+    for path in ["one", "two", "three"] {
+        visit(&intent, path).await;
+        assert_eq!(line_with(&mut lines, "served").await, format!("served /{path}"));
+    }
+
+    pair.consumer.stop().await.unwrap();
+    line_with(&mut notes, "the daemon doesn't answer").await;
+    pair.consumer.start().await.unwrap();
+    visit(&running(&pair.consumer, &id).await, "four").await;
+    line_with(&mut lines, "served /four").await;
+
+    // A component starts again with its provider, and so does its log.
+    pair.provider.kill().await.unwrap();
+    pair.provider.start().await.unwrap();
+    visit(&running(&pair.consumer, &id).await, "five").await;
+    line_with(&mut notes, "follows from its start").await;
+    line_with(&mut lines, "served /five").await;
+
+    pair.consumer.expect(&["delete", &id]).await.unwrap();
+    assert!(following.wait().await.unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_followed_log_waits_for_the_place_of_its_replica() {
+    let pair = Pair::new(&offer("500m", "4Gi", 8), FAST).await;
+    let first = submit(&pair.consumer, &page(&pair.sandbox, "first")).await;
+    running(&pair.consumer, &first).await;
+    let id = submit(&pair.consumer, &page(&pair.sandbox, "second")).await;
+    refused(&pair.consumer.command(&["logs", &id, "-f", "--workload", "other"]).await.unwrap(), 1, &["'other'"]);
+    let mut command = pair.consumer.program();
+    let mut following =
+        command.args(["logs", &id, "-f"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut notes = BufReader::new(following.stderr.take().unwrap()).lines();
+    line_with(&mut notes, "waiting for it").await;
+    pair.consumer.expect(&["delete", &first, "--wait"]).await.unwrap();
+    visit(&running(&pair.consumer, &id).await, "").await;
+    line_with(&mut BufReader::new(following.stdout.take().unwrap()).lines(), "served /").await;
+}
