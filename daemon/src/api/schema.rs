@@ -62,6 +62,7 @@ pub use deals::{Deal, DrainBody, ReleaseBody};
 pub use discover::{Candidate, DiscoverBody, Discovered, ExcludedOffer, ReportedOffer};
 pub use doctor::{Check, Checkup, Outcome};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer};
+pub use federation::WarningKind;
 pub use federations::{
     CreateFederationBody, Federation, FederationDeleted, FederationMember, FormerMember, Proposal, ProposeBody,
     Proposed, SignedDecision, StatuteBody, VoteBody,
@@ -73,8 +74,8 @@ pub use intents::{
     SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use library::{
-    Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody, Revision, RevisionBody,
-    ShareItemBody,
+    CheckRevisionBody, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody,
+    Revision, RevisionBody, ShareItemBody,
 };
 pub use logs::{LogLine, Logs};
 pub use members::{InviteBody, Invited, Member, Removed};
