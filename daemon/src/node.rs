@@ -273,6 +273,10 @@ impl RunningNode {
             // Fails only when the node is shutting down.
             let _ = agent_handle.send_event(Event::Named(config.name.clone())).await;
             let addresses = net.addresses().await;
+            if config.announce && !addresses.is_empty() {
+                // An invitation right after the start needs them, and the transport's own event may come later.
+                let _ = agent_handle.send_event(Event::Addresses(addresses.clone())).await;
+            }
             tasks.spawn(WorkloadExecutor::listen(agent_handle.clone(), reports, stop.child_token()));
             tasks.spawn(net.clone().listen(events, tunnels.clone(), library.clone(), stop.child_token()));
             if let Some(library) = library.clone() {
