@@ -1,4 +1,4 @@
-# What people who work on Tombolo call daily; `just` alone lists it. Each line works without `just`, too.
+# Common commands; `just` alone lists them. Each line works without `just`, too.
 
 [private]
 default:
@@ -14,12 +14,12 @@ test *args:
 
 # The four stories, with real daemons
 demo *args:
-    cargo run --release -- demo {{ args }}
+    cargo run -- demo {{ args }}
 
 # The references of the commands and of the API in `docs`, from the program
 reference:
     TOMBOLO_WRITE_DOCS=1 cargo test --package tombolo --lib cli::reference
-    TOMBOLO_WRITE_DOCS=1 cargo test --package daemon --lib api::openapi::manual
+    TOMBOLO_WRITE_DOCS=1 cargo test --package daemon-api --lib openapi::manual
 
 # The manual as a website with a search, in target/manual-site (wants mdbook)
 manual:
@@ -51,8 +51,8 @@ dashboard:
 
 # Joins the two libraries of the dashboard in one file, after a change of their versions (wants Node.js)
 ui-vendor:
-    npm install --prefix daemon/ui/vendor
-    cd daemon/ui/vendor && npx esbuild entry.js --bundle --format=esm --minify --legal-comments=none --outfile=preact.js \
+    npm install --prefix daemon/api/ui/vendor
+    cd daemon/api/ui/vendor && npx esbuild entry.js --bundle --format=esm --minify --legal-comments=none --outfile=preact.js \
         "--banner:js=/* Preact (MIT) and htm (Apache-2.0): see LICENSES */"
 
 # The benchmarks, with their aims; `just bench lookup tunnel` runs some of them

@@ -1,7 +1,7 @@
 // Two operators share a zone and run a workload on it, with the mouse: sections 2 to 6 of docs/operators.md in a real browser, with real
 // daemons. Also: no message in the console, no request to another host, no barrier that axe knows, and markup of strangers stays text.
 //
-// Usage: node test.mjs PROGRAM; SCREENSHOTS=FOLDER keeps pictures of all pages; UI=daemon/ui tests changes without a build.
+// Usage: node test.mjs PROGRAM; SCREENSHOTS=FOLDER keeps pictures of all pages; UI=daemon/api/ui tests changes without a build.
 
 import assert from "node:assert/strict";
 import { act, end, go, inspect, open, problems, run, start, until } from "./browser.mjs";

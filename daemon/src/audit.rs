@@ -8,8 +8,6 @@ use ledger::{Frames, verify};
 use rear_proto::{Row, Table};
 use serde::Serialize;
 
-use crate::node;
-
 /// The result of an audit.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -69,7 +67,7 @@ pub fn audit(path: &Path, against: Option<&Path>) -> anyhow::Result<Report> {
 
 fn copy(rows: &[Row]) -> LedgerCopy<'_> {
     let mut starts = rows.iter().rev().filter(|row| row.table == Table::Starts);
-    let until = starts.find_map(|row| node::last_reported(row.value.as_deref()?));
+    let until = starts.find_map(|row| daemon_host::run::last_reported(row.value.as_deref()?));
     LedgerCopy { owner: federation::owner(rows), rows, until }
 }
 

@@ -13,15 +13,12 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use blob_store::BLOBS;
+use daemon_files::data_dir::{DataDir, exists};
 use kernel::NodeId;
 use ledger::{LEDGER, Report, store::TABLES, verify};
 use serde::Serialize;
 
-use crate::{
-    audit,
-    data_dir::{DataDir, exists},
-    init,
-};
+use crate::{audit, init};
 
 /// How often to copy the ledger again when the copy fails verification: during the copy, the daemon may have truncated
 /// a failed write, or replaced the ledger by a compacted one.

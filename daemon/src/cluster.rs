@@ -12,6 +12,8 @@ mod placeholders;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use daemon_files::config::{self, Config};
+use daemon_host::host::AgentHandle;
 use kernel::NodeId;
 use rear::offer::Offer;
 use runtime::{ClusterError, Isolated, Kubernetes};
@@ -19,11 +21,7 @@ use tokio::sync::{mpsc, watch};
 
 pub(crate) use self::offers::default_template;
 pub use self::placeholders::Places;
-use crate::{
-    config::{self, Config},
-    containers,
-    host::AgentHandle,
-};
+use crate::containers;
 
 /// Name of the offers of machines if the configuration has none.
 const NAME: &str = "cluster";

@@ -3,22 +3,20 @@
 use std::{sync::Arc, time::Duration};
 
 use anyhow::Context as _;
-use rear::offer::Offer;
-use rear_proto::{Signer, flavour::Kind, library};
+use daemon_files::{
+    config::{self, Config, ContainerEngine, add_runtimes},
+    data_dir::DataDir,
+};
+use daemon_host::clock::Clock;
+use rear_proto::{Signer, library};
 use runtime::{
     ClusterError, Containers, ContainersConfig, Driver, Drivers, Event, Kubernetes, KubernetesConfig, Library, Network,
     RelayConfig,
 };
 use tokio::sync::mpsc;
 
-use crate::{
-    clock::Clock,
-    config::{self, Config, ContainerEngine},
-    data_dir::DataDir,
-};
+pub use daemon_files::config::RUNTIME;
 
-/// The name of containers among the runtimes of nodes and offers.
-pub const RUNTIME: &str = "oci";
 /// The command with which this program connects a cluster's pods with a node elsewhere.
 const SERVE_RELAY: &str = "serve-relay";
 /// The command with which this program serves the sockets of a container.
@@ -44,15 +42,6 @@ pub(crate) fn announce_libraries(config: &mut Config, cluster: Option<&Kubernete
     };
     config.vfabric.runtimes.extend(words.iter().map(|word| (*word).to_owned()));
     config.offer.iter_mut().for_each(|offer| add_runtimes(offer, words));
-}
-
-/// Adds the uses of customers' libraries to an offer. Only containers have images.
-pub(crate) fn add_runtimes(offer: &mut Offer, words: &[&str]) {
-    let Kind::K8Slice(slice) = &mut offer.kind else { return };
-    let has = |word: &str| slice.runtimes.iter().any(|known| known == word);
-    let new = words.iter().filter(|word| !has(word) && (**word != library::IMAGES || has(RUNTIME)));
-    let new: Vec<_> = new.map(|word| (*word).to_owned()).collect();
-    slice.runtimes.extend(new);
 }
 
 /// Returns the driver for components alone, or with one for containers, if the configuration lists [`RUNTIME`]; also the

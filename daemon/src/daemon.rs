@@ -4,6 +4,25 @@ use std::{net::SocketAddr, path::Path, path::PathBuf, sync::Arc, time::Duration}
 
 use agent::invariants::Grants;
 use anyhow::Context as _;
+use daemon_api as api;
+use daemon_channels::{
+    bundles::Bundles,
+    expose::HostPorts,
+    net::{listening, warnings},
+    services::WorkloadNetwork,
+};
+use daemon_files::{config::Config, data_dir::DataDir, measure, system};
+use daemon_gateway as gateway;
+use daemon_host::{
+    clock::SystemClocks,
+    decode::DecodePool,
+    failpoint::Failpoint,
+    host::{AgentHandle, Observer},
+    run::NodeRun,
+};
+use daemon_library::{Library, WorkloadLibrary};
+use daemon_metrics::{Metrics, traces};
+use daemon_virtual_nodes as virtual_nodes;
 use futures::future::BoxFuture;
 use kernel::NodeId;
 use ledger::{
@@ -16,26 +35,10 @@ use runtime::{Cache, CacheLimits, Wasm};
 use tokio::{net::TcpListener, sync::mpsc};
 
 use crate::{
-    api,
-    bundles::Bundles,
-    clock::SystemClocks,
     cluster::{self, Provider, Seller},
-    config::Config,
     containers,
-    data_dir::DataDir,
-    decode::DecodePool,
-    expose::HostPorts,
-    failpoint::Failpoint,
-    gateway,
-    host::{AgentHandle, Observer},
-    library::{Library, WorkloadLibrary},
-    measure,
-    metrics::Metrics,
-    net::{listening, warnings},
-    node::{NodeRun, Platform, RunningNode, transport_config},
+    node::{Platform, RunningNode, transport_config},
     schedules,
-    services::WorkloadNetwork,
-    system, traces, virtual_nodes,
 };
 
 /// Reports from the driver that may wait for the agent.
@@ -176,7 +179,7 @@ impl Daemon {
                 body.tasks.spawn(body.stop().run_until_cancelled_owned(virtual_nodes));
             }
             body.tasks.spawn(body.stop().run_until_cancelled_owned(schedules::follow(agent_handle.clone())));
-            if let Some(collector) = traces::collector(&config.traces).map_err(anyhow::Error::msg)? {
+            if let Some(collector) = daemon_files::config::collector(&config.traces).map_err(anyhow::Error::msg)? {
                 let exporting = traces::export(collector, agent_handle.clone(), id.to_string());
                 body.tasks.spawn(body.stop().run_until_cancelled_owned(exporting));
             }
@@ -220,7 +223,7 @@ impl Daemon {
             let program = std::env::current_exe().unwrap_or_default();
             state.observe(api::Surroundings { metrics, net, data: data.path().to_owned(), program });
             for address in &config.metrics {
-                let listener = crate::net::listening::listen(*address).await;
+                let listener = daemon_http::listener::listen(*address).await;
                 let listener = listener.with_context(|| format!("cannot listen on {address} for metrics"))?;
                 body.tasks.spawn(api::serve_metrics(listener, state.clone(), body.stop()));
             }

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use agent::Output;
+use daemon_channels::{
+    accounts::{Accounts, SoldServices},
+    expose::Expose,
+    net::Net,
+    tunnel::Tunnels,
+};
+use daemon_host::host::Executor;
 use rear_proto::workload::Image;
 use vfabric::messages::RuntimeCommand;
 
-use crate::{
-    accounts::{Accounts, SoldServices},
-    expose::Expose,
-    host::Executor,
-    net::Net,
-    tunnel::Tunnels,
-    workloads::WorkloadExecutor,
-};
+use crate::workloads::WorkloadExecutor;
 
 /// All executors of a node.
 pub(crate) struct Executors {

@@ -10,6 +10,13 @@
 use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, bail};
+use daemon_channels::net::{self, listening};
+use daemon_files::{
+    config::{Config, ContainerEngine, RUNTIME, runs_containers, with_containers},
+    data_dir::DataDir,
+    measure,
+};
+use daemon_host::clock;
 use federation::genesis;
 use futures::future::BoxFuture;
 use kernel::{DomainKey, NodeId, Resources, Span};
@@ -22,18 +29,9 @@ use rear_proto::{
 };
 use zeroize::Zeroizing;
 
-use crate::{
-    clock, cluster,
-    config::{Config, ContainerEngine, runs_containers, with_containers},
-    containers::RUNTIME,
-    daemon::ledger_options,
-    data_dir::DataDir,
-    measure,
-    net::{self, listening},
-};
+use crate::{cluster, daemon::ledger_options};
+pub use daemon_files::config::DEFAULT_DOMAIN;
 
-/// The name of a domain whose founder chooses none.
-pub const DEFAULT_DOMAIN: &str = "home";
 /// How long an issuer has to answer a join request.
 const JOIN_DEADLINE: Span = Span::secs(15);
 /// Free disk space to require before the token is used: the longest response of an issuer, and the ledger's overhead.

@@ -3,14 +3,14 @@
 //! The tables and the gateway's certificate are recreated where they are opened.
 
 use anyhow::{Context as _, ensure};
+use daemon_files::{
+    config::Config,
+    data_dir::{DataDir, exists},
+};
 use ledger::{DirLock, LEDGER, Ledger, row::Tables};
 use rear_proto::{Row, Table};
 
-use crate::{
-    config::Config,
-    daemon::patient_options,
-    data_dir::{DataDir, exists},
-};
+use crate::daemon::patient_options;
 
 /// Recreates the token of the local API, and the configuration if `with_config` is set.
 ///

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use agent::{Command, Managers, Watch};
+use daemon_host::host::AgentHandle;
 use kernel::{IntentId, Key, Time};
 use orchestrator::{
     Phase,
@@ -13,8 +14,6 @@ use orchestrator::{
 };
 use rear_proto::{Code, Refusal};
 use tokio::sync::broadcast::error::RecvError;
-
-use crate::host::AgentHandle;
 
 /// The longest pause between two looks: the clock of the machine may be set.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);

@@ -9,6 +9,8 @@ use std::{
 };
 
 use agent::{Event, Managers};
+use daemon_channels::bundles::Bundles;
+use daemon_host::host::AgentHandle;
 use futures::{
     FutureExt as _,
     future::{BoxFuture, Shared},
@@ -25,7 +27,7 @@ use vfabric::messages::{Instance, RuntimeEvent};
 
 pub use self::pod::Policy;
 use self::pod::{NODE_VARIABLE, limits, permitted_hosts};
-use crate::{bundles::Bundles, cluster::Places, host::AgentHandle};
+use crate::cluster::Places;
 
 /// Pause between two searches for workloads of earlier runs whose allocation has ended.
 const CLEAN_INTERVAL: Duration = Duration::from_secs(30);
@@ -87,7 +89,7 @@ impl WorkloadExecutor {
                 event = events.recv() => event,
             };
             let Some(runtime::Event { id, status }) = event else { return };
-            let Some(instance) = instance_of(&id) else { continue };
+            let Some(instance) = Instance::parse(&id) else { continue };
             if agent.send_event(Event::Runtime(RuntimeEvent::Status { instance, status })).await.is_err() {
                 return;
             }
@@ -280,7 +282,7 @@ async fn remove_leftovers(driver: &dyn Driver, agent: &AgentHandle) {
         live.map(|it| it.id).chain(stored).collect::<BTreeSet<_>>()
     };
     if let Ok(live) = agent.read(query).await {
-        driver.remove_leftovers(&move |id| instance_of(id).is_none_or(|it| !live.contains(&it.allocation))).await;
+        driver.remove_leftovers(&move |id| Instance::parse(id).is_none_or(|it| !live.contains(&it.allocation))).await;
     }
 }
 
@@ -292,12 +294,6 @@ async fn start_pod(driver: &dyn Driver, mut pod: PodSpec, bundles: &Bundles) -> 
         pod.bundle = Some(Arc::new(bundle));
     }
     driver.start_pod(pod).await
-}
-
-/// Parses an instance's name, as [`Instance`] prints it.
-pub(crate) fn instance_of(id: &str) -> Option<Instance> {
-    let (allocation, workload) = id.split_once('/')?;
-    Some(Instance { allocation: allocation.parse().ok()?, workload: workload.to_owned() })
 }
 
 fn line_of(line: runtime::LogLine) -> LogLine {

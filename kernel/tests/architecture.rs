@@ -16,14 +16,14 @@ use kernel::planted::{self, Bug};
 const MAY_USE: &[(&str, &[&str])] = &[
     ("kernel", &[]),
     ("rear-proto", &["kernel"]),
-    ("orchestrator", WORDS),
-    ("rear", WORDS),
-    ("discovery", WORDS),
-    ("contract", WORDS),
-    ("network", WORDS),
-    ("vfabric", WORDS),
-    ("federation", WORDS),
-    ("library", WORDS),
+    ("orchestrator", TYPES),
+    ("rear", TYPES),
+    ("discovery", TYPES),
+    ("contract", TYPES),
+    ("network", TYPES),
+    ("vfabric", TYPES),
+    ("federation", TYPES),
+    ("library", TYPES),
     ("manifests", &["kernel", "rear-proto", "orchestrator"]),
     ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "kubernetes"]),
     (
@@ -112,11 +112,26 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("fuzz", &["kernel", "rear-proto", "orchestrator", "manifests", "ledger", "blob-store", "transport"]),
 ];
 
-/// The only crate whose name differs from its folder's; it has the program's name.
+/// The parts of the daemon, each with the other parts that it uses directly. Besides these, they may use the same crates as `daemon`.
+const DAEMON_PARTS: &[(&str, &[&str])] = &[
+    ("schema", &[]),
+    ("files", &[]),
+    ("host", &[]),
+    ("views", &["schema"]),
+    ("http", &["schema", "files", "host", "views"]),
+    ("library", &["schema", "files", "host", "views", "http"]),
+    ("gateway", &["files", "host", "http", "library"]),
+    ("channels", &["schema", "files", "host", "views", "library"]),
+    ("virtual-nodes", &["schema", "files", "host", "views", "library", "channels"]),
+    ("metrics", &["schema", "host", "views", "channels", "virtual-nodes"]),
+    ("api", &["schema", "files", "host", "views", "http", "library", "channels", "virtual-nodes", "metrics"]),
+];
+
+/// The only other crate whose name differs from its folder's; it has the program's name.
 const PROGRAM: (&str, &str) = ("tombolo", "node");
 
 /// The crates that all deciders may use.
-const WORDS: &[&str] = &["kernel", "rear-proto"];
+const TYPES: &[&str] = &["kernel", "rear-proto"];
 
 /// The crates that decide, and those with the types for it. None of their dependencies may have an async runtime,
 /// network, disk or clock.
@@ -136,7 +151,7 @@ const PURE: &[&str] = &[
 ];
 
 /// The crates that do I/O.
-const DOERS: &[&str] = &[
+const IO_CRATES: &[&str] = &[
     "transport",
     "driver",
     "wasm",
@@ -160,8 +175,8 @@ const NAMED_BY: &[(&str, &[&str])] = &[
     ("bincode", &["rear-proto"]),
     ("wasmtime*", &["wasm"]),
     ("bollard*", &["containers"]),
-    ("tokio*", DOERS),
-    ("futures*", DOERS),
+    ("tokio*", IO_CRATES),
+    ("futures*", IO_CRATES),
     ("kube", &["kubernetes", "virtual-node"]),
     ("axum", &["daemon"]),
     ("reqwest", &["tombolo"]),
@@ -183,19 +198,19 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
     (
         "Instant::now",
         &[
-            "daemon/src/clock.rs",
+            "daemon/host/src/clock.rs",
             "runtime/driver/src/clock.rs",
             "simulations/src/search/stopwatch.rs",
             "benchmarks/",
             "transport/src/bare.rs",
             // These two read virtual time.
-            "stack/src/clock.rs",
-            "stack/shims/",
+            "simulations/stack/src/clock.rs",
+            "simulations/stack/shims/",
             // The simulated clock of its tests.
             "virtual-node/src/tests/cluster.rs",
         ],
     ),
-    ("SystemTime::now", &["daemon/src/clock.rs"]),
+    ("SystemTime::now", &["daemon/host/src/clock.rs"]),
     // Signatures that prove nothing. Code that uses them has to name the module in one of these ways.
     ("cheap::", NAME_CHEAP),
     ("::cheap", NAME_CHEAP),
@@ -246,6 +261,11 @@ fn metadata() -> Metadata {
     MetadataCommand::new().manifest_path(manifest).other_options(options).exec().unwrap()
 }
 
+/// Returns the name of a crate, or `daemon` for a part of it.
+fn whole(name: &str) -> &str {
+    if name.starts_with("daemon-") { "daemon" } else { name }
+}
+
 fn matches(pattern: &str, name: &str) -> bool {
     pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start))
 }
@@ -254,18 +274,23 @@ fn matches(pattern: &str, name: &str) -> bool {
 fn each_crate_uses_only_those_of_ours_that_it_may() {
     let metadata = metadata();
     let table: BTreeMap<_, _> = MAY_USE.iter().copied().collect();
+    let parts: BTreeMap<_, _> = DAEMON_PARTS.iter().copied().collect();
     let ours: BTreeSet<_> = metadata.workspace_packages().iter().map(|package| package.name.to_string()).collect();
-    let known: BTreeSet<_> = table.keys().map(|name| (*name).to_owned()).collect();
-    assert_eq!(ours, known, "MAY_USE lists each crate of the workspace");
+    let known = table.keys().map(|name| (*name).to_owned()).chain(parts.keys().map(|part| format!("daemon-{part}")));
+    assert_eq!(ours, known.collect(), "MAY_USE or DAEMON_PARTS lists each crate of the workspace");
     for package in metadata.workspace_packages() {
-        let allowed = table[package.name.as_str()];
+        let part = package.name.strip_prefix("daemon-");
         for dependency in package.dependencies.iter().filter(|dependency| ours.contains(&dependency.name)) {
             let (user, used) = (&package.name, &dependency.name);
-            assert!(allowed.contains(&used.as_str()), "{user} must not use {used}");
+            let is_allowed = match used.strip_prefix("daemon-") {
+                Some(used) => part.map_or(user.as_str() == "daemon", |part| parts[part].contains(&used)),
+                None => table[whole(user)].contains(&used.as_str()),
+            };
+            assert!(is_allowed, "{user} must not use {used}");
         }
         let folder = package.manifest_path.parent().and_then(|path| path.file_name());
         let (program, programs_folder) = PROGRAM;
-        let expected = if package.name.as_str() == program { programs_folder } else { package.name.as_str() };
+        let expected = if package.name.as_str() == program { programs_folder } else { part.unwrap_or(&package.name) };
         assert_eq!(folder, Some(expected), "a crate's folder has the crate's name");
     }
 }
@@ -276,7 +301,7 @@ fn outside_crates_are_named_only_by_those_that_may() {
         for dependency in &package.dependencies {
             for (pattern, by) in NAMED_BY.iter().filter(|(pattern, _)| matches(pattern, &dependency.name)) {
                 let name = &package.name;
-                assert!(by.contains(&name.as_str()), "{name} must not depend on {} ({pattern})", dependency.name);
+                assert!(by.contains(&whole(name)), "{name} must not depend on {} ({pattern})", dependency.name);
             }
         }
     }

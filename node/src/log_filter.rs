@@ -11,6 +11,10 @@ const NAMES: [(&str, &[&str]); 5] = [
     ("runtime", &["runtime", "driver", "wasm_driver", "containers", "kubernetes"]),
 ];
 
+/// The crates `daemon-…`. A filter for `daemon` matches them by the start of their names; one for its modules doesn't.
+const DAEMON_PARTS: [&str; 9] =
+    ["api", "channels", "files", "gateway", "host", "http", "library", "metrics", "virtual_nodes"];
+
 /// Returns the user's filter if it is valid. Otherwise returns one that shows `level` for our own crates, and warnings
 /// of others.
 pub fn log_filter(directives: Option<&str>, level: &str) -> EnvFilter {
@@ -33,7 +37,19 @@ fn expand(filter: &str) -> String {
         });
         named.unwrap_or_else(|| vec![directive.to_owned()])
     });
-    expanded.collect::<Vec<_>>().join(",")
+    expanded.flat_map(in_parts).collect::<Vec<_>>().join(",")
+}
+
+/// Adds directives for the parts of the daemon to one for its modules: `daemon::net` is in a part, and `daemon::api` is one.
+fn in_parts(directive: String) -> Vec<String> {
+    let rest = directive.strip_prefix("daemon::").map(str::to_owned);
+    let parts = rest.into_iter().flat_map(|rest| {
+        DAEMON_PARTS.map(|part| match rest.strip_prefix(part).filter(|_| part != "host") {
+            Some(inside) => format!("daemon_{part}{inside}"),
+            None => format!("daemon_{part}::{rest}"),
+        })
+    });
+    std::iter::once(directive).chain(parts).collect()
 }
 
 #[cfg(test)]
@@ -43,10 +59,6 @@ mod tests {
     #[test]
     fn a_name_stands_for_each_of_its_crates() {
         assert_eq!(expand("node=debug"), "tombolo=debug,daemon=debug,ledger=debug");
-        assert_eq!(
-            expand("warn,node::net=trace,transport=info"),
-            "warn,tombolo::net=trace,daemon::net=trace,ledger::net=trace,transport=info"
-        );
         assert_eq!(expand("node[ask]=info"), "tombolo[ask]=info,daemon[ask]=info,ledger[ask]=info");
         assert_eq!(expand("node"), "tombolo,daemon,ledger");
         assert_eq!(
@@ -57,8 +69,17 @@ mod tests {
     }
 
     #[test]
+    fn modules_of_the_daemon_are_found_in_its_parts() {
+        let has = |filter, directive| expand(filter).split(',').any(|it| it == directive);
+        assert!(has("warn,node::net=trace", "daemon_channels::net=trace"));
+        assert!(has("node::net=trace", "tombolo::net=trace"));
+        assert!(has("daemon::api::events=debug", "daemon_api::events=debug"));
+        assert!(has("daemon::host=debug", "daemon_host::host=debug"));
+    }
+
+    #[test]
     fn all_other_directives_stay_as_they_are() {
-        for filter in ["", "debug", "nodes=info", "daemon::net=trace,off", "agent=debug,,x::node=info"] {
+        for filter in ["", "debug", "nodes=info", "daemon=trace,off", "agent=debug,,x::node=info"] {
             assert_eq!(expand(filter), filter);
         }
     }

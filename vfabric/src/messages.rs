@@ -224,3 +224,11 @@ pub enum Target {
         workload: String,
     },
 }
+
+impl Instance {
+    /// Parses the name of an instance, as it is printed.
+    pub fn parse(name: &str) -> Option<Self> {
+        let (allocation, workload) = name.split_once('/')?;
+        Some(Self { allocation: allocation.parse().ok()?, workload: workload.to_owned() })
+    }
+}

@@ -1,4 +1,4 @@
-//! The configuration of virtual nodes. The settings and their defaults are in `daemon/src/config/virtual_nodes.rs`.
+//! The configuration of virtual nodes. The settings and their defaults are in `daemon/files/src/config/virtual_nodes.rs`.
 
 use std::{net::IpAddr, ops::RangeInclusive, sync::Arc};
 

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use agent::Managers;
+use daemon_schema::Federation;
+use daemon_views::federations::table_or_one;
 use kernel::{Digest, DomainKey, Time};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::Seller;
-use crate::api::{self, schema::Federation};
 
 /// How often to compare the objects with the node's federations.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -20,7 +21,7 @@ impl Seller {
     pub(super) async fn copy_federations(&self) {
         let query = |managers: &Managers, now: Time| {
             let domain = managers.federation.status(now)?.domain.key;
-            managers.federation.governance().map(|_| (domain, api::federations(managers, now, None)))
+            managers.federation.governance().map(|_| (domain, table_or_one(managers, now, None)))
         };
         let (rows, receiver) = watch::channel(Default::default());
         // Only supernodes know federations.

@@ -4,6 +4,11 @@
 use std::collections::BTreeMap;
 
 use agent::Command;
+use daemon_files::{
+    config::RUNTIME,
+    measure::{self, CLUSTER, is_from_cluster},
+};
+use daemon_host::host::AgentHandle;
 use kernel::{FlavourId, NodeId, Quantity, Resource, Resources};
 use rear::offer::Offer;
 use rear_proto::{
@@ -13,11 +18,6 @@ use rear_proto::{
 use runtime::Machine;
 
 use super::{BATCH_PAUSE, NAME, Provider, Seller};
-use crate::{
-    containers::RUNTIME,
-    host::AgentHandle,
-    measure::{self, CLUSTER, is_from_cluster},
-};
 
 /// Takes the offer whose price and rules apply to all machines out of the configuration: the first that runs containers.
 pub(super) fn take_template(offers: &mut Vec<Offer>) -> Offer {

@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use agent::Watch;
+use daemon_host::host::AgentHandle;
 use kernel::{AllocationId, FlavourId, NodeId, Resources};
 use rear::{Allocation, Role, Status};
 use runtime::{Kubernetes, Machine, Place, Placeholder};
 use tokio::sync::{broadcast, watch};
 
 use super::{BATCH_PAUSE, Seller, offers::flavour_of};
-use crate::host::AgentHandle;
 
 /// Longest interval between two looks at the contracts.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);

@@ -1,0 +1,196 @@
+//! Routes and rights: each route states the scope that its callers need, since there is no other way to add one.
+
+use axum::{
+    Router,
+    extract::{Request, State as Extract},
+    handler::Handler,
+    http::{Method, header},
+    middleware::{self, Next},
+    response::Response,
+    routing::{MethodFilter, MethodRouter, on},
+};
+use daemon_http::problem::Problem;
+
+use super::{
+    State,
+    list::{self, List, RowType},
+    openapi::{Documented, Operation},
+    schema::Scope,
+};
+
+/// The token of a request.
+#[derive(Debug, Clone)]
+pub(super) struct Caller {
+    /// Its name; `None` for the one in `api.token`.
+    pub(super) name: Option<String>,
+    pub(super) scope: Scope,
+}
+
+impl Caller {
+    /// Returns the refusal of a call, or of a part of one, that needs a greater scope.
+    pub(super) fn forbidden(&self, part: &str, needed: Scope) -> Problem {
+        Problem::forbidden(self.name.as_deref().unwrap_or("api.token"), self.scope, part, needed)
+    }
+}
+
+/// A call of the API.
+pub(super) struct Route {
+    pub(super) method: Method,
+    pub(super) path: String,
+    /// The scope that it needs; `None` for a public one.
+    pub(super) scope: Option<Scope>,
+    /// The part of the API to which it belongs.
+    pub(super) group: &'static str,
+    /// Its purpose.
+    pub(super) text: &'static str,
+    /// Describes its inputs and its output.
+    pub(super) describe: fn(&mut Operation<'_>),
+    /// The type of its rows, if it returns a list of which callers can choose parts.
+    pub(super) rows: Option<RowType>,
+}
+
+/// Routes, each with its scope and its documentation.
+pub(super) struct Routes {
+    router: Router<State>,
+    group: &'static str,
+    pub(super) listed: Vec<Route>,
+}
+
+impl Routes {
+    pub(super) fn new() -> Self {
+        Self { router: Router::new(), group: "", listed: Vec::new() }
+    }
+
+    /// Begins another part of the API.
+    pub(super) fn group(self, group: &'static str) -> Self {
+        Self { group, ..self }
+    }
+
+    pub(super) fn get<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T>,
+    {
+        self.add::<T, H>(Method::GET, Some(scope), path, on(MethodFilter::GET, handler), text)
+    }
+
+    /// Adds a `GET` call that returns a list.
+    pub(super) fn list<T, H, F, L>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T> + Fn(Extract<State>) -> F,
+        F: Future<Output = Result<L, Problem>>,
+        L: List,
+    {
+        let rows = RowType::of::<L::Row>();
+        let handler = list::with_parts(on(MethodFilter::GET, handler), rows);
+        let mut routes = self.add::<T, H>(Method::GET, Some(scope), path, handler, text);
+        routes.listed.last_mut().into_iter().for_each(|route| route.rows = Some(rows));
+        routes
+    }
+
+    pub(super) fn post<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T>,
+    {
+        self.add::<T, H>(Method::POST, Some(scope), path, on(MethodFilter::POST, handler), text)
+    }
+
+    pub(super) fn put<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T>,
+    {
+        self.add::<T, H>(Method::PUT, Some(scope), path, on(MethodFilter::PUT, handler), text)
+    }
+
+    pub(super) fn delete<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T>,
+    {
+        self.add::<T, H>(Method::DELETE, Some(scope), path, on(MethodFilter::DELETE, handler), text)
+    }
+
+    /// Adds a `GET` call that needs no token.
+    pub(super) fn public<T, H>(self, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T>,
+    {
+        self.add::<T, H>(Method::GET, None, path, on(MethodFilter::GET, handler), text)
+    }
+
+    /// Adds a `POST` call that needs no token.
+    pub(super) fn public_post<T, H>(self, path: &str, handler: H, text: &'static str) -> Self
+    where
+        T: 'static,
+        H: Handler<T, State> + Documented<T>,
+    {
+        self.add::<T, H>(Method::POST, None, path, on(MethodFilter::POST, handler), text)
+    }
+
+    fn add<T, H: Documented<T>>(
+        mut self,
+        method: Method,
+        scope: Option<Scope>,
+        path: &str,
+        handler: MethodRouter<State>,
+        text: &'static str,
+    ) -> Self {
+        let handler = match scope {
+            Some(scope) => {
+                handler.layer(middleware::from_fn(move |request: Request, next: Next| allow(scope, request, next)))
+            }
+            None => handler,
+        };
+        let (group, describe) = (self.group, H::describe);
+        self.listed.push(Route { method, path: path.to_owned(), scope, group, text, describe, rows: None });
+        Self { router: self.router.route(path, handler), ..self }
+    }
+
+    /// Adds the routes of another list.
+    pub(super) fn merge(mut self, other: Self) -> Self {
+        self.listed.extend(other.listed);
+        Self { router: self.router.merge(other.router), ..self }
+    }
+
+    /// Changes the router, such as by a layer for all routes so far.
+    pub(super) fn map(self, change: impl FnOnce(Router<State>) -> Router<State>) -> Self {
+        Self { router: change(self.router), ..self }
+    }
+
+    pub(super) fn into_router(self) -> Router<State> {
+        self.router
+    }
+}
+
+/// Rejects requests without a valid token, and notes the caller of the others.
+pub(super) async fn authorise(
+    Extract(state): Extract<State>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, Problem> {
+    let sent = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).and_then(bearer);
+    let Some(caller) = sent.and_then(|sent| state.0.tokens.caller(sent)) else {
+        return Err(Problem::unauthorised(sent.is_some()));
+    };
+    request.extensions_mut().insert(caller);
+    Ok(next.run(request).await)
+}
+
+/// Rejects requests whose token has a smaller scope.
+async fn allow(needed: Scope, request: Request, next: Next) -> Result<Response, Problem> {
+    match request.extensions().get::<Caller>() {
+        Some(caller) if caller.scope >= needed => Ok(next.run(request).await),
+        Some(caller) => Err(caller.forbidden("this call", needed)),
+        None => Err(Problem::unauthorised(false)),
+    }
+}
+
+/// Returns the token of an `Authorization` header; the scheme's name ignores case (RFC 9110, section 11.1).
+fn bearer(credentials: &str) -> Option<&str> {
+    let (scheme, token) = credentials.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim_matches(' '))
+}

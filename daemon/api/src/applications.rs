@@ -1,0 +1,61 @@
+//! `POST /v1/applications`: runs an application from Kubernetes manifests, or changes the one that runs already.
+
+use agent::{Command, Managers};
+use axum::extract::State as Extract;
+use daemon_http::{body::Json, problem::Problem};
+use kernel::IntentId;
+use orchestrator::{Destination, intent::Intent};
+
+use super::{
+    State,
+    answer::Answer,
+    posted_intent,
+    routes::check_images,
+    schema::{ApplicationBody, Applied},
+};
+
+pub(crate) async fn apply(Extract(state): Extract<State>, Json(body): Json<ApplicationBody>) -> Answer<Applied> {
+    let ApplicationBody { intent, names } = body;
+    let intent = posted_intent::read(&state, intent).await?;
+    check_images(&state, &intent).await?;
+    run(&state, intent, names).await.map(axum::Json)
+}
+
+/// Runs an application, or changes the one that has its name. With `names`, it gets the first one that is free.
+pub(super) async fn run(state: &State, mut intent: Intent, names: Option<Vec<String>>) -> Result<Applied, Problem> {
+    // Of two calls at the same time, the second one must see the result of the first.
+    let _turn = state.0.applying.lock().await;
+    let application = intent.clone();
+    let find = move |managers: &Managers, _| {
+        let orchestrator = &managers.orchestrator;
+        let found = match &names {
+            Some(names) => orchestrator.destination(&application, names),
+            None => orchestrator.named(&application.name),
+        };
+        let live = match &found {
+            Destination::Live(id, _) => Some(*id),
+            Destination::New(_) => None,
+        };
+        (found, live.map(|id| orchestrator.bundles_of(&id)).unwrap_or_default())
+    };
+    let (found, bundles) = state.0.agent.read(find).await?;
+    let (id, outcome) = match found {
+        Destination::New(name) => {
+            intent.name = name;
+            let id = IntentId(rand::random());
+            state.0.agent.command(Command::Submit { id, intent: intent.clone(), contract: None }).await?;
+            (id, "created")
+        }
+        Destination::Live(id, name) => {
+            intent.name = name;
+            state.0.bundles.reuse(&bundles, &mut intent);
+            let new = intent.clone();
+            let is_same = move |managers: &Managers, _| managers.orchestrator.is_submitted(&id, &new);
+            let outcome = if state.0.agent.read(is_same).await? { "unchanged" } else { "changed" };
+            // An unchanged intent may know more of its images.
+            state.0.agent.command(Command::Update { id, intent: intent.clone() }).await?;
+            (id, outcome)
+        }
+    };
+    Ok(Applied { id, name: intent.name, outcome: outcome.into() })
+}

@@ -1,0 +1,28 @@
+//! `GET /v1/doctor`: runs `tombolo doctor`, which checks a node from outside.
+
+use std::{path::Path, process::Stdio, time::Duration};
+
+use anyhow::{Context as _, anyhow};
+use axum::extract::State as Extract;
+use daemon_http::problem::Problem;
+use tokio::process::Command;
+
+use super::{State, answer::Answer, schema::Checkup};
+
+/// Time for all checks.
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(super) async fn check(Extract(state): Extract<State>) -> Answer<Checkup> {
+    let here = state.0.surroundings.get().ok_or_else(|| Problem::not_found("this node has no data directory"))?;
+    let checkup = tokio::time::timeout(TIMEOUT, run(&here.program, &here.data))
+        .await
+        .unwrap_or_else(|_| Err(anyhow!("it took too long")));
+    checkup.map(axum::Json).map_err(|error| Problem::internal(format!("cannot run `tombolo doctor`: {error:#}")))
+}
+
+async fn run(program: &Path, data: &Path) -> anyhow::Result<Checkup> {
+    let mut command = Command::new(program);
+    command.args(["doctor", "--json", "--data-dir"]).arg(data).stdin(Stdio::null()).kill_on_drop(true);
+    let output = command.output().await?;
+    serde_json::from_slice(&output.stdout).with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
+}

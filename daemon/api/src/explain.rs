@@ -1,0 +1,211 @@
+//! Explains why an intent waits, or why it runs where it does. `remedies.rs` finds the changes that would let it run, and
+//! `partners.rs` those at partners.
+
+mod partners;
+mod remedies;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use agent::{Command, CommandResponse, Managers};
+use axum::extract::State as Extract;
+use daemon_host::clock::Stopwatch;
+use daemon_http::{body::Path, problem::Problem};
+use discovery::messages::{Discovered, Why};
+use kernel::{DomainKey, IntentId, NodeId, Time};
+use orchestrator::{IntentView, Need, Phase};
+use rear_proto::{
+    Flavour, Selector,
+    local::Candidate,
+    selector::{Bounds, Filter},
+};
+
+use self::remedies::{Offer, Replicas};
+use super::{
+    State,
+    answer::{Answer, unexpected},
+    resolve,
+    schema::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer},
+};
+
+/// Maximum number of different needs for which other nodes are asked.
+const MAX_SEARCHES: usize = 8;
+/// Maximum number of matching offers in an explanation.
+const MAX_MATCHING: usize = 3;
+/// Maximum number of lost nodes in an explanation.
+const MAX_LOST: usize = 2;
+/// Time without a change after which an intent is not being placed.
+const QUIET: Duration = Duration::from_millis(50);
+/// Time after which an explanation counts although the intent keeps changing.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// Number of offers requested from other nodes.
+const REQUESTED: usize = 256;
+
+pub(crate) async fn explain(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Explanation> {
+    let id = resolve::intent(&state, &id).await?;
+    // While the node tries to place the intent, it holds capacity, which seems to be taken.
+    let watch = Stopwatch::start();
+    loop {
+        let version = state.0.seen.of(&id);
+        let explanation = explain_now(&state, id).await?;
+        state.0.seen.wait(&id, version, QUIET).await;
+        if state.0.seen.of(&id) == version || watch.elapsed() > PATIENCE {
+            return Ok(explanation);
+        }
+    }
+}
+
+async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
+    let read = move |managers: &Managers, now: Time| {
+        let orchestrator = &managers.orchestrator;
+        Some((orchestrator.intent(&id)?, orchestrator.needs(&id), orchestrator.wait(&id, now)))
+    };
+    let (view, needs, wait) = state.0.agent.read(read).await?.ok_or_else(|| unknown(&id))?;
+    let mut groups = Vec::<(Selector, Vec<String>)>::new();
+    for Need { replica, mut selector, ceiling } in needs {
+        // Other nodes don't learn the highest price, so only this node checks it.
+        selector.filters.extend(ceiling.map(|ceiling| Filter::Price(Bounds::AtMost(ceiling))));
+        match groups.iter_mut().find(|(known, _)| *known == selector) {
+            Some((_, replicas)) => replicas.push(replica),
+            None => groups.push((selector, vec![replica])),
+        }
+    }
+    let mut workloads = Vec::new();
+    for (selector, replicas) in groups.into_iter().take(MAX_SEARCHES) {
+        let placed = view.workloads.iter().filter(|workload| replicas.contains(&workload.name));
+        let nodes = placed.filter_map(|workload| workload.node).collect();
+        workloads.push(workload(state, selector, replicas, nodes, &view).await?);
+    }
+    Ok(axum::Json(Explanation {
+        id,
+        phase: view.phase.name().into(),
+        refusal: view.refusal().map(|code| code.name().into()),
+        name: view.name,
+        reason: view.reason,
+        waited_s: wait.map(|(waited, _)| waited.as_secs()),
+        remaining_s: wait.and_then(|(_, remaining)| remaining).map(|remaining| remaining.as_secs()),
+        workloads,
+    }))
+}
+
+fn unknown(id: &IntentId) -> Problem {
+    Problem::not_found(format!("there is no intent {id}"))
+}
+
+/// Searches offers for one workload of an intent.
+async fn workload(
+    state: &State,
+    selector: Selector,
+    replicas: Vec<String>,
+    nodes: Vec<NodeId>,
+    intent: &IntentView,
+) -> Result<ExplainedWorkload, Problem> {
+    let has_given_up =
+        intent.phase == Phase::Failed && intent.workloads.iter().all(|workload| workload.cause.is_none());
+    let has_ended = matches!(intent.phase, Phase::Failed | Phase::Succeeded | Phase::Deleted);
+    let mut public = selector.clone();
+    public.filters.retain(|filter| !matches!(filter, Filter::Price(_)));
+    let command = Command::Discover { selector: public, k: REQUESTED, explain: true };
+    let found = match state.0.agent.command(command).await? {
+        CommandResponse::Discovered(found) => *found,
+        other => return Err(unexpected(&other)),
+    };
+    let Discovered { candidates, ruled_out, .. } = found;
+    let (wanted, matching) = (selector.clone(), candidates.clone());
+    let read = move |managers: &Managers, now: Time| {
+        let own = managers.federation.status(now).map(|own| (own.node, own.domain.key));
+        let latencies = managers.discovery.endpoints().filter_map(|it| Some((it.node, it.round_trip_ms?))).collect();
+        let lost = managers.federation.members().filter(|member| !member.connected && !member.revoked);
+        let neighbours = Neighbours {
+            own,
+            lost: lost.map(|member| member.node).collect(),
+            names: managers.federation.names(),
+            latencies,
+            partners: partners::remedies(managers, now),
+        };
+        // An intent that waits uses own capacity as soon as it is free, but one that has given up doesn't.
+        let own = managers.rear.flavours().filter(|_| has_given_up);
+        let own: Vec<_> = own.filter_map(|flavour| Some((wanted.check(&flavour, None).ok()?, flavour))).collect();
+        (managers.rear.rank(&wanted, matching), own, neighbours)
+    };
+    let (mut ranked, own, neighbours) = state.0.agent.read(read).await?;
+    // This node still knows the offers of nodes that have just gone.
+    let is_there = |offer: &Candidate| !neighbours.lost.contains(&offer.flavour.provider.node);
+    ranked.retain(|it| is_there(&it.candidate));
+    let excluded = ruled_out.into_iter().filter(|(_, why)| matches!(why, Why::Mismatch(_)));
+    let all = candidates.into_iter().chain(excluded.map(|(candidate, _)| candidate)).filter(is_there);
+    let offers = all.map(|Candidate { flavour, .. }| Offer {
+        round_trip_ms: neighbours.latencies.get(&flavour.provider.node).copied(),
+        place: neighbours.place(&flavour),
+        flavour,
+    });
+    let offers: Vec<_> = offers.filter(|offer| remedies::is_of_kind(&selector, offer)).collect();
+    let replica_count =
+        Replicas { placed: nodes.len(), waiting: replicas.len().saturating_sub(nodes.len()), has_given_up };
+    let own_capacity = own.iter().map(|(fit, flavour)| remedies::capacity(flavour, &fit.partition));
+    let capacity = ranked.iter().map(|it| remedies::capacity(&it.candidate.flavour, &it.fit.partition));
+    let capacity: usize = own_capacity.chain(capacity).sum();
+    let disconnected = nodes.iter().filter(|node| neighbours.lost.contains(node)).copied().collect();
+    let lost = neighbours.lost.iter().take(MAX_LOST).map(|node| neighbours.member(node));
+    let lost: Vec<_> = lost.map(|name| format!("start {name}, a node of this domain: it is not connected")).collect();
+    let refused = intent.refusal().and_then(remedies::refused);
+    let remedies = match capacity {
+        _ if replica_count.waiting == 0 || has_ended && !has_given_up => Vec::new(),
+        capacity if capacity >= replica_count.waiting && has_given_up => vec![remedies::again()],
+        capacity if capacity >= replica_count.waiting => refused.into_iter().collect(),
+        capacity => {
+            let found = remedies::find(&selector, &offers, replica_count, capacity, neighbours.partners);
+            refused.into_iter().chain(lost).chain(found).collect()
+        }
+    };
+    let known = offers.len() + own.len();
+    let own = own.into_iter().map(|(fit, flavour)| (flavour.provider.node, fit.price, "own capacity".to_owned()));
+    let others = ranked.into_iter().map(|it| (it.candidate.flavour.provider.node, it.fit.price, it.why.to_string()));
+    let matching = own.chain(others).take(MAX_MATCHING);
+    let matching = matching.map(|(node, price, why)| MatchingOffer { node, price: (&price).into(), why });
+    let failed = remedies::failed(&selector, &offers).into_iter();
+    Ok(ExplainedWorkload {
+        replicas,
+        nodes,
+        disconnected,
+        selector: selector.to_string(),
+        offers: known,
+        matching: matching.collect(),
+        failed: failed.map(|(condition, offers)| FailedCondition { condition, offers }).collect(),
+        remedies,
+    })
+}
+
+/// Facts about other nodes.
+struct Neighbours {
+    /// Members that are not connected.
+    lost: Vec<NodeId>,
+    /// This node and its domain.
+    own: Option<(NodeId, DomainKey)>,
+    /// The names of this domain's nodes.
+    names: BTreeMap<NodeId, String>,
+    /// Measured latencies in milliseconds.
+    latencies: BTreeMap<NodeId, u32>,
+    /// Remedies at partners whose offers this domain can't use now.
+    partners: Vec<String>,
+}
+
+impl Neighbours {
+    /// Names the provider of an offer: a node of this domain, or a partner.
+    fn place(&self, flavour: &Flavour) -> String {
+        let node = flavour.provider.node;
+        match self.own {
+            Some((me, _)) if me == node => "this node".to_owned(),
+            Some((_, domain)) if domain == flavour.domain.key => self.member(&node),
+            _ => format!("domain {}", flavour.domain.name),
+        }
+    }
+
+    /// Returns the name of a member, with its id if other members have the same one.
+    fn member(&self, node: &NodeId) -> String {
+        let Some(name) = self.names.get(node) else { return node.to_string() };
+        // This node is never called by its name.
+        let is_other = |other: &NodeId| other != node && self.own.is_none_or(|(me, _)| me != *other);
+        let is_shared = self.names.iter().any(|(other, known)| known == name && is_other(other));
+        if is_shared { format!("{name} ({node})") } else { name.clone() }
+    }
+}

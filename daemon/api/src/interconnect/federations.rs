@@ -1,0 +1,122 @@
+//! The interconnect's paths about partners: planning and registering partners, and listing them and the shared zones.
+
+use agent::Managers;
+use axum::extract::State as Extract;
+use daemon_http::body::{AnyCase, parsed};
+use federation::{
+    commands::OperatorCommand,
+    interconnect::{PartnerLink, Phase, Role},
+};
+use kernel::{DomainKey, Time};
+use rear_proto::operator::{Federator, ZoneInfo};
+use serde_json::{Value, json};
+
+use super::{InterconnectBody, confirmation, filter::Filter, location, message, named::federation_id};
+use crate::{
+    State,
+    answer::{Answer, operate},
+    operators,
+};
+
+pub(super) async fn create(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+    body.caller().found(&state).await?;
+    if let Some(country) = body.countrycode.as_deref() {
+        parsed::<rear_proto::operator::Country>(country)?;
+    }
+    let name = body.name.as_ref().or(body.federationname.as_ref()).cloned();
+    let name = body.needed("federation name", &name)?;
+    let id = body.needed("partner federation ID", &body.federationid)?;
+    let address = body.needed("partner federation address", &body.federationaddr)?;
+    let key = body.needed("partner API key", &body.apikey)?;
+    operate(&state, operators::planned(name, id, address, key)?).await?;
+    message("Created partner federation successfully")
+}
+
+pub(super) async fn set_key(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+    body.caller().check(&state).await?;
+    let key = body.needed("partner API key", &body.apikey)?;
+    let command = operators::new_secret(&state, body.partner(&state).await?.local, key).await?;
+    operate(&state, command).await?;
+    message("Updated federation attributes")
+}
+
+pub(super) async fn delete(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+    body.caller().check(&state).await?;
+    operate(&state, OperatorCommand::Delete(body.partner(&state).await?.local)).await?;
+    message("Deleted partner federation successfully")
+}
+
+pub(super) async fn register(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+    body.caller().check(&state).await?;
+    let partner = body.partner(&state).await?;
+    operators::check_connection(&state, &partner.local).await?;
+    let done = format!("Created directed federation \"{partner}\" successfully");
+    confirmation(&operate(&state, OperatorCommand::Register(partner.local.clone())).await?, done, &partner)
+}
+
+pub(super) async fn deregister(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+    body.caller().check(&state).await?;
+    let partner = body.partner(&state).await?;
+    let done = format!("Deleted directed federation \"{partner}\" successfully");
+    confirmation(&operate(&state, OperatorCommand::Deregister(partner.local.clone())).await?, done, &partner)
+}
+
+pub(super) async fn show(Extract(state): Extract<State>, filter: Filter) -> Answer {
+    let query = |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        let own = interconnect.federator();
+        interconnect.links().map(|(partner, link)| federation(own, partner, link)).collect()
+    };
+    Ok(axum::Json(filter.of(state.0.agent.read(query).await?)))
+}
+
+fn federation(own: Option<&Federator>, partner: &DomainKey, link: &PartnerLink) -> Value {
+    let theirs = link.description().unwrap_or_default();
+    let is_registered = |role| link.federation(role) == Phase::Registered;
+    // Operators disclose details of their networks only while one uses the other.
+    let network = (is_registered(Role::Consumer) || is_registered(Role::Provider)).then_some(&theirs);
+    json!({
+        "name": link.written_name(),
+        "selffederationid": own.map(|own| &own.id),
+        "selfoperatorid": own.map(|own| &own.operator),
+        "federationid": federation_id(partner, link),
+        "operatorid": theirs.operator,
+        "countrycode": theirs.country,
+        "mcc": network.and_then(|it| it.mcc.as_ref()),
+        "mnc": network.map(|it| &it.mnc),
+        "locatorendpoint": network.and_then(|it| it.locator.as_ref()),
+        "PartnerRoleShareZonesWithSelf": is_registered(Role::Consumer),
+        "PartnerRoleAccessToSelfZones": is_registered(Role::Provider),
+        "revision": link.request(Role::Consumer, None).or(link.request(Role::Provider, None)).map(|it| it.to_string()),
+    })
+}
+
+pub(super) async fn show_shared(Extract(state): Extract<State>, filter: Filter) -> Answer {
+    let query = |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        let shared =
+            interconnect.links().flat_map(|(_, link)| link.statement().shares.values().map(move |it| (link, it)));
+        shared.map(|(link, zone)| registration(interconnect.federator(), link, Role::Provider, zone)).collect()
+    };
+    Ok(axum::Json(filter.of(state.0.agent.read(query).await?)))
+}
+
+/// Lists the zones of partners with which this domain has registered.
+pub(super) async fn show_offered(Extract(state): Extract<State>, filter: Filter) -> Answer {
+    let query = |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        let used = interconnect.links().filter(|(_, link)| link.federation(Role::Consumer) != Phase::Planned);
+        let offered = used.flat_map(|(_, link)| link.offered().map(move |(_, zone)| (link, zone)));
+        offered.map(|(link, zone)| registration(interconnect.federator(), link, Role::Consumer, zone)).collect()
+    };
+    Ok(axum::Json(filter.of(state.0.agent.read(query).await?)))
+}
+
+fn registration(own: Option<&Federator>, link: &PartnerLink, role: Role, zone: &ZoneInfo) -> Value {
+    let mut shown = location(zone);
+    shown["federationname"] = json!(link.written_name());
+    shown["selfoperatorid"] = json!(own.map(|own| &own.operator));
+    shown["Registered"] = json!(link.registration(role, &zone.id) == Phase::Registered);
+    shown["revision"] = json!(link.request(role, Some(&zone.id)).map(|it| it.to_string()));
+    shown
+}

@@ -1,0 +1,76 @@
+//! Writes the command with which an operator accepts an invitation, and warns if other machines can't reach this node.
+
+use daemon_files::config::DEFAULT_DOMAIN;
+use rear_proto::door;
+use rear_proto::flavour::Domain;
+use rear_proto::membership::Token;
+use rear_proto::partner::PartnerToken;
+
+/// The most letters of a proposed name.
+const MAX_NAME: usize = 32;
+
+/// Returns the command that makes another machine a node of this domain.
+pub(crate) fn join_command(token: &Token) -> String {
+    format!("tombolo init --join {token}")
+}
+
+/// Returns the command that makes another domain a partner. It contains the other operator's name for this domain.
+pub(crate) fn accept_command(token: &PartnerToken) -> String {
+    format!("tombolo partner accept {token} --name {}", partner_name(&token.domain))
+}
+
+/// Returns the name to propose for a domain. Most domains have the default one, which no other domain may have as its partner's name.
+fn partner_name(domain: &Domain) -> String {
+    let name = proposed_name(&domain.name);
+    if name == DEFAULT_DOMAIN { format!("{name}-{}", &domain.key.to_string()[..4]) } else { name }
+}
+
+/// Turns the name of a domain into a valid name of a partner.
+fn proposed_name(domain: &str) -> String {
+    let words = domain.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let name: String = words.collect::<Vec<_>>().join("-").to_ascii_lowercase().chars().take(MAX_NAME).collect();
+    let name = name.trim_end_matches('-');
+    if door::partner_name(name).is_ok() { name.to_owned() } else { "partner".to_owned() }
+}
+
+/// Returns a warning if the addresses in an invitation lead only to this machine.
+pub(crate) fn warning(addresses: &[String]) -> Option<String> {
+    let is_loopback = |address: &String| address.contains("/127.") || address.contains("/::1/");
+    let is_only_local = !addresses.is_empty() && addresses.iter().all(is_loopback);
+    let text = "other machines can't reach this node, which has only loopback addresses: see `listen` in config.toml";
+    is_only_local.then(|| text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_domains_with_the_default_name_can_be_partners() {
+        let domain = |name: &str| Domain { key: kernel::DomainKey([0xab; 32]), name: name.to_owned() };
+        assert_eq!(partner_name(&domain("Home")), "home-abab");
+        assert_eq!(partner_name(&domain("alpha")), "alpha");
+    }
+
+    #[test]
+    fn a_proposed_name_is_valid() {
+        for (domain, name) in [
+            ("alpha", "alpha"),
+            ("Alpha Telecom", "alpha-telecom"),
+            ("-a.b_c-", "a-b-c"),
+            ("თბილისი", "partner"),
+            (&"ab ".repeat(50), "ab-ab-ab-ab-ab-ab-ab-ab-ab-ab-ab"),
+        ] {
+            assert_eq!(proposed_name(domain), name);
+            assert!(door::partner_name(name).is_ok());
+        }
+    }
+
+    #[test]
+    fn only_invitations_to_this_machine_have_a_warning() {
+        let warned = |all: &[&str]| warning(&all.iter().map(ToString::to_string).collect::<Vec<_>>()).is_some();
+        assert!(warned(&["/ip4/127.0.0.1/udp/4001/quic-v1", "/ip6/::1/tcp/4001"]));
+        assert!(!warned(&["/ip4/127.0.0.1/udp/4001/quic-v1", "/ip4/10.0.0.1/tcp/4001"]));
+        assert!(!warned(&[]));
+    }
+}

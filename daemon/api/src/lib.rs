@@ -1,0 +1,229 @@
+//! The local HTTP API, for the commands and any other program on this machine that has the token.
+//!
+//! JSON with camelCase names; a refusal is a problem document (RFC 9457) with the refusal's name in `reason`.
+
+mod access;
+mod answer;
+mod applications;
+mod calls;
+mod doctor;
+pub mod documents;
+mod events;
+mod explain;
+mod federations;
+mod interconnect;
+mod invitations;
+mod library;
+mod list;
+mod logs;
+mod manifests;
+mod openapi;
+mod operators;
+mod overview;
+mod partners;
+mod posted_intent;
+mod reachability;
+mod reader;
+mod resolve;
+mod routes;
+mod subscriptions;
+mod tokens;
+mod ui;
+mod watched;
+mod zones;
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use axum::{Router, middleware};
+use daemon_channels::{bundles::Bundles, net::Net};
+use daemon_host::host::AgentHandle;
+use daemon_http::{
+    partners::address::Gateway,
+    problem::{Problem, described},
+};
+use daemon_library::Library;
+use daemon_metrics::Metrics;
+use kernel::{DomainKey, NodeId};
+use runtime::Cache;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use access::Routes;
+pub use daemon_schema as schema;
+use schema::Scope;
+pub use tokens::Tokens;
+
+/// How long open requests may continue during shutdown.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// Shared state of the handlers.
+#[derive(Clone)]
+pub struct State(Arc<Inner>);
+
+/// The parts of a daemon beside its agent that the API shows.
+pub struct Surroundings {
+    /// Its metrics.
+    pub metrics: Metrics,
+    /// Its connections to other nodes.
+    pub net: Net,
+    /// Its data directory.
+    pub data: PathBuf,
+    /// The path of its program, where a later version may be by now.
+    pub program: PathBuf,
+}
+
+struct Inner {
+    agent: AgentHandle,
+    cache: Arc<Cache>,
+    bundles: Arc<Bundles>,
+    id: NodeId,
+    domain: DomainKey,
+    starts: u32,
+    tokens: Tokens,
+    max_module: usize,
+    stop: CancellationToken,
+    seen: events::ChangeLog,
+    reader: reader::Reader,
+    gateway: Option<Gateway>,
+    library: Option<Library>,
+    surroundings: OnceLock<Surroundings>,
+    /// Held while an application finds its name.
+    applying: tokio::sync::Mutex<()>,
+}
+
+impl State {
+    /// Creates the state, and starts the task that reads tables. Callers must send one of `tokens`; `max_module` is the maximum
+    /// size of a component in bytes.
+    #[allow(clippy::too_many_arguments, reason = "the handlers need all of these values")]
+    pub fn new(
+        agent: AgentHandle,
+        cache: Arc<Cache>,
+        bundles: Arc<Bundles>,
+        id: NodeId,
+        domain: DomainKey,
+        starts: u32,
+        tokens: Tokens,
+        max_module: usize,
+        stop: CancellationToken,
+        gateway: Option<Gateway>,
+        library: Option<Library>,
+    ) -> Self {
+        Self(Arc::new(Inner {
+            reader: reader::Reader::start(agent.clone()),
+            agent,
+            cache,
+            bundles,
+            id,
+            domain,
+            starts,
+            tokens,
+            max_module,
+            stop,
+            seen: events::ChangeLog::new(rand::random()),
+            gateway,
+            library,
+            surroundings: OnceLock::new(),
+            applying: tokio::sync::Mutex::default(),
+        }))
+    }
+
+    /// Shows the surroundings of the agent, too.
+    pub fn observe(&self, surroundings: Surroundings) {
+        // The daemon sets them once.
+        let _ = self.0.surroundings.set(surroundings);
+    }
+
+    /// Returns the library.
+    ///
+    /// # Errors
+    /// If this node has none.
+    fn library(&self) -> Result<&Library, Problem> {
+        self.0.library.as_ref().ok_or_else(|| Problem::not_found("this node has no library"))
+    }
+}
+
+/// Serves until stopped.
+pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken) {
+    let watching = tokio::spawn(events::follow(state.clone()));
+    let router = router(state);
+    let ended = stop.clone();
+    let listener = daemon_http::listener::Bounded::new(listener);
+    let serving = axum::serve(listener, router).with_graceful_shutdown(async move { ended.cancelled().await });
+    tokio::select! {
+        result = serving => if let Err(error) = result {
+            tracing::error!(%error, "the local API stopped");
+        },
+        () = async { stop.cancelled().await; tokio::time::sleep(GRACE).await } => {}
+    }
+    watching.abort();
+}
+
+/// Serves only the metrics, until stopped.
+pub async fn serve_metrics(listener: TcpListener, state: State, stop: CancellationToken) {
+    let router = Routes::new().get(Scope::Read, "/metrics", routes::metrics, "").into_router();
+    let router = router.layer(middleware::from_fn_with_state(state.clone(), access::authorise));
+    let router = router.fallback(routes::unknown).layer(middleware::map_response(described)).with_state(state);
+    tokio::select! {
+        result = axum::serve(daemon_http::listener::Bounded::new(listener), router) => if let Err(error) = result {
+            tracing::error!(%error, "the address for metrics stopped");
+        },
+        () = stop.cancelled() => {}
+    }
+}
+
+fn router(state: State) -> Router {
+    let guarded = calls::guarded(state.0.max_module).into_router();
+    let guarded = guarded.layer(middleware::from_fn_with_state(state.clone(), access::authorise));
+    guarded
+        .merge(calls::public().into_router())
+        .merge(ui::router())
+        .fallback(routes::unknown)
+        .layer(middleware::map_response(described))
+        .with_state(state)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use axum::{
+        body::Body,
+        http::{Request, StatusCode},
+    };
+    use kernel::Time;
+    use runtime::CacheLimits;
+    use tower::ServiceExt as _;
+
+    use super::{access::Route, *};
+
+    #[tokio::test]
+    async fn each_scope_is_refused_the_calls_beyond_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let folder = |name: &str| directory.path().join(name);
+        let tokens = Tokens::open("admin".to_owned(), folder("tokens"), Arc::new(Time::default)).unwrap();
+        let [read, operate] = [Scope::Read, Scope::Operate].map(|scope| tokens.issue(scope));
+        // Without an agent, permitted calls fail at once.
+        let (agent, inbox) = daemon_host::host::channel();
+        drop(inbox);
+        let cache = Arc::new(Cache::open(folder("modules"), CacheLimits::default()).unwrap());
+        let (bundles, stop) = (Arc::new(Bundles::new(folder("bundles"))), CancellationToken::new());
+        let (id, domain) = (NodeId([1; 32]), DomainKey([2; 32]));
+        let state = State::new(agent, cache, bundles, id, domain, 1, tokens, 1, stop, None, None);
+        let (router, listed) = (router(state), calls::guarded(1).listed);
+        assert!(listed.len() > 100);
+        for Route { method, path, scope, .. } in listed.into_iter().filter(|route| route.path != "/v1/events") {
+            let (path, needed) = (path.replace(['{', '}'], ""), scope.unwrap());
+            for (scope, token) in [(Scope::Read, &*read), (Scope::Operate, &*operate), (Scope::Admin, "admin")] {
+                let request = Request::builder().method(method.clone()).uri(&path);
+                let request = request.header("Authorization", format!("Bearer {token}")).body(Body::empty()).unwrap();
+                let status = router.clone().oneshot(request).await.unwrap().status();
+                assert_eq!(status == StatusCode::FORBIDDEN, scope < needed, "{method} {path} with {scope}: {status}");
+                assert_ne!(status, StatusCode::UNAUTHORIZED);
+            }
+        }
+    }
+}

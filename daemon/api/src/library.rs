@@ -1,0 +1,236 @@
+//! The library: the handlers, and their JSON.
+
+use std::collections::BTreeMap;
+
+use agent::Managers;
+use axum::{
+    body::{Body, HttpBody as _},
+    extract::State as Extract,
+};
+use daemon_http::{
+    body::{Json, Path, parsed},
+    problem::Problem,
+};
+use daemon_library::{Login, NewRevision, PublishedFile};
+use daemon_views::page::{Page, deferred};
+use futures::TryStreamExt as _;
+use kernel::{Digest, DomainKey, Span, Time};
+use library::{Command, State as RevisionState, SubscriptionId, subject};
+use rear_proto::{
+    Refusal,
+    library::{ItemName, RevisionName},
+};
+
+use super::{
+    State,
+    answer::Answer,
+    resolve,
+    schema::{
+        CheckRevisionBody, Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription,
+        PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
+    },
+};
+
+/// The answer to a command that has no other result.
+const DONE: Done = Done { done: true, reason: None, note: None };
+/// The shortest time between two requests to a partner.
+const SHORTEST: Span = Span::secs(1);
+/// How long one request copies files.
+const FETCH_TIME: std::time::Duration = std::time::Duration::from_secs(20);
+
+pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Revision>>, Problem> {
+    let library = state.library()?.clone();
+    let read = move |managers: &Managers, now: Time| {
+        let names = daemon_views::tables::partner_names(managers, now);
+        let items: Vec<_> = managers.library.items().map(|(name, item)| (name.clone(), item.clone())).collect();
+        deferred(move || {
+            let name = |domain: &DomainKey| names.get(domain).cloned().unwrap_or_else(|| domain.to_string());
+            let rows = items.iter().flat_map(|(item_name, item)| {
+                let shares = item.shares.iter().filter(|(_, share)| share.is_active);
+                let shared_with: Vec<_> = shares.map(|(partner, _)| name(partner)).collect();
+                // Signatures and the like belong to the revision of their manifest.
+                let revisions = item.revisions.iter();
+                let revisions = revisions.filter(|(name, revision)| revision.exists() && subject(name).is_none());
+                let (library, name) = (&library, &name);
+                revisions.map(move |(revision_name, it)| {
+                    let release = it.release().and_then(|release| release.claimed());
+                    let (state, reason) = match &it.state {
+                        RevisionState::Draft | RevisionState::Removed => ("Draft", None),
+                        RevisionState::Released(_) => ("Released", None),
+                        RevisionState::Withdrawn { reason, .. } => ("Withdrawn", Some(reason.clone())),
+                    };
+                    Revision {
+                        item: item_name.to_string(),
+                        revision: revision_name.to_string(),
+                        state: state.into(),
+                        reason,
+                        bytes: it.size(),
+                        present_bytes: library.present(&it.blobs),
+                        digest: it.manifest(),
+                        from: it.from.as_ref().map(name),
+                        licence: release.map(|release| release.licence.clone()),
+                        description: release.map(|release| release.description.clone()),
+                        shared_with: shared_with.clone(),
+                    }
+                })
+            });
+            rows.collect::<Vec<_>>()
+        })
+    };
+    Ok(state.0.reader.table("library", read).await?)
+}
+
+/// Returns where container tools find the library, and how they log in.
+pub(crate) async fn login(Extract(state): Extract<State>) -> Answer<LibraryLogin> {
+    let login = state.library()?.login().ok_or_else(|| Problem::not_found("the library has no registry yet"))?;
+    let Login { address, user, token } = login.clone();
+    Ok(axum::Json(LibraryLogin { registry: address.to_string(), user: user.to_owned(), token }))
+}
+
+/// Stores the bytes of a file.
+pub(crate) async fn upload(Extract(state): Extract<State>, body: Body) -> Answer<Uploaded> {
+    let size = body.size_hint().exact();
+    let stored = state.library()?.upload(body.into_data_stream().map_err(std::io::Error::other), size).await?;
+    Ok(axum::Json(Uploaded { digest: stored.digest, size: usize::try_from(stored.size).unwrap_or(usize::MAX) }))
+}
+
+/// Returns the bytes of a file.
+pub(crate) async fn download(Extract(state): Extract<State>, Path(digest): Path<String>) -> Result<Body, Problem> {
+    let digest = parsed::<Digest>(&digest)?;
+    let missing = || Problem::not_found(format!("the file {digest} is not on this machine"));
+    // A client that finds a file doesn't upload it.
+    state.library()?.touch(digest).ok_or_else(missing)?;
+    let file = state.library()?.store().open_blob(digest).map_err(|_| missing())?;
+    Ok(Body::from_stream(tokio_util::io::ReaderStream::with_capacity(tokio::fs::File::from_std(file), 256 << 10)))
+}
+
+pub(crate) async fn publish(Extract(state): Extract<State>, Json(body): Json<PublishBody>) -> Answer<Done> {
+    let PublishBody { item, revision, files } = body;
+    let (item, revision) = named(&item, &revision)?;
+    let files = files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
+    state.library()?.publish(NewRevision { item, revision, files }).await?;
+    Ok(axum::Json(DONE))
+}
+
+/// Checks the names of a draft before its files are uploaded.
+pub(crate) async fn check(Extract(state): Extract<State>, Json(body): Json<CheckRevisionBody>) -> Answer<Done> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    state.library()?.check(item, revision, body.files).await?;
+    Ok(axum::Json(DONE))
+}
+
+/// Returns the files of a revision.
+pub(crate) async fn files(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Vec<LibraryFile>> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    let files = state.library()?.contents(&item, revision).await?.files().into_iter();
+    Ok(axum::Json(files.map(|(name, digest)| LibraryFile { name: name.as_str().to_owned(), digest }).collect()))
+}
+
+/// Copies the missing files of a revision to this machine, for a limited time.
+pub(crate) async fn fetch(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Fetched> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    let (bytes, present_bytes) = state.library()?.fetch(&item, revision, FETCH_TIME).await?;
+    Ok(axum::Json(Fetched { bytes, present_bytes }))
+}
+
+pub(crate) async fn release(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Done> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    let licence = body.licence.filter(|licence| !licence.trim().is_empty()).ok_or_else(|| {
+        Problem::malformed("a release needs a licence, such as Apache-2.0, or LicenseRef-Proprietary for partners only")
+    })?;
+    let description = body.description.unwrap_or_default();
+    change(&state, Command::Release { item, revision, licence, description }).await
+}
+
+pub(crate) async fn withdraw(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Done> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    change(&state, Command::Withdraw { item, revision, reason: body.reason.unwrap_or_default() }).await
+}
+
+pub(crate) async fn remove(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Done> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    change(&state, Command::Remove { item, revision }).await
+}
+
+pub(crate) async fn share(Extract(state): Extract<State>, Json(body): Json<ShareItemBody>) -> Answer<Done> {
+    let partner = partner(&state, &body.partner).await?;
+    let item = body.item.parse::<ItemName>()?;
+    change(&state, Command::Share { item, partner, may_pass_on: body.may_pass_on }).await
+}
+
+pub(crate) async fn unshare(Extract(state): Extract<State>, Json(body): Json<ShareItemBody>) -> Answer<Done> {
+    let partner = partner(&state, &body.partner).await?;
+    change(&state, Command::Unshare { item: body.item.parse::<ItemName>()?, partner }).await
+}
+
+pub(crate) async fn subscriptions(Extract(state): Extract<State>) -> Result<Page<Vec<LibrarySubscription>>, Problem> {
+    let read = |managers: &Managers, now: Time| {
+        let names = daemon_views::tables::partner_names(managers, now);
+        let rows: Vec<_> = managers.library.subscriptions().map(|(id, it)| shown(&names, now, id, it)).collect();
+        daemon_views::page::small(rows)
+    };
+    Ok(state.0.reader.table("library-subscriptions", read).await?)
+}
+
+fn shown(
+    names: &BTreeMap<DomainKey, String>,
+    now: Time,
+    id: SubscriptionId,
+    it: &library::Subscription,
+) -> LibrarySubscription {
+    LibrarySubscription {
+        id: id.0,
+        partner: names.get(&it.partner).cloned().unwrap_or_else(|| it.partner.to_string()),
+        pattern: it.pattern.clone(),
+        interval: it.every.to_string(),
+        files: it.copies_files,
+        keep: it.keep,
+        asked_s_ago: it.asked.map(|at| now.since(at).as_secs()),
+        asked_at: it.asked,
+        failure: it.failure.clone(),
+    }
+}
+
+pub(crate) async fn subscribe(
+    Extract(state): Extract<State>,
+    Json(body): Json<FollowLibraryBody>,
+) -> Answer<SubscriptionChanged> {
+    let partner = partner(&state, &body.partner).await?;
+    let every = body.interval.as_deref().map(parsed::<Span>).transpose()?.unwrap_or(Span::secs(3600));
+    if every < SHORTEST {
+        return Err(Problem::malformed("the interval must be at least 1s"));
+    }
+    let pattern = body.pattern.unwrap_or_else(|| "*".to_owned());
+    if pattern.trim().is_empty() {
+        return Err(Problem::malformed("the pattern is empty, and would select nothing: `*` selects all items"));
+    }
+    let (copies_files, keep) = (body.files, body.keep.unwrap_or(2).max(1));
+    let command = Command::Subscribe { partner, pattern, every, copies_files, keep };
+    let id = state.library()?.change(command).await?.map_or(0, |id| id.0);
+    Ok(axum::Json(SubscriptionChanged { id }))
+}
+
+pub(crate) async fn unsubscribe(Extract(state): Extract<State>, Path(id): Path<u64>) -> Answer<SubscriptionChanged> {
+    state.library()?.change(Command::Unsubscribe(SubscriptionId(id))).await?;
+    Ok(axum::Json(SubscriptionChanged { id }))
+}
+
+/// Asks the partner of a subscription soon, regardless of the interval.
+pub(crate) async fn ask(Extract(state): Extract<State>, Path(id): Path<u64>) -> Answer<SubscriptionChanged> {
+    state.library()?.change(Command::Ask(SubscriptionId(id))).await?;
+    Ok(axum::Json(SubscriptionChanged { id }))
+}
+
+async fn change(state: &State, command: Command) -> Answer<Done> {
+    state.library()?.change(command).await?;
+    Ok(axum::Json(DONE))
+}
+
+async fn partner(state: &State, name: &str) -> Result<DomainKey, Problem> {
+    let partner = resolve::any_partner(state, name).await?;
+    partner.ok_or_else(|| Problem::not_found(format!("there is no partner '{name}'")))
+}
+
+fn named(item: &str, revision: &str) -> Result<(ItemName, RevisionName), Refusal> {
+    Ok((item.parse()?, revision.parse()?))
+}

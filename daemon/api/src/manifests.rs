@@ -1,0 +1,93 @@
+//! `POST /v1/manifests`: runs the workloads that a text in YAML or JSON describes.
+
+use axum::extract::State as Extract;
+use daemon_http::{
+    body::{Text, UrlQuery},
+    problem::Problem,
+};
+use orchestrator::intent::{Component, Image};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{
+    State,
+    answer::Answer,
+    applications, posted_intent,
+    routes::{check_images, check_runtimes, submit_intent},
+    schema::{Applied, PlannedWorkload, SubmittedIntent},
+};
+use crate::documents::{self, Described, Origin, Source};
+
+/// The name of the text in messages, and of an application without a better one.
+const SOURCE: &str = "manifest";
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Options {
+    /// The name of an application from Kubernetes manifests; replaces the live intent of that name.
+    name: Option<String>,
+    /// Whether only to check the text.
+    #[serde(default)]
+    dry_run: bool,
+}
+
+pub(super) async fn submit(
+    Extract(state): Extract<State>,
+    UrlQuery(options): UrlQuery<Options>,
+    Text(text): Text,
+) -> Answer<Vec<SubmittedIntent>> {
+    let sources = vec![Source { name: SOURCE.to_owned(), text }];
+    let find = posted_intent::components(&state);
+    // Reading components and converting large manifests would block the serving tasks.
+    let read =
+        tokio::task::spawn_blocking(move || documents::read(sources, options.name, SOURCE, |_, wasm| Ok(find(wasm)?)));
+    let all = read.await?.map_err(|error| match error.downcast::<Problem>() {
+        Ok(problem) => problem,
+        Err(error) => Problem::malformed(format!("{error:#}")),
+    })?;
+    let mut checked = Vec::new();
+    for Described { mut intent, bundles, notes, origin } in all {
+        posted_intent::pin(&state, &mut intent).await?;
+        check_runtimes(&state, &intent).await?;
+        checked.push((intent, bundles, notes, origin));
+    }
+    let mut submitted = Vec::new();
+    for (intent, bundles, notes, origin) in checked {
+        let workloads = intent.workloads.iter().map(planned).collect();
+        let notes = notes.iter().map(ToString::to_string).collect();
+        let result = if options.dry_run {
+            SubmittedIntent { id: None, name: intent.name, outcome: "checked".into(), workloads, notes }
+        } else {
+            let store = std::sync::Arc::clone(&state.0.bundles);
+            let stored = move || bundles.iter().try_for_each(|bundle| store.put(bundle).map(drop));
+            tokio::task::spawn_blocking(stored).await??;
+            check_images(&state, &intent).await?;
+            let Applied { id, name, outcome } = match origin {
+                Origin::Application { names } => applications::run(&state, intent, names).await?,
+                Origin::Intent => {
+                    let name = intent.name.clone();
+                    Applied { id: submit_intent(&state, intent, None).await?, name, outcome: "created".into() }
+                }
+            };
+            SubmittedIntent { id: Some(id), name, outcome, workloads, notes }
+        };
+        submitted.push(result);
+    }
+    Ok(axum::Json(submitted))
+}
+
+/// Returns a workload as a dry run shows it.
+fn planned(component: &Component) -> PlannedWorkload {
+    let workload = &component.workload;
+    let images = match &workload.image {
+        Image::Wasm { digest, .. } => vec![format!("component {digest}")],
+        Image::Oci(image) => vec![image.clone()],
+        Image::Pod(pod) => pod.all_containers().map(|container| container.image.clone()).collect(),
+    };
+    PlannedWorkload {
+        name: workload.name.clone(),
+        replicas: component.replicas,
+        images,
+        resources: super::schema::Amounts(workload.resources),
+    }
+}

@@ -1,0 +1,202 @@
+//! The description of the API as an OpenAPI 3.1 document. It comes from the routes and from the types of their handlers, so it can't
+//! differ from them.
+
+mod inputs;
+#[cfg(test)]
+mod manual;
+
+use std::sync::OnceLock;
+
+use daemon_views::page::Page;
+use schemars::{JsonSchema, Schema, SchemaGenerator, generate::SchemaSettings, json_schema};
+use serde_json::{Map, Value, json};
+
+pub(super) use self::inputs::{Documented, Input, Output};
+use super::{access::Route, calls, list::Part, schema::ApiError};
+
+/// Where schemas with a name are.
+const SCHEMAS: &str = "/components/schemas";
+/// How a description begins that only repeats another field for older clients.
+const FORMER: &str = "Former name of ";
+
+/// `GET /openapi.json`.
+pub(super) async fn serve() -> Page<Value> {
+    static DOCUMENT: OnceLock<Page<Value>> = OnceLock::new();
+    DOCUMENT.get_or_init(|| Page::of(&document(&routes()))).clone()
+}
+
+/// Returns all routes.
+fn routes() -> Vec<Route> {
+    calls::public().merge(calls::guarded(0)).listed
+}
+
+/// Returns the description of these routes.
+fn document(routes: &[Route]) -> Value {
+    let generator = |settings: SchemaSettings| {
+        settings.with(|settings| settings.definitions_path = SCHEMAS.into()).into_generator()
+    };
+    let mut requests = generator(SchemaSettings::draft2020_12().for_deserialize());
+    let mut responses = generator(SchemaSettings::draft2020_12().for_serialize());
+    let problem = responses.subschema_for::<ApiError>();
+    let mut paths = Map::new();
+    for route in routes {
+        let mut operation = Operation {
+            requests: &mut requests,
+            responses: &mut responses,
+            path: None,
+            query: vec![],
+            body: None,
+            is_body_optional: false,
+            response: None,
+        };
+        (route.describe)(&mut operation);
+        let described = operation.described(route);
+        let path = paths.entry(route.path.clone()).or_insert_with(|| json!({}));
+        path[route.method.as_str().to_ascii_lowercase()] = described;
+    }
+    let mut schemas = responses.take_definitions(true);
+    schemas.extend(requests.take_definitions(true));
+    schemas.values_mut().for_each(mark_former_names);
+    let token = "The token in `api.token`, or one that `tombolo token create` has made. `security` names the scope that each call needs.";
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Tombolo",
+            "description": "The local API of a node.",
+            "version": env!("CARGO_PKG_VERSION"),
+            "license": { "name": env!("CARGO_PKG_LICENSE"), "identifier": env!("CARGO_PKG_LICENSE") },
+        },
+        "paths": paths,
+        "components": {
+            "schemas": schemas,
+            "securitySchemes": { "token": { "type": "http", "scheme": "bearer", "description": token } },
+            "responses": {
+                "Problem": {
+                    "description": "An error, as a problem document (RFC 9457)",
+                    "content": { "application/problem+json": { "schema": problem } },
+                },
+            },
+        },
+    })
+}
+
+/// Marks fields that only repeat others.
+fn mark_former_names(schema: &mut Value) {
+    match schema {
+        Value::Object(fields) => {
+            if fields.get("description").and_then(Value::as_str).is_some_and(|text| text.starts_with(FORMER)) {
+                fields.insert("deprecated".to_owned(), json!(true));
+            }
+            fields.values_mut().for_each(mark_former_names);
+        }
+        Value::Array(items) => items.iter_mut().for_each(mark_former_names),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// The inputs and the output of a handler.
+pub(super) struct Operation<'a> {
+    requests: &'a mut SchemaGenerator,
+    responses: &'a mut SchemaGenerator,
+    /// The schema of the parameters in the path.
+    path: Option<Schema>,
+    /// The parameters in the query: name, schema, and whether each is needed.
+    query: Vec<(String, Value, bool)>,
+    /// The media type and the schema of the body.
+    body: Option<(&'static str, Schema)>,
+    /// Whether the body may be missing.
+    is_body_optional: bool,
+    /// Those of the response.
+    response: Option<(&'static str, Schema)>,
+}
+
+impl Operation<'_> {
+    /// Sets the response: text of this media type.
+    pub(super) fn returns_text(&mut self, kind: &'static str) {
+        self.response = Some((kind, json_schema!({ "type": "string" })));
+    }
+
+    /// Accepts a JSON body, which may be missing.
+    pub(super) fn accepts_json(&mut self, schema: Schema) {
+        self.body = Some(("application/json", schema));
+        self.is_body_optional = true;
+    }
+
+    /// Adds the fields of a type as parameters of the query.
+    fn add_query<T: JsonSchema>(&mut self) {
+        let schema = T::json_schema(self.requests).to_value();
+        let needed: Vec<_> = schema["required"].as_array().into_iter().flatten().cloned().collect();
+        let fields = schema["properties"].as_object().into_iter().flatten();
+        self.query.extend(fields.map(|(name, field)| {
+            let is_needed = needed.iter().any(|needed| needed == name);
+            (name.clone(), without_null(field.clone()), is_needed)
+        }));
+    }
+
+    /// Returns the operation as the document has it.
+    fn described(mut self, route: &Route) -> Value {
+        if let Some(rows) = route.rows {
+            self.add_query::<Part>();
+            if let Some((_, after, _)) = self.query.iter_mut().find(|(name, ..)| name == "after") {
+                after["description"] = json!(format!("Only the rows behind the one with this `{}`.", rows.key));
+            }
+            // `limit=0` leaves nothing of a list.
+            self.response.iter_mut().for_each(|(_, schema)| drop(schema.remove("minItems")));
+        }
+        let inside = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+        let path = self.path.unwrap_or_default();
+        let parameters = inside.map(|name| {
+            let mut schema = path.clone().to_value();
+            if schema["type"] == "string" {
+                schema["minLength"] = json!(1);
+            }
+            json!({ "name": name, "in": "path", "required": true, "schema": schema })
+        });
+        let query = self.query.into_iter().map(|(name, mut schema, is_needed)| {
+            let text = schema.as_object_mut().and_then(|schema| schema.remove("description"));
+            json!({ "name": name, "in": "query", "required": is_needed, "description": text, "schema": schema })
+        });
+        let mut parameters: Vec<_> = parameters.chain(query).collect();
+        for parameter in &mut parameters {
+            parameter.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
+        }
+        let mut response = json!({ "description": "The response" });
+        if let Some((kind, schema)) = self.response {
+            response["content"] = json!({ kind: { "schema": schema } });
+        }
+        let mut operation = json!({
+            "operationId": operation_id(route),
+            "tags": [route.group],
+            "summary": route.text,
+            "parameters": parameters,
+            "responses": { "200": response, "default": { "$ref": "#/components/responses/Problem" } },
+            "security": route.scope.map_or_else(|| json!([]), |scope| json!([{ "token": [scope] }])),
+        });
+        if let Some((kind, schema)) = self.body {
+            let is_required = !self.is_body_optional;
+            operation["requestBody"] = json!({ "required": is_required, "content": { kind: { "schema": schema } } });
+        }
+        operation
+    }
+}
+
+/// Returns a name for programs, such as `getV1ContractsId`.
+fn operation_id(route: &Route) -> String {
+    let mut id = route.method.as_str().to_ascii_lowercase();
+    for word in route.path.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty()) {
+        let (first, rest) = word.split_at(1);
+        id.extend([first.to_ascii_uppercase().as_str(), rest]);
+    }
+    id
+}
+
+/// Returns the schema of a value in a query, where nothing can be `null`.
+fn without_null(mut schema: Value) -> Value {
+    if let Some(types) = schema["type"].as_array_mut() {
+        types.retain(|kind| kind != "null");
+        if let [kind] = types.as_slice() {
+            schema["type"] = kind.clone();
+        }
+    }
+    schema
+}

@@ -1,0 +1,256 @@
+//! Partners as operators: plans, requests, registrations, and obstacles to leaving a partner.
+
+use agent::Managers;
+use axum::extract::State as Extract;
+use daemon_http::{
+    body::{Json, Path, parsed},
+    partners::address::Address,
+    problem::Problem,
+};
+use federation::{
+    commands::{CommandResult, OperatorCommand},
+    interconnect::{HttpPartner, Obstacle, PartnerContact},
+};
+use kernel::{DomainKey, Time};
+use rear_proto::{Party, door};
+
+use super::{
+    State,
+    answer::{Answer, done, operate, unexpected_result},
+    schema::{
+        self, ApproveBody, CertificateBody, Done, Federator, IntroducedDomain, PartnershipRequest, PlanBody, Pong,
+        RequestBody, SecretBody,
+    },
+};
+
+/// Adds a planned partner, with the details that its operator has provided, and registers with it if requested.
+pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<PlanBody>) -> Answer<Done> {
+    door::partner_name(&body.name)?;
+    let command = planned(&body.name, &body.federation_id, &body.address, &body.secret)?;
+    if !body.register {
+        return done(&state, command).await;
+    }
+    if matches!(command, OperatorCommand::PlanHttp { .. }) {
+        check_gateway(&state).await?;
+    }
+    done(&state, OperatorCommand::Add(Box::new(command))).await
+}
+
+/// Checks that this supernode can deal with a partner, if that uses HTTP.
+pub(super) async fn check_connection(state: &State, name: &str) -> Result<(), Problem> {
+    let name = name.to_owned();
+    let uses_http = move |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        let link = interconnect.named(&name).and_then(|partner| interconnect.link(&partner));
+        link.is_some_and(|link| link.web().is_some())
+    };
+    if state.0.agent.read(uses_http).await? { check_gateway(state).await } else { Ok(()) }
+}
+
+/// Checks that this supernode can deal with partners that use HTTP.
+async fn check_gateway(state: &State) -> Result<(), Problem> {
+    if state.0.gateway.is_none() {
+        let text =
+            "this node has no gateway for partners that speak HTTP: set 'gateway' in its configuration, and restart it";
+        return Err(Problem::malformed(text));
+    }
+    if !state.0.agent.read(|managers, _| managers.federation.interconnect().federator().is_some()).await? {
+        return Err(Problem::malformed("this domain has no description yet: run `tombolo federator set` first"));
+    }
+    Ok(())
+}
+
+/// Creates the command that adds a planned partner. A partner that uses HTTP is identified by its certificate, whose
+/// fingerprint follows its address.
+pub(crate) fn planned(name: &str, id: &str, address: &str, secret: &str) -> Result<OperatorCommand, Problem> {
+    if address.get(..8).is_some_and(|scheme| scheme.eq_ignore_ascii_case("https://")) {
+        let (url, print) = address.split_once('#').unwrap_or((address, ""));
+        let gateway: Address = parsed(url)?;
+        let fingerprint = fingerprint(print).ok_or_else(|| {
+            Problem::malformed(format!(
+                "'{address}' has no SHA-256 fingerprint of a certificate: expected https://host:port#FINGERPRINT"
+            ))
+        })?;
+        parsed::<rear_proto::operator::FederatorId>(id)?;
+        let domain = id.parse().unwrap_or_else(|_| DomainKey::derive("tombolo web partner 1", &[id.as_bytes()]));
+        let address = format!("https://{}{}", gateway.authority, gateway.base);
+        let (id, key) = (id.to_owned(), api_key(secret)?);
+        return Ok(OperatorCommand::PlanHttp {
+            name: name.to_owned(),
+            domain,
+            web: HttpPartner { address, fingerprint, id, key, unshared: Default::default() },
+        });
+    }
+    let dial = PartnerContact { at: supernode(address)?, secret: secret_of(secret)?, message: String::new() };
+    Ok(OperatorCommand::Plan { name: name.to_owned(), domain: parsed(id)?, dial })
+}
+
+/// Parses the SHA-256 fingerprint of a certificate, which may have colons, as `openssl` prints it.
+fn fingerprint(text: &str) -> Option<[u8; 32]> {
+    let digits = text.rsplit('=').next().unwrap_or(text);
+    let digits: String = digits.chars().filter(|c| *c != ':' && !c.is_whitespace()).collect();
+    hex::decode(digits).ok()?.try_into().ok()
+}
+
+/// Accepts another certificate of a partner that uses HTTP.
+pub(crate) async fn set_certificate(
+    Extract(state): Extract<State>,
+    Path(partner): Path<String>,
+    Json(body): Json<CertificateBody>,
+) -> Answer<Done> {
+    let fingerprint = fingerprint(&body.fingerprint).ok_or_else(|| {
+        let text = format!(
+            "'{}' is not the SHA-256 fingerprint of a certificate: it has 64 hexadecimal digits",
+            body.fingerprint
+        );
+        Problem::malformed(text)
+    })?;
+    done(&state, OperatorCommand::SetCertificate { partner, fingerprint }).await
+}
+
+/// Validates the API key that a partner expects in a header of each call.
+fn api_key(text: &str) -> Result<String, Problem> {
+    let is_printable = text.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ');
+    if text.trim().is_empty() || !is_printable {
+        return Err(Problem::malformed("the API key is empty, or has characters that an HTTP header can't contain"));
+    }
+    Ok(text.to_owned())
+}
+
+/// Creates the command that changes a partner's secret, or its API key if it uses HTTP.
+pub(crate) async fn new_secret(state: &State, partner: String, secret: &str) -> Result<OperatorCommand, Problem> {
+    let name = partner.clone();
+    let query = move |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        interconnect.named(&name).and_then(|partner| interconnect.link(&partner)?.web()).is_some()
+    };
+    Ok(if state.0.agent.read(query).await? {
+        OperatorCommand::SetKey { partner, key: api_key(secret)? }
+    } else {
+        OperatorCommand::SetSecret { partner, secret: secret_of(secret)? }
+    })
+}
+
+/// Changes the secret of a partner.
+pub(crate) async fn set_secret(
+    Extract(state): Extract<State>,
+    Path(name): Path<String>,
+    Json(body): Json<SecretBody>,
+) -> Answer<Done> {
+    let command = new_secret(&state, name, &body.secret).await?;
+    done(&state, command).await
+}
+
+/// Parses a domain's secret.
+pub(crate) fn secret_of(text: &str) -> Result<[u8; 16], Problem> {
+    let secret = hex::decode(text).ok().and_then(|bytes| <[u8; 16]>::try_from(bytes).ok());
+    secret.ok_or_else(|| {
+        Problem::malformed("the secret must have 32 hexadecimal digits: ask the other domain's operator for it")
+    })
+}
+
+/// Parses the address of a supernode, with its id.
+fn supernode(address: &str) -> Result<Party, Problem> {
+    let at: federation::CatalogueAddress = address.parse().map_err(|_| {
+        let like = "/ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…";
+        Problem::malformed(format!("'{address}' is not the address of a supernode: expected one like {like}"))
+    })?;
+    Ok(Party { node: at.node, addresses: vec![at.address] })
+}
+
+/// Requests a partnership with a domain.
+pub(crate) async fn request(Extract(state): Extract<State>, Json(body): Json<RequestBody>) -> Answer<Done> {
+    let RequestBody { name, federation_id, address, message } = body;
+    if message.len() > door::MAX_TEXT / 8 {
+        return Err(Problem::malformed(format!("the message exceeds the limit of {} bytes", door::MAX_TEXT / 8)));
+    }
+    done(&state, OperatorCommand::Request { name, domain: parsed(&federation_id)?, at: supernode(&address)?, message })
+        .await
+}
+
+/// Lists the domains that have requested a partnership.
+pub(crate) async fn requests(Extract(state): Extract<State>) -> Answer<Vec<PartnershipRequest>> {
+    let query = |managers: &Managers, now: Time| {
+        let all = managers.federation.applications();
+        all.map(|it| PartnershipRequest {
+            domain: it.domain.name,
+            key: it.domain.key,
+            message: it.message,
+            supernode: it.from,
+            since_s: now.since(it.since).as_secs(),
+            since: Some(it.since),
+            state: if it.is_rejected { "Rejected".into() } else { "Waiting".into() },
+        })
+        .collect()
+    };
+    Ok(axum::Json(state.0.agent.read(query).await?))
+}
+
+pub(crate) async fn approve(
+    Extract(state): Extract<State>,
+    Path(domain): Path<String>,
+    Json(body): Json<ApproveBody>,
+) -> Answer<Done> {
+    done(&state, OperatorCommand::Approve { domain, name: body.name }).await
+}
+
+pub(crate) async fn reject(Extract(state): Extract<State>, Path(domain): Path<String>) -> Answer<Done> {
+    done(&state, OperatorCommand::Reject(domain)).await
+}
+
+/// Pings a partner, and returns its description.
+pub(crate) async fn ping(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Pong> {
+    let CommandResult::Pong(took) = operate(&state, OperatorCommand::Ping(name.clone())).await? else {
+        return Err(unexpected_result());
+    };
+    let query = move |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        let description = interconnect.named(&name).and_then(|partner| interconnect.link(&partner)?.description());
+        description.as_ref().map(Federator::from)
+    };
+    let federator = state.0.agent.read(query).await?;
+    Ok(axum::Json(Pong { round_trip_ms: took.0, federator }))
+}
+
+/// Lists the domains that partners have introduced.
+pub(crate) async fn known(Extract(state): Extract<State>) -> Answer<Vec<IntroducedDomain>> {
+    let query = |managers: &Managers, _: Time| {
+        let all = managers.federation.introduced_domains().into_iter();
+        all.map(|it| IntroducedDomain {
+            address: it.at.addresses.first().map(|address| format!("{address}/p2p/{}", it.at.node)),
+            domain: it.domain.name,
+            federation_id: it.domain.key,
+            via: it.via,
+        })
+        .collect()
+    };
+    Ok(axum::Json(state.0.agent.read(query).await?))
+}
+
+pub(crate) async fn register_with(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Done> {
+    check_connection(&state, &name).await?;
+    done(&state, OperatorCommand::Register(name)).await
+}
+
+pub(crate) async fn deregister_from(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Done> {
+    done(&state, OperatorCommand::Deregister(name)).await
+}
+
+/// Lists the obstacles to leaving a partner.
+pub(crate) async fn leave_plan(
+    Extract(state): Extract<State>,
+    Path(name): Path<String>,
+) -> Answer<Vec<schema::Obstacle>> {
+    match operate(&state, OperatorCommand::ListBlockers(name)).await? {
+        CommandResult::Plan(steps) => Ok(axum::Json(steps.iter().map(step).collect())),
+        CommandResult::Done
+        | CommandResult::Pending
+        | CommandResult::SendFailed(_)
+        | CommandResult::Secret(_)
+        | CommandResult::Pong(_) => Err(unexpected_result()),
+    }
+}
+
+fn step(obstacle: &Obstacle) -> schema::Obstacle {
+    schema::Obstacle { what: obstacle.to_string(), command: obstacle.remedy() }
+}

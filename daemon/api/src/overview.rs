@@ -1,0 +1,107 @@
+//! Handlers for the surroundings of this node: the map, workloads of customers, and virtual nodes.
+
+use std::collections::BTreeMap;
+
+use agent::Managers;
+use axum::extract::State as Extract;
+use daemon_http::problem::Problem;
+use daemon_views::page::{Page, deferred, small};
+use daemon_virtual_nodes as virtual_nodes;
+use kernel::{NodeId, Time};
+use rear_proto::{
+    Flavour,
+    local::Side,
+    workload::{Reason, Status},
+};
+
+use super::{
+    State, partners,
+    schema::{Amounts, HostedWorkload, Map, MapDomain, MapNode, Rate, VirtualNode},
+};
+
+pub(super) async fn map(Extract(state): Extract<State>) -> Result<Page<Map>, Problem> {
+    Ok(state.0.reader.table("map", |managers, now| small(read_map(managers, now))).await?)
+}
+
+fn read_map(managers: &Managers, now: Time) -> Map {
+    let own = managers.federation.status(now);
+    let own_domain = own.as_ref().map(|own| own.domain.key);
+    let mut capacity = BTreeMap::<NodeId, (u64, u64)>::new();
+    let mut offers = BTreeMap::new();
+    let mut count = |flavour: &Flavour| {
+        *offers.entry(flavour.domain.key).or_insert(0) += 1;
+        // A supernode offers capacity of partners again, which is not its own.
+        if own_domain.is_some_and(|own| own != flavour.domain.key) {
+            return;
+        }
+        let (all, free) = capacity.entry(flavour.provider.node).or_default();
+        *all += flavour.base.cpu.to_millis();
+        *free += flavour.available.cpu.to_millis();
+    };
+    managers.rear.flavours().for_each(|flavour| count(&flavour));
+    managers.discovery.candidates(now).for_each(|candidate| count(candidate.flavour));
+    let node = |node: NodeId, name, role: &'static str, connected, last_heard_at| {
+        let (offered_millicores, free_millicores) = capacity.get(&node).copied().unwrap_or_default();
+        MapNode { node, name, role: role.into(), connected, last_heard_at, offered_millicores, free_millicores }
+    };
+    let me = own.map(|own| {
+        let name = managers.federation.name(&own.node).map(str::to_owned);
+        node(own.node, name, own.role.name(), true, Some(now))
+    });
+    let members = managers.federation.members().filter(|member| !member.revoked);
+    let members = members.map(|it| node(it.node, it.name, it.role.name(), it.connected, it.last_heard));
+    let live: Vec<_> = managers.contract.contracts().filter(|contract| contract.state.is_live()).collect();
+    let domains = partners::table(managers, now).into_iter().map(|partner| {
+        let partner = partner.partner;
+        let is_with = |node: NodeId| partner.supernodes.iter().any(|supernode| supernode.node == node);
+        let bought = live.iter().filter(|it| it.role == Side::Consumer);
+        let sold = live.iter().filter(|it| it.role == Side::Provider);
+        MapDomain {
+            borrowed: bought.filter(|it| is_with(it.seller)).count(),
+            lent: sold.filter(|it| is_with(it.buyer)).count(),
+            offers: offers.get(&partner.key).copied().unwrap_or_default(),
+            name: partner.name,
+            state: partner.state,
+        }
+    });
+    Map { nodes: me.into_iter().chain(members).collect(), domains: domains.collect() }
+}
+
+pub(super) async fn hosted(Extract(state): Extract<State>) -> Result<Page<Vec<HostedWorkload>>, Problem> {
+    let read = |managers: &Managers, _: Time| {
+        let contracts: BTreeMap<_, _> = managers.contract.contracts().map(|it| (it.id, it)).collect();
+        let hosted: Vec<_> = managers.vfabric.workloads().filter(|workload| workload.contract.is_some()).collect();
+        let row = move |workload: &vfabric::WorkloadView| {
+            let contract = contracts.get(&workload.contract?)?;
+            let (status, reason) = workload.status.as_ref().map(named_state).unzip();
+            Some(HostedWorkload {
+                workload: workload.instance.workload.clone(),
+                contract: contract.id,
+                customer: contract.buyer,
+                status: status.map(Into::into),
+                reason: reason.flatten().map(ToString::to_string),
+                since: Some(contract.start),
+                resources: Amounts(contract.partition),
+                price: Some(Rate::from(&contract.price)),
+            })
+        };
+        deferred(move || hosted.iter().filter_map(row).collect::<Vec<_>>())
+    };
+    Ok(state.0.reader.table("hosted", read).await?)
+}
+
+/// Returns the name of a state, and the reason for it.
+fn named_state(status: &Status) -> (&'static str, Option<&Reason>) {
+    match status {
+        Status::Starting => ("Starting", None),
+        Status::Running => ("Running", None),
+        Status::Succeeded => ("Succeeded", None),
+        Status::Failed { reason } => ("Failed", Some(reason)),
+        Status::BackingOff { reason, .. } => ("BackingOff", Some(reason)),
+        Status::Stopped => ("Stopped", None),
+    }
+}
+
+pub(super) async fn virtual_nodes(Extract(state): Extract<State>) -> Result<Page<Vec<VirtualNode>>, Problem> {
+    Ok(state.0.reader.table("virtual-nodes", |managers, now| small(virtual_nodes::table(managers, now))).await?)
+}

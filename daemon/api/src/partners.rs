@@ -1,0 +1,260 @@
+//! Partners: the handlers, and their JSON.
+
+use agent::{Command, CommandResponse, Managers};
+use axum::extract::State as Extract;
+use daemon_http::{
+    body::{Json, Path, UrlQuery},
+    problem::Problem,
+};
+use daemon_views::page::{Page, small};
+use federation::{
+    interconnect::{PartnerLink, Phase, Role as Direction},
+    messages::PartnerView,
+};
+use kernel::{DomainKey, Time};
+use rear_proto::{
+    door,
+    membership::Role,
+    partner::{PartnerState, PartnerToken},
+};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{
+    State,
+    answer::{Answer, unexpected},
+    invitations,
+    schema::{
+        AcceptBody, EnumValue, Federator, ListedPartner, Partner, PartnerInviteBody, PartnerInvited, PartnerRemoved,
+        Registrations, Supernode,
+    },
+};
+
+/// Lists the partners.
+pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<ListedPartner>>, Problem> {
+    Ok(state.0.reader.table("partners", |managers, now| small(table(managers, now))).await?)
+}
+
+pub(crate) async fn invite(
+    Extract(state): Extract<State>,
+    Json(body): Json<PartnerInviteBody>,
+) -> Answer<PartnerInvited> {
+    door::partner_name(&body.name)?;
+    let ttl = body.ttl();
+    match state.0.agent.command(Command::PartnerInvite { name: body.name.clone(), ttl }).await? {
+        CommandResponse::PartnerInvited(token) => Ok(axum::Json(PartnerInvited {
+            command: Some(invitations::accept_command(&token)),
+            warning: invitations::warning(&token.inviter.addresses),
+            token: token.to_string(),
+            name: body.name,
+            inviter: token.inviter.node,
+            domain: token.domain.name,
+        })),
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// Accepts an invitation; responds when the other domain has.
+pub(crate) async fn accept(Extract(state): Extract<State>, Json(body): Json<AcceptBody>) -> Answer<Partner> {
+    let token: PartnerToken = body.token.parse().map_err(|error| Problem::malformed(format!("{error}")))?;
+    door::partner_name(&body.name)?;
+    changed(&state, Command::PartnerAccept { token: Box::new(token), name: body.name }).await
+}
+
+pub(crate) async fn suspend(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Partner> {
+    changed(&state, Command::PartnerSwitch { name, on: false }).await
+}
+
+pub(crate) async fn resume(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Partner> {
+    changed(&state, Command::PartnerSwitch { name, on: true }).await
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Force {
+    /// `local`: remove the partner despite remaining dealings, and without its confirmation.
+    force: Option<String>,
+}
+
+pub(crate) async fn remove(
+    Extract(state): Extract<State>,
+    Path(name): Path<String>,
+    UrlQuery(force): UrlQuery<Force>,
+) -> Answer<PartnerRemoved> {
+    let force = match force.force.as_deref() {
+        None => false,
+        Some("local") => true,
+        Some(other) => return Err(Problem::malformed(format!("invalid value '{other}' of 'force': expected 'local'"))),
+    };
+    Ok(axum::Json(match state.0.agent.command(Command::PartnerRemove { name: name.clone(), force }).await? {
+        CommandResponse::Operated(_) => PartnerRemoved::Planned { name, state: "Removed".into() },
+        response => PartnerRemoved::Met(Box::new(shown(&state, response).await?)),
+    }))
+}
+
+/// Sends a command to the agent, and returns the partner's new state.
+async fn changed(state: &State, command: Command) -> Answer<Partner> {
+    let response = state.0.agent.command(command).await?;
+    Ok(axum::Json(shown(state, response).await?))
+}
+
+/// Returns the partner in the agent's response.
+async fn shown(state: &State, response: CommandResponse) -> Result<Partner, Problem> {
+    let CommandResponse::Partner(view) = response else { return Err(unexpected(&response)) };
+    let query = move |managers: &Managers, now: Time| {
+        let link = managers.federation.interconnect().link(&view.domain.key);
+        partner(&view, link, role(managers, now), now)
+    };
+    Ok(state.0.agent.read(query).await?)
+}
+
+/// Returns the rows of the table of partners.
+pub(super) fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
+    let role = role(managers, now);
+    let interconnect = managers.federation.interconnect();
+    let known: Vec<_> = managers.federation.partners(now).collect();
+    let is_known = |domain: &DomainKey| known.iter().any(|view| view.domain.key == *domain);
+    let planned = interconnect.links().filter(|(domain, _)| !is_known(domain));
+    let planned = planned.map(|(domain, link)| planned_partner(managers, domain, link));
+    let known = known.iter().map(|view| partner(view, interconnect.link(&view.domain.key), role, now));
+    let listed = |partner: Partner| {
+        let failed_notifications = managers.federation.failed_notifications(&partner.key);
+        ListedPartner {
+            failed_notifications,
+            told_in_vain: failed_notifications,
+            trouble: managers.federation.trouble(&partner.key).map(str::to_owned),
+            partner,
+        }
+    };
+    known.chain(planned).map(listed).collect()
+}
+
+fn role(managers: &Managers, now: Time) -> Option<Role> {
+    managers.federation.status(now).map(|status| status.role)
+}
+
+/// Returns a partner that was only planned, or that uses HTTP.
+fn planned_partner(managers: &Managers, domain: &DomainKey, link: &PartnerLink) -> Partner {
+    let state = match (managers.federation.turned_down(domain), link.dial()) {
+        (Some(_), _) => "Rejected",
+        (None, Some(dial)) if dial.secret == [0; 16] => "Requested",
+        (None, _) => "Planned",
+    };
+    let registered = |role| link.federation(role) == Phase::Registered;
+    let (uses, used_by) = (registered(Direction::Consumer), registered(Direction::Provider));
+    let is_active = link.web().is_some() && (uses || used_by);
+    Partner {
+        name: link.name().to_owned(),
+        domain: None,
+        key: *domain,
+        state: if is_active { "Active" } else { state }.into(),
+        last_heard_s: None,
+        last_heard_at: None,
+        uses: Some(uses),
+        used_by,
+        barred: None,
+        supernodes: Vec::new(),
+        dealings: dealings(Some(link)),
+    }
+}
+
+/// Returns a partner that has connected to this domain.
+fn partner(view: &PartnerView, link: Option<&PartnerLink>, here: Option<Role>, now: Time) -> Partner {
+    let dealings = dealings(link);
+    let has_deregistered = link.is_some_and(|link| link.federation(Direction::Consumer) == Phase::Planned);
+    let supernodes = view.supernodes.iter().map(|(party, connected)| Supernode {
+        node: party.node,
+        addresses: party.addresses.clone(),
+        connected: *connected,
+    });
+    Partner {
+        name: view.name.clone(),
+        domain: Some(view.domain.name.clone()),
+        key: view.domain.key,
+        state: if dealings.has_left { "Left" } else { state_name(view, here) }.into(),
+        last_heard_s: view.last_heard.map(|at| now.since(at).as_secs()),
+        last_heard_at: view.last_heard,
+        uses: view.grants_access.map(|grants| grants && !has_deregistered),
+        used_by: view.state == PartnerState::On && view.ban_reason.is_none() && !dealings.has_left,
+        barred: view.ban_reason.map(EnumValue::from),
+        supernodes: supernodes.collect(),
+        dealings,
+    }
+}
+
+/// Returns the registrations between the two domains, and the partner's description as an operator.
+fn dealings(link: Option<&PartnerLink>) -> Registrations {
+    Registrations {
+        registered: link.map(|link| link.federation(Direction::Consumer).name().into()),
+        registered_by: link.map(|link| link.federation(Direction::Provider).name().into()),
+        has_left: link.is_some_and(PartnerLink::has_left),
+        federator: link.and_then(PartnerLink::description).as_ref().map(Federator::from),
+        shares_all: link.is_some_and(|link| link.shares_all().is_some()),
+    }
+}
+
+/// Returns the state of a partner: the decision of this domain's operator, or else whether the partner is reachable.
+///
+/// It is reachable while one of its supernodes is connected: pings detect dead connections. Only supernodes connect to
+/// partners; other nodes only know the operator's decision.
+fn state_name(view: &PartnerView, here: Option<Role>) -> &'static str {
+    match view.state {
+        PartnerState::Suspended => "Suspended",
+        PartnerState::Removed => "Removed",
+        PartnerState::On if here != Some(Role::Supernode) => "On",
+        PartnerState::On if view.supernodes.iter().any(|(_, connected)| *connected) => "Active",
+        PartnerState::On => "Silent",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::{DomainKey, NodeId};
+    use rear_proto::flavour::{Domain, Party};
+    use serde_json::json;
+
+    use super::*;
+
+    fn view(state: PartnerState, connected: &[bool]) -> PartnerView {
+        let party = Party { node: NodeId([1; 32]), addresses: vec!["/ip4/192.0.2.1/tcp/1".to_owned()] };
+        PartnerView {
+            name: "beta".to_owned(),
+            domain: Domain { key: DomainKey([2; 32]), name: "beta.example".to_owned() },
+            state,
+            grants_access: None,
+            last_heard: Some(Time(1_000)),
+            supernodes: connected.iter().map(|up| (party.clone(), *up)).collect(),
+            ban_reason: None,
+        }
+    }
+
+    #[test]
+    fn a_partners_state_is_the_operators_decision_or_its_reachability() {
+        use PartnerState::{On, Removed, Suspended};
+        let (node, supernode) = (Some(Role::Node), Some(Role::Supernode));
+        for (state, connected, here, name) in [
+            (On, &[false, true][..], supernode, "Active"),
+            (On, &[false, false], supernode, "Silent"),
+            (On, &[], supernode, "Silent"),
+            (On, &[], node, "On"),
+            (Suspended, &[true], supernode, "Suspended"),
+            (Suspended, &[], node, "Suspended"),
+            (Removed, &[true], supernode, "Removed"),
+        ] {
+            assert_eq!(state_name(&view(state, connected), here), name);
+        }
+    }
+
+    #[test]
+    fn a_partner_is_shown_with_all_that_is_promised_of_it() {
+        let shown = partner(&view(PartnerState::On, &[true]), None, Some(Role::Supernode), Time(4_500));
+        let supernode =
+            json!([{ "node": NodeId([1; 32]).to_string(), "addresses": ["/ip4/192.0.2.1/tcp/1"], "connected": true }]);
+        let all = json!({
+            "name": "beta", "domain": "beta.example", "key": DomainKey([2; 32]).to_string(), "state": "Active",
+            "lastHeardS": 3, "lastHeardAt": 1000, "uses": null, "usedBy": true, "supernodes": supernode, "barred": null, "registered": null,
+            "registeredBy": null, "hasLeft": false, "federator": null, "sharesAll": false,
+        });
+        assert_eq!(json!(shown), all);
+    }
+}

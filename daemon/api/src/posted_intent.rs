@@ -1,0 +1,94 @@
+//! Posted intents: resolved ones, as `tombolo submit` sends them, and documents as users write them.
+
+use std::{sync::Arc, time::Duration};
+
+use daemon_files::config::RUNTIME;
+use daemon_http::problem::Problem;
+use kernel::Digest;
+use orchestrator::{
+    intent::{Image, Intent},
+    parse,
+};
+use rear_proto::library::Reference;
+use runtime::CacheError;
+use serde_json::Value;
+
+use super::{State, answer::of_cache};
+use crate::documents;
+
+/// How long the container engine may take to name an image.
+const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Parses an intent, and finds its images and files in the library. In a document, `wasm` is the digest that `POST /v1/modules` has
+/// returned.
+///
+/// # Errors
+/// When the intent is invalid, one of its components was not uploaded, or the library lacks a revision.
+pub(crate) async fn read(state: &State, posted: Value) -> Result<Intent, Problem> {
+    let mut intent = parsed(state, posted).await?;
+    pin(state, &mut intent).await?;
+    Ok(intent)
+}
+
+/// Finds the images and files of an intent in the library, and notes which images its other references mean on this machine.
+pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
+    if let Some(library) = &state.0.library {
+        library.pin(intent, &state.0.cache).await?;
+    }
+    if !state.0.agent.read(|managers, _| managers.vfabric.runs(RUNTIME)).await? {
+        return Ok(());
+    }
+    for workload in intent.workloads.iter_mut().map(|component| &mut component.workload) {
+        let references = movable(&workload.image);
+        if references.is_empty() {
+            continue;
+        }
+        // A hanging engine must not keep the user waiting: then a rebuilt image is no change.
+        let ids = tokio::time::timeout(ENGINE_TIMEOUT, runtime::image_ids(references)).await.ok().flatten();
+        workload.images = ids.map(|ids| Digest::of(ids.join(" ").as_bytes()));
+    }
+    Ok(())
+}
+
+/// Returns the references of images that can mean another image later.
+fn movable(image: &Image) -> Vec<String> {
+    let all: Vec<_> = match image {
+        Image::Oci(reference) => vec![reference.clone()],
+        Image::Pod(pod) => pod.all_containers().map(|container| container.image.clone()).collect(),
+        Image::Wasm { .. } => Vec::new(),
+    };
+    all.into_iter().filter(|image| !image.contains('@') && !Reference::is_one(image)).collect()
+}
+
+async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
+    if posted.get("apiVersion").is_none() {
+        return serde_json::from_value(posted).map_err(|error| Problem::malformed(format!("invalid body: {error}")));
+    }
+    let parsed = parse::parse(&posted.to_string()).map_err(|error| Problem::malformed(error.to_string()))?;
+    let uploaded = components(state);
+    // Reading megabytes would block the serving tasks.
+    let resolved = tokio::task::spawn_blocking(move || parsed.resolve(uploaded));
+    resolved.await?
+}
+
+/// Returns a function that finds an uploaded component by its digest, or one of this program, and returns its digest and size.
+pub(super) fn components(state: &State) -> impl Fn(&str) -> Result<(Digest, u64), Problem> + Send + 'static {
+    let cache = Arc::clone(&state.0.cache);
+    move |wasm| {
+        if let Some(example) = documents::example(wasm) {
+            return Ok((Digest(cache.put(example).map_err(of_cache)?.0), example.len() as u64));
+        }
+        let digest: Digest = wasm.parse().map_err(|_| {
+            Problem::malformed(format!(
+                "the node can't read the file '{wasm}': `tombolo submit` uploads it; programs write the digest that POST /v1/modules returns"
+            ))
+        })?;
+        let bytes = cache.get(digest).map_err(|error| match error {
+            CacheError::Unknown(_) | CacheError::Damaged(_) => {
+                Problem::not_found(format!("cannot read component {digest}: {error}; upload it with POST /v1/modules"))
+            }
+            error => of_cache(error),
+        })?;
+        Ok((digest, bytes.len() as u64))
+    }
+}

@@ -1,0 +1,34 @@
+//! `GET /v1/reachability`: other nodes test the addresses of this one.
+
+use agent::Managers;
+use axum::extract::State as Extract;
+use daemon_http::problem::Problem;
+use futures::future::join_all;
+use kernel::{NodeId, Time};
+
+use super::{State, answer::Answer, schema::Reachability};
+
+/// Number of partners, and of nodes of this domain, that are asked.
+const ASKED: usize = 2;
+
+pub(super) async fn test(Extract(state): Extract<State>) -> Answer<Vec<Reachability>> {
+    let here = state.0.surroundings.get().ok_or_else(|| Problem::not_found("this node has no network"))?;
+    if !here.net.announces() {
+        return Ok(axum::Json(Vec::new()));
+    }
+    let tests = state.0.agent.read(testers).await?.into_iter().map(|(node, name)| async move {
+        let (reached, missed) = here.net.test_addresses(node).await?;
+        Some(Reachability { node, name, reached, missed })
+    });
+    Ok(axum::Json(join_all(tests).await.into_iter().flatten().collect()))
+}
+
+/// Returns connected nodes with their names. Partners come first: their networks are different ones.
+fn testers(managers: &Managers, now: Time) -> Vec<(NodeId, Option<String>)> {
+    let partners = managers.federation.partners(now).filter_map(|partner| {
+        let (supernode, _) = partner.supernodes.into_iter().find(|(_, connected)| *connected)?;
+        Some((supernode.node, Some(partner.name)))
+    });
+    let members = managers.federation.members().filter(|member| member.connected && !member.revoked);
+    partners.take(ASKED).chain(members.map(|member| (member.node, member.name)).take(ASKED)).collect()
+}

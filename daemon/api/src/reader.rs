@@ -1,0 +1,210 @@
+//! Reads the agent's tables for all callers of the API.
+//!
+//! One task reads for everybody, so at most one read waits in the agent's queue, however many clients poll. The read
+//! only copies data; JSON is built in this task. Results are reused until the agent changes, and only changed intents
+//! are copied again.
+
+use std::{
+    collections::BTreeMap,
+    panic::AssertUnwindSafe,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use agent::Managers;
+use axum::body::Bytes;
+use daemon_host::{
+    clock::Stopwatch,
+    host::{AgentHandle, NodeStopping},
+};
+use daemon_views::{
+    page::{Page, Render},
+    tables as view,
+};
+use futures::FutureExt as _;
+use kernel::{IntentId, Time};
+use orchestrator::{Changes, IntentView};
+use tokio::sync::{mpsc, oneshot};
+
+use super::schema;
+
+/// Requests that may wait: as many as there can be connections.
+const QUEUE: usize = 256;
+/// How long a table is reused while nothing changes: the ages in it are relative to the time of the read.
+const FRESH: Duration = Duration::from_millis(100);
+
+/// Copies the data of a table, and returns a function that serialises it.
+type Gather = Box<dyn FnOnce(&Managers, Time) -> Box<dyn FnOnce() -> Bytes + Send> + Send>;
+
+/// A handle to the reading task.
+#[derive(Clone)]
+pub(crate) struct Reader(mpsc::Sender<ReadRequest>);
+
+/// A read request.
+enum ReadRequest {
+    Table { name: &'static str, gather: Gather, answer: oneshot::Sender<Bytes> },
+    Intents(oneshot::Sender<Arc<Intents>>),
+}
+
+impl Reader {
+    /// Starts the task; it ends with the last handle, or with the agent.
+    pub(crate) fn start(agent: AgentHandle) -> Self {
+        let (requests, inbox) = mpsc::channel(QUEUE);
+        tokio::spawn(ReadCache::new(agent).serve(inbox));
+        Self(requests)
+    }
+
+    /// Reads a table. The result includes all changes whose response was sent before this call. Calls with the same
+    /// `name` must read the same table.
+    ///
+    /// # Errors
+    /// When the node is shutting down.
+    pub(crate) async fn table<T: 'static>(
+        &self,
+        name: &'static str,
+        gather: impl FnOnce(&Managers, Time) -> Render<T> + Send + 'static,
+    ) -> Result<Page<T>, NodeStopping> {
+        let (answer, page) = oneshot::channel();
+        let gather: Gather = Box::new(move |managers, now| {
+            let render = gather(managers, now);
+            Box::new(move || render().into_bytes())
+        });
+        self.0.send(ReadRequest::Table { name, gather, answer }).await.map_err(|_| NodeStopping)?;
+        page.await.map(Page::from_bytes).map_err(|_| NodeStopping)
+    }
+
+    /// Reads the intents. The result includes all changes whose response was sent before this call.
+    ///
+    /// # Errors
+    /// When the node is shutting down.
+    pub(crate) async fn intents(&self) -> Result<Arc<Intents>, NodeStopping> {
+        let (answer, intents) = oneshot::channel();
+        self.0.send(ReadRequest::Intents(answer)).await.map_err(|_| NodeStopping)?;
+        intents.await.map_err(|_| NodeStopping)
+    }
+}
+
+/// A snapshot of the intents.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Intents {
+    rows: BTreeMap<IntentId, Arc<Row>>,
+    order: Vec<IntentId>,
+    latest: u64,
+    page: OnceLock<Page<Vec<schema::Intent>>>,
+}
+
+#[derive(Debug)]
+struct Row {
+    view: IntentView,
+    /// Its entry in the list.
+    listed: Page<schema::Intent>,
+}
+
+impl Intents {
+    /// Returns the intents in the order of the list.
+    pub(crate) fn views(&self) -> impl Iterator<Item = &IntentView> {
+        self.order.iter().filter_map(|id| self.get(id))
+    }
+
+    /// Returns one intent.
+    pub(crate) fn get(&self, id: &IntentId) -> Option<&IntentView> {
+        self.rows.get(id).map(|row| &row.view)
+    }
+
+    /// Returns the list as JSON.
+    pub(crate) fn page(&self) -> Page<Vec<schema::Intent>> {
+        let listed = || self.order.iter().filter_map(|id| self.rows.get(id)).map(|row| &row.listed);
+        self.page.get_or_init(|| Page::list(listed())).clone()
+    }
+
+    /// Returns the snapshot after these changes.
+    fn after(&self, changes: Changes) -> Self {
+        let Changes { all: order, changed, latest } = changes;
+        let mut rows: BTreeMap<_, _> =
+            order.iter().filter_map(|id| Some((*id, Arc::clone(self.rows.get(id)?)))).collect();
+        for view in changed {
+            let listed = Page::of(&view::listed(&view));
+            rows.insert(view.id, Arc::new(Row { view, listed }));
+        }
+        Self { rows, order, latest, page: OnceLock::new() }
+    }
+}
+
+/// The results of the latest reads.
+struct ReadCache {
+    agent: AgentHandle,
+    tables: BTreeMap<&'static str, Table>,
+    intents: Arc<Intents>,
+    /// The agent's change counter when the intents were read; `None` before the first read.
+    intents_at: Option<u64>,
+}
+
+struct Table {
+    page: Bytes,
+    at: u64,
+    age: Stopwatch,
+}
+
+impl ReadCache {
+    fn new(agent: AgentHandle) -> Self {
+        Self { agent, tables: BTreeMap::new(), intents: Arc::default(), intents_at: None }
+    }
+
+    async fn serve(mut self, mut inbox: mpsc::Receiver<ReadRequest>) {
+        let mut waiting = Vec::new();
+        while inbox.recv_many(&mut waiting, QUEUE).await > 0 {
+            // All these requests arrived before the following reads, so one read of a table serves them all.
+            let arrived = self.agent.changes();
+            for request in waiting.drain(..) {
+                match AssertUnwindSafe(self.answer(arrived, request)).catch_unwind().await {
+                    Ok(Ok(())) => {}
+                    Ok(Err(NodeStopping)) => return,
+                    // This request gets no response; the others still do.
+                    Err(_) => tracing::error!("bug: panic while reading a table"),
+                }
+            }
+        }
+    }
+
+    async fn answer(&mut self, arrived: u64, request: ReadRequest) -> Result<(), NodeStopping> {
+        // Skips requests whose caller has disconnected.
+        match request {
+            ReadRequest::Table { answer, .. } if answer.is_closed() => {}
+            ReadRequest::Table { name, gather, answer } => drop(answer.send(self.table(arrived, name, gather).await?)),
+            ReadRequest::Intents(answer) => drop(answer.send(self.intents(arrived).await?)),
+        }
+        Ok(())
+    }
+
+    async fn table(&mut self, arrived: u64, name: &'static str, gather: Gather) -> Result<Bytes, NodeStopping> {
+        if let Some(table) = self.tables.get(name)
+            && table.at >= arrived
+            && table.age.elapsed() < FRESH
+        {
+            return Ok(table.page.clone());
+        }
+        let (render, at) = self.read_tables(gather).await?;
+        let page = render();
+        self.tables.insert(name, Table { page: page.clone(), at, age: Stopwatch::start() });
+        Ok(page)
+    }
+
+    async fn intents(&mut self, arrived: u64) -> Result<Arc<Intents>, NodeStopping> {
+        if self.intents_at.is_none_or(|at| at < arrived) {
+            let since = self.intents.latest;
+            let (changes, at) = self.read_tables(move |managers, _| managers.orchestrator.changes(since)).await?;
+            self.intents = Arc::new(self.intents.after(changes));
+            self.intents_at = Some(at);
+        }
+        Ok(Arc::clone(&self.intents))
+    }
+
+    /// Reads from the agent, and returns its change counter at that time.
+    async fn read_tables<T: Send + 'static>(
+        &self,
+        gather: impl FnOnce(&Managers, Time) -> T + Send + 'static,
+    ) -> Result<(T, u64), NodeStopping> {
+        let agent = self.agent.clone();
+        self.agent.read(move |managers, now| (gather(managers, now), agent.changes())).await
+    }
+}

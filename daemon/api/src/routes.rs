@@ -1,0 +1,506 @@
+//! The handlers: each parses a request, sends it to the agent, and returns the response.
+
+use std::{collections::BTreeMap, str::FromStr, sync::Arc, time::Duration};
+
+use agent::{Command, CommandResponse, Managers};
+use axum::{
+    Extension,
+    extract::State as Extract,
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use daemon_channels::accounts;
+use daemon_files::{
+    config::{RUNTIME, add_runtimes},
+    measure,
+};
+use daemon_http::{
+    body::{Json, Path, Raw, UrlQuery},
+    problem::Problem,
+};
+use daemon_views::{page::Page, tables as view};
+use kernel::{ContractId, Digest, IntentId, Key, NodeId, Quantity, Resources, Span, Time};
+use orchestrator::intent::{Component, Image, Intent};
+use rear_proto::{
+    Code, Flavour, Mode, Refusal, Selector,
+    flavour::Kind,
+    library,
+    membership::Role,
+    selector::{Field, Filter, WordTest},
+};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::{
+    State,
+    access::Caller,
+    answer::{Answer, of_cache, unexpected},
+    invitations,
+    openapi::{Operation, Output},
+    posted_intent, resolve,
+    schema::{
+        self, AmountsBody, Deal, DeleteQuery, DiscoverBody, DrainBody, InviteBody, Invited, Logs, OfferBody,
+        ReleaseBody, Removed, Renewed, ReserveBody, Scope, SubmitBody, Submitted, Uploaded,
+    },
+};
+
+/// The longest delay of a response that waits for a change.
+const MAX_WAIT: Duration = Duration::from_secs(30);
+
+// -- tables ---------------------------------------------------------------------------------------------------
+
+pub(crate) async fn status(Extract(state): Extract<State>) -> Result<Page<[schema::Status; 1]>, Problem> {
+    let host = view::Host {
+        id: state.0.id,
+        domain: state.0.domain,
+        starts: state.0.starts,
+        refused_requests: state.0.agent.overloaded(),
+    };
+    let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
+    Ok(super::federations::added_to_status(&state, page).await)
+}
+
+pub(crate) async fn peers(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Peer>>, Problem> {
+    let connections = state.0.surroundings.get().map(|it| it.net.connections()).unwrap_or_default();
+    Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections)).await?)
+}
+
+pub(crate) async fn members(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Member>>, Problem> {
+    Ok(state.0.reader.table("members", view::members).await?)
+}
+
+/// Returns the metrics for Prometheus.
+pub(crate) async fn metrics(Extract(state): Extract<State>) -> Result<MetricsText, Problem> {
+    let surroundings = state.0.surroundings.get().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
+    Ok(MetricsText(surroundings.metrics.text(&state.0.agent).await?))
+}
+
+/// Metrics in the format OpenMetrics.
+pub(crate) struct MetricsText(String);
+
+impl IntoResponse for MetricsText {
+    fn into_response(self) -> Response {
+        let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+        ([(header::CONTENT_TYPE, kind)], self.0).into_response()
+    }
+}
+
+impl Output for MetricsText {
+    fn describe(operation: &mut Operation<'_>) {
+        operation.returns_text("application/openmetrics-text");
+    }
+}
+
+/// Returns the last lines of the log, without the colours of a terminal.
+pub(crate) async fn log() -> String {
+    daemon_host::recent_log::lines()
+}
+
+pub(crate) async fn names(Extract(state): Extract<State>) -> Result<Page<BTreeMap<NodeId, String>>, Problem> {
+    Ok(state.0.reader.table("names", view::names).await?)
+}
+
+pub(crate) async fn flavours(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Flavour>>, Problem> {
+    Ok(state.0.reader.table("flavours", view::flavours).await?)
+}
+
+pub(crate) async fn candidates(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Candidate>>, Problem> {
+    Ok(state.0.reader.table("candidates", view::candidates).await?)
+}
+
+pub(crate) async fn reservations(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Reservation>>, Problem> {
+    Ok(state.0.reader.table("reservations", view::reservations).await?)
+}
+
+pub(crate) async fn contracts(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Contract>>, Problem> {
+    Ok(state.0.reader.table("contracts", view::contracts).await?)
+}
+
+pub(crate) async fn allocations(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Allocation>>, Problem> {
+    Ok(state.0.reader.table("allocations", view::allocations).await?)
+}
+
+pub(crate) async fn routers(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Router>>, Problem> {
+    Ok(state.0.reader.table("routers", view::routers).await?)
+}
+
+pub(crate) async fn ratings(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Rating>>, Problem> {
+    Ok(state.0.reader.table("ratings", view::ratings).await?)
+}
+
+pub(crate) async fn intents(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Intent>>, Problem> {
+    Ok(state.0.reader.intents().await?.page())
+}
+
+// -- intents --------------------------------------------------------------------------------------------------
+
+/// Stores an uploaded component.
+pub(crate) async fn upload(Extract(state): Extract<State>, Raw(bytes): Raw) -> Answer<Uploaded> {
+    let size = bytes.len();
+    let cache = Arc::clone(&state.0.cache);
+    // Hashing and writing megabytes would block the serving tasks.
+    let stored = tokio::task::spawn_blocking(move || {
+        runtime::inspect(&bytes).map_err(|error| Problem::malformed(error.to_string()))?;
+        cache.put(&bytes).map_err(of_cache)
+    });
+    let digest = stored.await??;
+    Ok(axum::Json(Uploaded { digest: Digest(digest.0), size }))
+}
+
+/// Stores the contents of ConfigMaps and Secrets for an intent that follows.
+pub(crate) async fn upload_bundle(Extract(state): Extract<State>, Raw(bytes): Raw) -> Answer<Uploaded> {
+    let (size, bundles) = (bytes.len(), Arc::clone(&state.0.bundles));
+    let digest = tokio::task::spawn_blocking(move || bundles.put(&bytes)).await??;
+    Ok(axum::Json(Uploaded { digest, size }))
+}
+
+pub(crate) async fn submit(Extract(state): Extract<State>, Json(body): Json<SubmitBody>) -> Answer<Submitted> {
+    let contract = match &body.contract {
+        Some(id) => Some(resolve::contract(&state, id).await?),
+        None => None,
+    };
+    let intent = posted_intent::read(&state, body.intent).await?;
+    check_images(&state, &intent).await?;
+    Ok(axum::Json(Submitted { id: submit_intent(&state, intent, contract).await? }))
+}
+
+/// Submits an intent, and returns its new id.
+pub(super) async fn submit_intent(
+    state: &State,
+    intent: Intent,
+    contract: Option<ContractId>,
+) -> Result<IntentId, Problem> {
+    let id = IntentId(rand::random());
+    state.0.agent.command(Command::Submit { id, intent, contract }).await?;
+    Ok(id)
+}
+
+/// Changes a live intent.
+pub(crate) async fn update(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    Json(body): Json<SubmitBody>,
+) -> Answer<Submitted> {
+    if body.contract.is_some() {
+        return Err(Refusal::new(Code::Malformed, "the contract of a live intent can't be changed").into());
+    }
+    let id = resolve::intent(&state, &id).await?;
+    let mut intent = posted_intent::read(&state, body.intent).await?;
+    check_images(&state, &intent).await?;
+    let before = state.0.agent.read(move |managers, _| managers.orchestrator.bundles_of(&id)).await?;
+    state.0.bundles.reuse(&before, &mut intent);
+    state.0.agent.command(Command::Update { id, intent }).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+/// Rejects an intent if one of its bundles is missing, or if no node can run its containers.
+pub(super) async fn check_images(state: &State, intent: &Intent) -> Result<(), Problem> {
+    for Component { workload, .. } in &intent.workloads {
+        if let Image::Pod(pod) = &workload.image
+            && let Some(bundle) = pod.bundle.filter(|bundle| state.0.bundles.load(bundle).is_none())
+        {
+            let text = format!("workload '{}' needs bundle {bundle}: upload it with POST /v1/bundles", workload.name);
+            return Err(Problem::not_found(text));
+        }
+    }
+    check_runtimes(state, intent).await
+}
+
+/// Rejects container images if neither a known offer nor a queried node can run containers.
+pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(), Problem> {
+    let mut workloads = intent.workloads.iter().map(|component| &component.workload);
+    let container = workloads.find(|workload| matches!(workload.image, Image::Oci(_) | Image::Pod(_)));
+    let Some(container) = container else { return Ok(()) };
+    let runs = |flavour: &Flavour| match &flavour.kind {
+        Kind::K8Slice(slice) => slice.runtimes.iter().any(|runtime| runtime == RUNTIME),
+        Kind::Vm(_) | Kind::Service(_) | Kind::Sensor(_) => false,
+    };
+    let query = move |managers: &Managers, now: Time| {
+        managers.rear.flavours().any(|flavour| runs(&flavour))
+            || managers.discovery.candidates(now).any(|view| runs(view.flavour))
+    };
+    if state.0.agent.read(query).await? {
+        return Ok(());
+    }
+    let filters = vec![Filter::Word(Field::Runtime, WordTest::Is(RUNTIME.to_owned()))];
+    let command = Command::Discover { selector: Selector { filters }, k: 1, explain: false };
+    if matches!(state.0.agent.command(command).await?, CommandResponse::Discovered(found) if !found.candidates.is_empty())
+    {
+        return Ok(());
+    }
+    let name = &container.name;
+    Err(Problem::malformed(format!(
+        "workload '{name}' has an 'image', but no known node can run containers: run `tombolo init --runtime \
+         docker` at a node and restart it, or build a WebAssembly component and set 'wasm' to its file"
+    )))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct Wait {
+    /// Responds as soon as the intent's `version` exceeds this; one from an earlier run of the daemon counts as old.
+    after: Option<u64>,
+    /// How long to wait for that in milliseconds, at most 30,000.
+    wait_ms: Option<u64>,
+}
+
+pub(crate) async fn intent(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(wait): UrlQuery<Wait>,
+) -> Answer<schema::Intent> {
+    let id = resolve::intent(&state, &id).await?;
+    if let Some(after) = wait.after {
+        let time = Duration::from_millis(wait.wait_ms.unwrap_or(0)).min(MAX_WAIT);
+        state.0.seen.wait(&id, after, time).await;
+    }
+    // Read before the intents: a change in between is then reported again instead of missed.
+    let version = state.0.seen.of(&id);
+    let intents = state.0.reader.intents().await?;
+    let seen = intents.get(&id).ok_or_else(|| Problem::not_found(format!("there is no intent {id}")))?;
+    Ok(axum::Json(view::intent(seen, version)))
+}
+
+pub(crate) async fn delete_intent(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(query): UrlQuery<DeleteQuery>,
+) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &id).await?;
+    let command = if query.delete_data { Command::DeleteWithData(id) } else { Command::Delete(id) };
+    state.0.agent.command(command).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+pub(crate) async fn delete_data(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &id).await?;
+    state.0.agent.command(Command::DeleteData(id)).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+pub(crate) async fn restore(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &id).await?;
+    state.0.agent.command(Command::Restore(id)).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct LogsQuery {
+    /// The replica; by default the first one.
+    workload: Option<String>,
+    /// The number of the first line.
+    #[serde(default)]
+    from: u64,
+    /// How long to wait for a line in milliseconds, at most 30,000.
+    #[serde(default)]
+    wait_ms: u64,
+}
+
+pub(crate) async fn logs(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(query): UrlQuery<LogsQuery>,
+) -> Answer<Logs> {
+    let intent = resolve::intent(&state, &id).await?;
+    if let Some(workload) = &query.workload {
+        resolve::not_empty("workload", workload)?;
+    }
+    let longest = u64::try_from(MAX_WAIT.as_millis()).unwrap_or(u64::MAX);
+    let wait = Span::millis(query.wait_ms.min(longest));
+    super::logs::read(&state, intent, query.workload, query.from, wait).await
+}
+
+// -- the market -----------------------------------------------------------------------------------------------
+
+/// Default and maximum number of flavours that `discover` returns.
+const DISCOVER_LIMIT: usize = 256;
+
+pub(crate) async fn discover(
+    Extract(state): Extract<State>,
+    Json(body): Json<DiscoverBody>,
+) -> Result<Page<schema::Discovered>, Problem> {
+    let selector = Selector::from_str(&body.selector).map_err(|error| Problem::malformed(error.to_string()))?;
+    let k = body.limit.unwrap_or(DISCOVER_LIMIT).clamp(1, DISCOVER_LIMIT);
+    let command = Command::Discover { selector, k, explain: body.explain };
+    match state.0.agent.command(command).await? {
+        CommandResponse::Discovered(found) => {
+            let render = state.0.agent.read(move |managers, now| view::discovered(managers, now, *found)).await?;
+            Ok(render())
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub(crate) async fn offer(
+    Extract(state): Extract<State>,
+    Extension(caller): Extension<Caller>,
+    Json(OfferBody(mut offer)): Json<OfferBody>,
+) -> Answer<Deal> {
+    // The daemon runs the programs of such an offer, and connects buyers to its addresses.
+    if offer.access.is_some() && caller.scope < Scope::Admin {
+        return Err(caller.forbidden("an offer with `endpoints` or `account`", Scope::Admin));
+    }
+    if let (Some(access), Some(around)) = (&offer.access, state.0.surroundings.get()) {
+        accounts::check(&access.account, &around.data).map_err(Problem::malformed)?;
+    }
+    let words = [library::IMAGES, library::FILES];
+    let known = state.0.agent.read(move |managers, _| words.map(|word| managers.vfabric.runs(word).then_some(word)));
+    add_runtimes(&mut offer, &known.await?.into_iter().flatten().collect::<Vec<_>>());
+    let mut answer = deal(state.0.agent.command(Command::Offer(Box::new(offer))).await?)?;
+    let flavours: Vec<_> = state.0.agent.read(|managers, _| managers.rear.flavours().collect()).await?;
+    if let Deal::Offered { warning, .. } = &mut answer.0 {
+        *warning = measure::oversold(flavours);
+    }
+    Ok(answer)
+}
+
+pub(crate) async fn withdraw(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Deal> {
+    let flavour = resolve::flavour(&state, &id).await?;
+    deal(state.0.agent.command(Command::Withdraw(flavour)).await?)
+}
+
+pub(crate) async fn reserve(Extract(state): Extract<State>, Json(body): Json<ReserveBody>) -> Answer<Deal> {
+    let AmountsBody { cpu, memory, pods, storage, gpu } = body.resources;
+    // Explicit amounts are requested exactly, and refused if they are not a valid partition.
+    let exactly = [cpu, memory, storage, gpu].iter().any(Option::is_some);
+    let need = Resources {
+        cpu: cpu.unwrap_or_default(),
+        memory: memory.unwrap_or_default(),
+        pods: pods.unwrap_or(Quantity::units(1)),
+        storage: storage.unwrap_or_default(),
+        gpu: gpu.unwrap_or_default(),
+    };
+    let provider = match &body.provider {
+        Some(node) => Some(resolve::node(&state, node).await?),
+        None => None,
+    };
+    let command = Command::Reserve {
+        flavour: resolve::flavour(&state, &body.flavour).await?,
+        provider,
+        need,
+        exactly,
+        mode: if body.hold { Mode::Hold } else { Mode::Direct },
+        term: body.term,
+        activate_within: body.activate_within,
+        key: Key(rand::random()),
+    };
+    deal(state.0.agent.command(command).await?)
+}
+
+pub(crate) async fn purchase(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Deal> {
+    let reservation = resolve::reservation(&state, &id).await?;
+    deal(state.0.agent.command(Command::Purchase(reservation)).await?)
+}
+
+pub(crate) async fn renew(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Renewed> {
+    let contract = resolve::contract(&state, &id).await?;
+    state.0.agent.command(Command::Renew(contract)).await?;
+    Ok(axum::Json(Renewed { contract, renewed: true }))
+}
+
+pub(crate) async fn release(Extract(state): Extract<State>, Json(body): Json<ReleaseBody>) -> Answer<Deal> {
+    let Key(id) = resolve::released(&state, &body.id).await?;
+    let command = if body.delete_data { Command::ReleaseWithData(id) } else { Command::Release(id) };
+    deal(state.0.agent.command(command).await?)
+}
+
+pub(crate) async fn drain(Extract(state): Extract<State>, Json(body): Json<DrainBody>) -> Answer<Deal> {
+    if body.on && !body.delete_data {
+        let endangered = state.0.agent.read(|managers, _| managers.endangered_by_drain()).await?;
+        if let Some(name) = endangered {
+            let text = format!(
+                "workload '{name}' would lose the data of its volumes, since its contract keeps none, or rear.keep-data and \
+                 rear.kept-storage don't allow it: copy the data, then add --delete-data"
+            );
+            return Err(Refusal::new(Code::Unavailable, text).into());
+        }
+    }
+    deal(state.0.agent.command(Command::Drain(body.on)).await?)
+}
+
+/// Returns the REAR Manager's response.
+fn deal(response: CommandResponse) -> Answer<Deal> {
+    match response {
+        CommandResponse::Rear(response) => Ok(axum::Json(Deal::from(&response))),
+        other => Err(unexpected(&other)),
+    }
+}
+
+// -- the domain -----------------------------------------------------------------------------------------------
+
+pub(crate) async fn invite(Extract(state): Extract<State>, Json(body): Json<InviteBody>) -> Answer<Invited> {
+    let command = Command::Invite { role: body.role.unwrap_or(Role::Node), ttl: body.ttl() };
+    match state.0.agent.command(command).await? {
+        CommandResponse::Invited(token) => Ok(axum::Json(Invited {
+            command: Some(invitations::join_command(&token)),
+            warning: invitations::warning(&token.issuer.addresses),
+            token: token.to_string(),
+            role: token.role.name().into(),
+            issuer: token.issuer.node,
+            domain: token.domain.name,
+        })),
+        other => Err(unexpected(&other)),
+    }
+}
+
+pub(crate) async fn remove(Extract(state): Extract<State>, Path(node): Path<String>) -> Answer<Removed> {
+    let node = resolve::node(&state, &node).await?;
+    state.0.agent.command(Command::Remove(node)).await?;
+    Ok(axum::Json(Removed { node, removed: true }))
+}
+
+// -- the machine ----------------------------------------------------------------------------------------------
+
+pub(crate) async fn healthy() -> &'static str {
+    "ok\n"
+}
+
+/// Returns 200 when the agent responds.
+pub(crate) async fn ready(Extract(state): Extract<State>) -> Result<&'static str, StatusCode> {
+    state.0.agent.read(|_, _| ()).await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
+    Ok("ready\n")
+}
+
+pub(crate) async fn unknown(uri: axum::http::Uri) -> Problem {
+    Problem::not_found(format!("unknown path {}", uri.path()))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use axum::body::Bytes;
+    use kernel::{DomainKey, NodeId};
+    use runtime::{Cache, CacheLimits};
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::Tokens;
+
+    #[tokio::test]
+    async fn upload_distinguishes_invalid_modules_from_disk_errors() {
+        let directory = tempfile::tempdir().unwrap();
+        let modules = directory.path().join("modules");
+        let cache = Arc::new(Cache::open(&modules, CacheLimits::default()).unwrap());
+        std::fs::remove_dir(&modules).unwrap();
+        let (agent, _inbox) = daemon_host::host::channel();
+        let (id, domain, stop) = (NodeId([1; 32]), DomainKey([2; 32]), CancellationToken::new());
+        let bundles = Arc::new(daemon_channels::bundles::Bundles::new(directory.path().join("bundles")));
+        let tokens = Tokens::open(String::new(), directory.path().join("tokens"), Arc::new(Time::default)).unwrap();
+        let state = State::new(agent, cache, bundles, id, domain, 1, tokens, 0, stop, None, None);
+        let component = include_bytes!("../../../examples/batch.wasm");
+        for (body, status) in
+            [(&component[..], StatusCode::INSUFFICIENT_STORAGE), (b"text", StatusCode::UNPROCESSABLE_ENTITY)]
+        {
+            let problem = upload(Extract(state.clone()), Raw(Bytes::from_static(body))).await.unwrap_err();
+            assert_eq!(problem.into_response().status(), status);
+        }
+    }
+
+    #[test]
+    fn an_unexpected_response_of_the_agent_is_an_internal_error() {
+        let problem = unexpected(&CommandResponse::Renewed);
+        assert_eq!(problem.into_response().status(), StatusCode::INTERNAL_SERVER_ERROR);
+    }
+}

@@ -1,0 +1,363 @@
+//! The domain as an operator, and its zones: the handlers, and their JSON.
+
+use std::collections::BTreeSet;
+
+use agent::Managers;
+use axum::extract::State as Extract;
+use daemon_http::{
+    body::{Json, Path, parsed},
+    problem::Problem,
+};
+use daemon_views::page::{Page, small};
+use federation::{
+    commands::{CommandResult, OperatorCommand},
+    interconnect::{PartnerLink, Phase, Role},
+};
+use kernel::{DomainKey, NodeId, Quantity, Resource, Resources, Time};
+use rear_proto::{
+    Extensions, membership,
+    operator::{self, Country, Geo, Nodes, Quota, ZoneId, ZoneInfo},
+};
+
+use super::{
+    State,
+    answer::{Answer, done, operate, unexpected_result},
+    resolve,
+    schema::{
+        Amounts, Done, Federator, FederatorBody, Limits, OfferedZone, OwnFederator, OwnZone, PartnerBody, Secret,
+        ShareBody, Zone, ZoneBody, ZoneMembers, ZoneUser,
+    },
+};
+
+// -- the domain itself ------------------------------------------------------------------------------------
+
+/// Returns this domain's description as an operator.
+pub(crate) async fn federator(Extract(state): Extract<State>) -> Answer<OwnFederator> {
+    let query = |managers: &Managers, now: Time| {
+        let role = managers.federation.status(now).map(|status| status.role);
+        (managers.federation.interconnect().federator().cloned(), role == Some(membership::Role::Supernode))
+    };
+    let (known, is_supernode) = state.0.agent.read(query).await?;
+    let place = if is_supernode { "on this node" } else { "on a supernode of the domain" };
+    let nothing = || {
+        Problem::not_found(format!("this node has no description of its domain: run `tombolo federator set` {place}"))
+    };
+    known.map(|known| axum::Json(with_gateway(&state, &known))).ok_or_else(nothing)
+}
+
+/// Adds the address of this supernode's gateway to a description.
+fn with_gateway(state: &State, federator: &operator::Federator) -> OwnFederator {
+    let gateway = state.0.gateway.as_ref().map(|it| format!("https://{}#{}", it.address, hex::encode(it.fingerprint)));
+    OwnFederator { federator: Federator::from(&federator.into()), gateway }
+}
+
+/// Creates or changes this domain's description; missing fields keep their value.
+pub(crate) async fn describe(Extract(state): Extract<State>, Json(body): Json<FederatorBody>) -> Answer<OwnFederator> {
+    let known = state.0.agent.read(|managers, _| managers.federation.interconnect().federator().cloned()).await?;
+    let FederatorBody { operator, country, mcc, mnc, locator } = body;
+    let country = self::country(country)?.or(known.as_ref().map(|known| known.country));
+    let missing = |what: &str| Problem::malformed(format!("the operator's {what} is missing"));
+    let federator = operator::Federator {
+        id: parsed(&state.0.domain.to_string())?,
+        operator: operator.or_else(|| Some(known.as_ref()?.operator.clone())).ok_or_else(|| missing("name"))?,
+        country: country.ok_or_else(|| missing("country"))?,
+        mcc: mcc.or_else(|| known.as_ref()?.mcc.clone()),
+        mnc: mnc.or_else(|| Some(known.as_ref()?.mnc.clone())).unwrap_or_default(),
+        locator: locator.or_else(|| known.as_ref()?.locator.clone()),
+        extensions: Extensions::new(),
+    };
+    let shown = with_gateway(&state, &federator);
+    operate(&state, OperatorCommand::Describe(federator)).await?;
+    Ok(axum::Json(shown))
+}
+
+pub(crate) async fn undescribe(Extract(state): Extract<State>) -> Answer<Done> {
+    done(&state, OperatorCommand::DeleteDescription).await
+}
+
+/// Generates the secret with which planned partners may connect to this domain.
+pub(crate) async fn secret(Extract(state): Extract<State>) -> Answer<Secret> {
+    match operate(&state, OperatorCommand::MakeSecret).await? {
+        CommandResult::Secret(secret) => Ok(axum::Json(Secret { secret: hex::encode(secret) })),
+        CommandResult::Done
+        | CommandResult::Pending
+        | CommandResult::SendFailed(_)
+        | CommandResult::Plan(_)
+        | CommandResult::Pong(_) => Err(unexpected_result()),
+    }
+}
+
+// -- zones ------------------------------------------------------------------------------------------------
+
+/// Lists the domain's zones and those that partners share with it.
+pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Zone>>, Problem> {
+    Ok(state.0.reader.table("zones", |managers, _| small(table(managers))).await?)
+}
+
+pub(crate) async fn create(Extract(state): Extract<State>, Json(body): Json<ZoneBody>) -> Answer<Done> {
+    let nodes = match (&body.label, body.nodes.as_slice()) {
+        (Some(label), []) => {
+            let (name, value) = label.split_once('=').ok_or_else(|| {
+                Problem::malformed(format!("invalid label '{label}': expected NAME=VALUE, a property of offers"))
+            })?;
+            Nodes::Labelled { name: name.trim().to_owned(), value: value.trim().to_owned() }
+        }
+        (Some(_), _) => return Err(Problem::malformed("specify either nodes or a label for the zone, not both")),
+        (None, []) => return Err(Problem::malformed("specify the nodes of the zone, by their ids or by a label")),
+        (None, names) => {
+            let mut nodes = BTreeSet::new();
+            for name in names {
+                nodes.insert(resolve::node(&state, name).await?);
+            }
+            Nodes::Listed(nodes)
+        }
+    };
+    let info = ZoneInfo {
+        id: parsed(&body.id)?,
+        geo: body.geolocation.as_deref().map(parsed::<Geo>).transpose()?,
+        city: body.city,
+        state: body.state,
+        locality: body.locality,
+        country: country(body.country)?,
+        nodes: 0,
+        extensions: Extensions::new(),
+    };
+    done(&state, make(&state, info, nodes).await?).await
+}
+
+/// Parses a country's code, in either case.
+fn country(code: Option<String>) -> Result<Option<Country>, Problem> {
+    code.map(|code| parsed(&code.to_ascii_uppercase())).transpose()
+}
+
+/// Creates the command for a new zone, after checking that its nodes belong to this domain.
+pub(crate) async fn make(state: &State, info: ZoneInfo, nodes: Nodes) -> Result<OperatorCommand, Problem> {
+    if let Nodes::Listed(nodes) = &nodes {
+        check_members(state, nodes.clone()).await?;
+    }
+    let inside = nodes.clone();
+    let count = match &nodes {
+        Nodes::Listed(nodes) => nodes.len(),
+        Nodes::Labelled { .. } => state.0.agent.read(move |managers, _| managers.discovery.nodes_in(&inside)).await?,
+    };
+    let info = ZoneInfo { nodes: u32::try_from(count).unwrap_or(u32::MAX), ..info };
+    Ok(OperatorCommand::CreateZone(operator::Zone { info, nodes }))
+}
+
+/// Checks that all nodes belong to this domain: in a zone, others would have no effect.
+async fn check_members(state: &State, nodes: BTreeSet<NodeId>) -> Result<(), Problem> {
+    let query = move |managers: &Managers, now: Time| {
+        let known: BTreeSet<NodeId> = managers.federation.members().map(|member| member.node).collect();
+        let me = managers.federation.status(now).map(|status| status.node);
+        nodes.into_iter().find(|node| !known.contains(node) && Some(*node) != me)
+    };
+    match state.0.agent.read(query).await? {
+        None => Ok(()),
+        Some(stranger) => Err(Problem::not_found(format!("node {stranger} does not belong to this domain"))),
+    }
+}
+
+/// Takes over the zones and partners of a supernode that was removed from the domain.
+pub(crate) async fn take_over(Extract(state): Extract<State>, Path(supernode): Path<String>) -> Answer<Done> {
+    let supernode = resolve::node(&state, &supernode).await?;
+    done(&state, OperatorCommand::TakeOver(supernode)).await
+}
+
+pub(crate) async fn delete(Extract(state): Extract<State>, Path(zone): Path<String>) -> Answer<Done> {
+    done(&state, OperatorCommand::DeleteZone(parsed(&zone)?)).await
+}
+
+/// Returns the quota that a body asks for; parts that it doesn't name stay as they are.
+fn quota(body: &ShareBody, known: Quota) -> Option<Quota> {
+    (body.limit.is_some() || body.guaranteed.is_some()).then(|| Quota {
+        limit: body.limit.as_ref().map_or(known.limit, |limit| limit.or(Quota::UNLIMITED)),
+        guaranteed: body.guaranteed.as_ref().map_or(known.guaranteed, |kept| kept.or(Quantity::ZERO)),
+    })
+}
+
+pub(crate) async fn share(
+    Extract(state): Extract<State>,
+    Path(zone): Path<String>,
+    Json(body): Json<ShareBody>,
+) -> Answer<Done> {
+    let zone: ZoneId = parsed(&zone)?;
+    let (at, partner) = (zone.clone(), body.partner.clone());
+    let query = move |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        Some(interconnect.link(&interconnect.named(&partner)?)?.quota(&at))
+    };
+    let known = state.0.agent.read(query).await?.unwrap_or_else(Quota::whole);
+    let quota = quota(&body, known);
+    done(&state, OperatorCommand::Share { zone, partner: body.partner, quota }).await
+}
+
+/// Shares all zones with a partner, also later ones.
+pub(crate) async fn share_all(Extract(state): Extract<State>, Json(body): Json<ShareBody>) -> Answer<Done> {
+    if body.guaranteed.is_some() {
+        return Err(Problem::malformed("a guarantee is for a single zone: share that one with it, too"));
+    }
+    let limit = body.limit.as_ref().map(|limit| limit.or(Quota::UNLIMITED));
+    done(&state, OperatorCommand::ShareAll { partner: body.partner, limit }).await
+}
+
+pub(crate) async fn unshare_all(Extract(state): Extract<State>, Json(body): Json<PartnerBody>) -> Answer<Done> {
+    done(&state, OperatorCommand::UnshareAll(body.partner)).await
+}
+
+pub(crate) async fn unshare(
+    Extract(state): Extract<State>,
+    Path(zone): Path<String>,
+    Json(body): Json<PartnerBody>,
+) -> Answer<Done> {
+    done(&state, OperatorCommand::Unshare { zone: parsed(&zone)?, partner: body.partner }).await
+}
+
+pub(crate) async fn register(
+    Extract(state): Extract<State>,
+    Path(zone): Path<String>,
+    Json(body): Json<PartnerBody>,
+) -> Answer<Done> {
+    let note = unusable_capacity(&state, &body.partner).await?;
+    let command = OperatorCommand::RegisterZone { zone: parsed(&zone)?, partner: body.partner };
+    let done = done(&state, command).await?;
+    Ok(axum::Json(Done { note, ..done.0 }))
+}
+
+/// Returns a note if the capacity of a partner's zones can't be used, since that partner speaks HTTP.
+pub(crate) async fn unusable_capacity(state: &State, partner: &str) -> Result<Option<String>, Problem> {
+    let name = partner.to_owned();
+    let query = move |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        interconnect.named(&name).is_some_and(|partner| interconnect.uses_http(&partner))
+    };
+    let note = || {
+        format!(
+            "no workload can run there: {partner} speaks HTTP, over which operators exchange only zones and quotas. To use \
+             its capacity, connect the supernodes of both domains: tombolo partner invite"
+        )
+    };
+    Ok(state.0.agent.read(query).await?.then(note))
+}
+
+pub(crate) async fn deregister(
+    Extract(state): Extract<State>,
+    Path(zone): Path<String>,
+    Json(body): Json<PartnerBody>,
+) -> Answer<Done> {
+    done(&state, OperatorCommand::DeregisterZone { zone: parsed(&zone)?, partner: body.partner }).await
+}
+
+/// Returns a warning for a zone whose nodes were all removed from the domain.
+fn without_nodes(managers: &Managers, id: &ZoneId, nodes: &Nodes) -> Option<String> {
+    let Nodes::Listed(nodes) = nodes else { return None };
+    let are_removed = nodes.iter().all(|node| managers.federation.is_revoked(node));
+    are_removed.then(|| format!("all nodes of zone {id} were removed from the domain: delete it, or create it again"))
+}
+
+/// Returns the rows of the table of zones: this domain's, each with its users, and those of partners.
+fn table(managers: &Managers) -> Vec<Zone> {
+    let interconnect = managers.federation.interconnect();
+    let short = managers.federation.short_zones(managers.discovery.offers_of_domain());
+    let own = interconnect.zones().map(|(id, zone)| {
+        let shared = interconnect.links().filter(|(_, link)| link.shared().any(|shared| shared == id));
+        let partners: Vec<_> = shared.map(|(partner, link)| user(managers, partner, link, id)).collect();
+        let missing = |missing: &Resources| {
+            format!("the nodes of zone {id} lack {missing} for the capacity guaranteed to partners")
+        };
+        let state = if partners.is_empty() { "Private" } else { "Shared" };
+        Zone {
+            members: Some(members(&zone.nodes)),
+            warning: short.get(id).map(missing).or_else(|| without_nodes(managers, id, &zone.nodes)),
+            own: Some(OwnZone { short_of_guarantees: short.get(id).copied().map(Amounts), partners }),
+            ..zone_at(&zone.info, "own", state)
+        }
+    });
+    let elsewhere = managers.federation.kept_elsewhere().map(|(supernode, zone)| Zone {
+        members: Some(members(&zone.nodes)),
+        home: Some(supernode),
+        ..zone_at(&zone.info, "own", "KeptElsewhere")
+    });
+    // A partner keeps the zones of a domain that has deregistered, but that can't use them.
+    let partners = interconnect.links().filter(|(_, link)| link.federation(Role::Consumer) != Phase::Planned);
+    let offered = partners.flat_map(|(_, link)| link.offered().map(move |(id, info)| (link, id, info)));
+    let offered = offered.map(|(link, id, info)| {
+        let (phase, grant) = (link.registration(Role::Consumer, id), link.granted(id));
+        let shown = zone_at(info, link.name(), phase.name());
+        let reason = if let Phase::Refused(why) = phase { Some(why) } else { None };
+        let offered = OfferedZone {
+            reason,
+            limit: grant.map(|grant| limits(&grant.quota.limit)),
+            guaranteed: grant.map(|grant| limits(&grant.quota.guaranteed)),
+            request: link.request(Role::Consumer, Some(id)).map(|it| it.to_string()),
+        };
+        Zone { home: grant.map(|grant| grant.supernode), offered: Some(offered), ..shown }
+    });
+    own.chain(elsewhere).chain(offered).collect()
+}
+
+/// Returns a partner's use of one of this domain's zones.
+fn user(managers: &Managers, partner: &DomainKey, link: &PartnerLink, zone: &ZoneId) -> ZoneUser {
+    let quota = link.quota(zone);
+    ZoneUser {
+        name: link.name().to_owned(),
+        state: link.registration(Role::Provider, zone).name().into(),
+        limit: limits(&quota.limit),
+        guaranteed: limits(&quota.guaranteed),
+        used: Amounts(managers.federation.taken(partner, zone)),
+        request: link.request(Role::Provider, Some(zone)).map(|request| request.to_string()),
+    }
+}
+
+/// Returns a zone with the fields that all zones have.
+fn zone_at(info: &ZoneInfo, owner: &str, state: &'static str) -> Zone {
+    let country = info.country.map(|country| country.to_string());
+    let words = [&info.locality, &info.city, &info.state, &country];
+    let words: Vec<&str> = words.into_iter().flatten().map(String::as_str).collect();
+    Zone {
+        zone: info.id.to_string(),
+        nodes: info.nodes,
+        place: words.join(", "),
+        geolocation: info.geo.map(|geo| geo.to_string()),
+        city: info.city.clone(),
+        region: info.state.clone(),
+        locality: info.locality.clone(),
+        country,
+        owner: owner.to_owned(),
+        state: state.into(),
+        members: None,
+        home: None,
+        warning: None,
+        own: None,
+        offered: None,
+    }
+}
+
+fn members(nodes: &Nodes) -> ZoneMembers {
+    match nodes {
+        Nodes::Listed(nodes) => ZoneMembers::Listed(nodes.iter().copied().collect()),
+        Nodes::Labelled { name, value } => ZoneMembers::Labelled(format!("{name}={value}")),
+    }
+}
+
+/// Returns the amounts of the limited resources.
+fn limits(resources: &Resources) -> Limits {
+    let limited = Resource::ALL.into_iter().filter(|resource| resources.of(*resource) != Quota::UNLIMITED);
+    limited.map(|resource| (resource.name().into(), resources.of(resource))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::schema::AmountsBody, *};
+
+    #[test]
+    fn each_part_of_a_quota_stays_until_it_is_named() {
+        let cores = |cores| AmountsBody { cpu: Some(Quantity::units(cores)), ..AmountsBody::default() };
+        let ask = |limit, guaranteed| ShareBody { partner: "beta".to_owned(), limit, guaranteed };
+        let first = quota(&ask(Some(cores(4)), None), Quota::whole()).unwrap();
+        let second = quota(&ask(None, Some(cores(1))), first.clone()).unwrap();
+        assert_eq!((second.limit, second.guaranteed.cpu), (first.limit, Quantity::units(1)));
+        let third = quota(&ask(Some(AmountsBody::default()), None), second.clone()).unwrap();
+        assert_eq!((third.limit, third.guaranteed), (Quota::whole().limit, second.guaranteed));
+        assert_eq!(quota(&ask(None, None), third), None);
+    }
+}

@@ -1,0 +1,214 @@
+//! Accounts at offered services: gets those that this node's intents use, and gives them to workloads.
+//!
+//! ```text
+//!  seller            buyer                      provider of a workload
+//!  sold.rs ─account─► follow ─► own ──Deploy──► received ──► driver.rs ─► variables and files
+//! ```
+//! Accounts are in memory only. After a restart, the buyer gets them from the seller again, and each provider from the buyer.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `sold.rs` | at the seller: creates and removes accounts, and connects buyers to the service |
+//! | `commands.rs` | runs the commands of the operator |
+//! | `driver.rs` | gives workloads their accounts when they start |
+
+mod commands;
+mod driver;
+mod sold;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use agent::{Event, Managers, Watch};
+use daemon_host::host::AgentHandle;
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use kernel::{AllocationId, ContractId, RequestId, Time};
+use rear_proto::{
+    Code, Refusal,
+    account::{ACCOUNT_PORT, Account, MAX_ACCOUNT, NamedAccount},
+    local::Placement,
+};
+use tokio::{
+    io::AsyncReadExt as _,
+    sync::broadcast::{Receiver, error::RecvError},
+    time::timeout,
+};
+use vfabric::messages::{Instance, Target};
+
+pub use self::{commands::check, driver::AccountDriver, sold::SoldServices};
+use crate::{expose::Opener as _, tunnel::Tunnels};
+
+/// How long a seller may take to send an account.
+const ACCOUNT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause after a seller did not send an account.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// Workloads with accounts under one contract; most contracts have one workload.
+const MAX_WORKLOADS: usize = 64;
+
+/// The accounts that this node knows as a buyer, and as a provider of workloads.
+pub struct Accounts {
+    agent: AgentHandle,
+    known: Mutex<Known>,
+}
+
+#[derive(Default)]
+struct Known {
+    /// The accounts for intents of this node, by the place of the service.
+    own: BTreeMap<Placement, Account>,
+    /// The accounts for customers' workloads, by contract and name.
+    received: BTreeMap<ContractId, BTreeMap<String, Vec<NamedAccount>>>,
+}
+
+impl Accounts {
+    /// Creates an empty store.
+    pub fn new(agent: AgentHandle) -> Arc<Self> {
+        Arc::new(Self { agent, known: Mutex::default() })
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forgets the accounts of an ended contract.
+    pub fn contract_ended(&self, contract: ContractId) {
+        let mut known = self.known();
+        known.own.remove(&Placement::Remote(contract));
+        known.received.remove(&contract);
+    }
+
+    /// Forgets the account of this node's intent at a service of this node.
+    pub fn service_ended(&self, allocation: AllocationId) {
+        self.known().own.remove(&Placement::Local(allocation));
+    }
+
+    // -- at the buyer -----------------------------------------------------------------------------------
+
+    /// Gets the accounts that intents wait for, for ever.
+    pub async fn follow(self: Arc<Self>, tunnels: Tunnels) {
+        let (mut fetches, mut pending) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut changes = self.agent.watch();
+        loop {
+            let query = |managers: &Managers, _: Time| managers.orchestrator.missing_accounts().collect::<Vec<_>>();
+            let Ok(missing) = self.agent.read(query).await else { return };
+            for (request, on, name) in missing {
+                if pending.insert(request) {
+                    fetches.push(self.fetch(&tunnels, request, on, name));
+                }
+            }
+            tokio::select! {
+                Some(request) = fetches.next() => {
+                    pending.remove(&request);
+                }
+                () = intent_change(&mut changes) => {}
+            }
+        }
+    }
+
+    /// Gets one account from its seller, and tells the agent; after a failure, it pauses instead.
+    async fn fetch(&self, tunnels: &Tunnels, request: RequestId, on: Placement, name: String) -> RequestId {
+        let reading = read_account(tunnels, on, name.clone());
+        match timeout(ACCOUNT_TIMEOUT, reading).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            Ok(account) => {
+                let ports = account.ports.iter().map(|(_, port)| *port).collect();
+                self.known().own.insert(on, account);
+                // Fails only when the node is shutting down.
+                let _ = self.agent.send_event(Event::AccountOpened { request, ports }).await;
+            }
+            Err(error) => {
+                tracing::debug!(?on, service = name, %error, "cannot get the account at a service");
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+        request
+    }
+
+    /// Returns the accounts for a workload of one of this node's intents.
+    ///
+    /// # Errors
+    /// If one is missing for now.
+    pub(crate) async fn of_own(&self, on: Placement, workload: &str) -> Result<Vec<NamedAccount>, Refusal> {
+        let name = workload.to_owned();
+        let query = move |managers: &Managers, _: Time| {
+            let request = managers.vfabric.request_at(on, &name);
+            request.map_or(Some(Vec::new()), |request| managers.orchestrator.accounts_for(request))
+        };
+        let services = self.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
+        let missing = || Refusal::new(Code::Unavailable, "this node has no account at a used service for now");
+        let known = self.known();
+        let account = |(name, on)| Some(NamedAccount { name, account: known.own.get(&on)?.clone() });
+        services.and_then(|services| services.into_iter().map(account).collect()).ok_or_else(missing)
+    }
+
+    // -- at the provider of a workload ------------------------------------------------------------------
+
+    /// Stores the accounts that came with the Deploy of a customer's workload.
+    ///
+    /// # Errors
+    /// `TooLarge` if the contract has too many workloads with accounts.
+    pub(crate) fn receive(
+        &self,
+        contract: ContractId,
+        workload: &str,
+        accounts: Option<Vec<NamedAccount>>,
+    ) -> Result<(), Refusal> {
+        let mut known = self.known();
+        let Some(accounts) = accounts else {
+            if let Some(workloads) = known.received.get_mut(&contract) {
+                workloads.remove(workload);
+            }
+            return Ok(());
+        };
+        let workloads = known.received.entry(contract).or_default();
+        if workloads.len() >= MAX_WORKLOADS && !workloads.contains_key(workload) {
+            let text = format!("more than {MAX_WORKLOADS} workloads of a contract have accounts at services");
+            return Err(Refusal::new(Code::TooLarge, text));
+        }
+        workloads.insert(workload.to_owned(), accounts);
+        Ok(())
+    }
+
+    /// Returns the accounts for an instance on this node.
+    ///
+    /// # Errors
+    /// If one is missing for now.
+    async fn of_instance(&self, instance: Instance) -> Result<Vec<NamedAccount>, Refusal> {
+        let of = instance.clone();
+        let contract = self.agent.read(move |managers, _| managers.vfabric.contract_of(&of)).await;
+        let Instance { allocation, workload } = instance;
+        match contract.map_err(|_| Refusal::from(Code::Unavailable))? {
+            None => self.of_own(Placement::Local(allocation), &workload).await,
+            Some(contract) => {
+                let known = self.known();
+                let accounts = known.received.get(&contract).and_then(|workloads| workloads.get(&workload));
+                Ok(accounts.cloned().unwrap_or_default())
+            }
+        }
+    }
+}
+
+/// Reads the account at a service from its seller.
+async fn read_account(tunnels: &Tunnels, on: Placement, workload: String) -> io::Result<Account> {
+    let target = match on {
+        Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
+        Placement::Remote(contract) => Target::There { contract, workload },
+    };
+    let stream = tunnels.open(&target, ACCOUNT_PORT, ACCOUNT_TIMEOUT).await?;
+    let mut bytes = Vec::new();
+    stream.take(MAX_ACCOUNT as u64 + 1).read_to_end(&mut bytes).await?;
+    Account::decode(&bytes).map_err(|refusal| io::Error::new(io::ErrorKind::InvalidData, refusal.to_string()))
+}
+
+/// Completes when an intent has changed.
+async fn intent_change(changes: &mut Receiver<Watch>) {
+    loop {
+        match changes.recv().await {
+            Ok(Watch::Intent(_)) | Err(RecvError::Lagged(_)) => return,
+            Ok(Watch::Contract(_) | Watch::Revision(_)) => {}
+            Err(RecvError::Closed) => std::future::pending().await,
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! The services that this node has sold: one account for each contract, and connections to the service.
+//!
+//! An account has a file as long as it may exist, so that it is removed even if the node stops meanwhile. The file also keeps
+//! the account for the buyer's workloads across restarts. Only the owner of the node can read it.
+
+use std::{
+    collections::BTreeMap,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use agent::Event;
+use daemon_files::data_dir::write_private_file;
+use daemon_host::host::AgentHandle;
+use kernel::{AllocationId, ContractId, Key};
+use rear::offer::{Access, AccountSource, Offer};
+use rear_proto::{
+    account::{ACCOUNT_PORT, Account},
+    flavour::Kind,
+    workload::{Cause, Reason, Status},
+};
+use runtime::{ConnectError, Stream};
+use serde::{Deserialize, Serialize};
+use tokio::{net::TcpStream, time::timeout};
+use tokio_util::task::TaskTracker;
+use vfabric::messages::{Instance, RuntimeEvent};
+
+use super::commands;
+
+/// How long the service may take to accept a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// First and longest pause before a failed removal is repeated.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(60));
+
+/// The services that this node has sold.
+pub struct SoldServices {
+    folder: PathBuf,
+    agent: AgentHandle,
+    tasks: TaskTracker,
+    sales: Mutex<BTreeMap<Instance, Sale>>,
+}
+
+/// A sold service, from the request for an account until the account is gone.
+#[derive(Default)]
+struct Sale {
+    /// Held while the account is created or removed.
+    lock: Arc<tokio::sync::Mutex<()>>,
+    is_closing: bool,
+    open: Option<Arc<StoredAccount>>,
+}
+
+/// The file of an account.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredAccount {
+    contract: ContractId,
+    workload: String,
+    access: Access,
+    /// `None` while it is being created.
+    account: Option<Account>,
+}
+
+impl SoldServices {
+    /// Creates the store in a folder that only this user can read.
+    pub fn new(folder: PathBuf, agent: AgentHandle, tasks: TaskTracker) -> Arc<Self> {
+        Arc::new(Self { folder, agent, tasks, sales: Mutex::default() })
+    }
+
+    fn sales(&self) -> MutexGuard<'_, BTreeMap<Instance, Sale>> {
+        self.sales.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn file(&self, allocation: AllocationId) -> PathBuf {
+        self.folder.join(allocation.to_string())
+    }
+
+    /// Returns the contract that uses an allocation, and the offer that it is for.
+    async fn sold(&self, allocation: AllocationId) -> Option<(ContractId, Option<Offer>)> {
+        let query = move |managers: &agent::Managers, _| {
+            managers.rear.sold(&allocation).map(|(contract, offer)| (contract, offer.cloned()))
+        };
+        self.agent.read(query).await.ok()?
+    }
+
+    /// Returns whether an allocation is for a service that buyers can use.
+    pub(super) async fn is_service(&self, allocation: AllocationId) -> bool {
+        let query = move |managers: &agent::Managers, _| {
+            let sold = managers.rear.sold(&allocation);
+            sold.and_then(|(_, offer)| offer).is_some_and(|offer| offer.access.is_some())
+        };
+        self.agent.read(query).await.unwrap_or(false)
+    }
+
+    // -- accounts ---------------------------------------------------------------------------------------
+
+    /// Gives a buyer the account of its contract, and reports that.
+    pub fn open(self: &Arc<Self>, instance: Instance, service: String) {
+        let lock = Arc::clone(&self.sales().entry(instance.clone()).or_default().lock);
+        let this = Arc::clone(self);
+        self.tasks.spawn(async move {
+            let _lock = lock.lock().await;
+            let is_closing = || this.sales().get(&instance).is_none_or(|sale| sale.is_closing);
+            if is_closing() {
+                return;
+            }
+            this.report(&instance, Status::Starting).await;
+            let status = match this.account(&instance, &service).await {
+                Ok(stored) => {
+                    if let Some(sale) = this.sales().get_mut(&instance) {
+                        sale.open = Some(Arc::new(stored));
+                    }
+                    Status::Running
+                }
+                Err(why) => {
+                    tracing::warn!(service, "cannot give a buyer an account: {why}");
+                    // The buyer needs no details of this machine.
+                    let text = "the seller cannot create an account now";
+                    Status::Failed { reason: Reason::new(Cause::NotStarted, text) }
+                }
+            };
+            this.report(&instance, status).await;
+        });
+    }
+
+    async fn report(&self, instance: &Instance, status: Status) {
+        let event = RuntimeEvent::Status { instance: instance.clone(), status };
+        // Fails only when the node is shutting down.
+        let _ = self.agent.send_event(Event::Runtime(event)).await;
+    }
+
+    /// Returns the account of a contract, and creates it if there is none.
+    ///
+    /// # Errors
+    /// A sentence for the operator.
+    async fn account(&self, instance: &Instance, service: &str) -> Result<StoredAccount, String> {
+        let file = self.file(instance.allocation);
+        match read(&file).map_err(|error| error.to_string())? {
+            Some(stored) if stored.account.is_some() => return Ok(stored),
+            // The node stopped while it created the account.
+            Some(stored) => self.remove_account(&file, &stored).await?,
+            None => {}
+        }
+        let Some((contract, offer)) = self.sold(instance.allocation).await else {
+            return Err("its contract has ended".to_owned());
+        };
+        let Some(Offer { access: Some(access), kind: Kind::Service(offered), .. }) = offer else {
+            return Err(format!("contract {contract} is not for a service with endpoints"));
+        };
+        // Selectors ignore case, too.
+        if !offered.name.eq_ignore_ascii_case(service) {
+            return Err(format!("contract {contract} is for the service '{}'", offered.name));
+        }
+        let workload = instance.workload.clone();
+        let mut stored = StoredAccount { contract, workload, access, account: None };
+        write(&file, &stored)?;
+        let values = match &stored.access.account {
+            AccountSource::None => Ok(BTreeMap::new()),
+            AccountSource::File(path) => {
+                let text = tokio::fs::read_to_string(self.path(path)).await;
+                let text = text.map_err(|error| format!("cannot read {path}: {error}"))?;
+                commands::values_of_file(&text).map_err(|why| format!("{path} {why}"))
+            }
+            AccountSource::Commands { create, remove: _ } => {
+                let output = commands::run(&self.path(create), contract).await;
+                output.and_then(|text| commands::values(&text)).map_err(|why| format!("{create} {why}"))
+            }
+        }?;
+        let ports = stored.access.endpoints.iter().map(|endpoint| (endpoint.name.clone(), endpoint.port)).collect();
+        let id = Key(rand::random());
+        let account = Account { id, service: offered.name, ports, values, extensions: Default::default() };
+        account.validate().map_err(|refusal| refusal.text())?;
+        stored.account = Some(account);
+        write(&file, &stored)?;
+        Ok(stored)
+    }
+
+    /// Returns the path of a file that an offer names. Relative ones start at the data directory, where the configuration is.
+    fn path(&self, named: &str) -> PathBuf {
+        self.folder.parent().unwrap_or(Path::new(".")).join(named)
+    }
+
+    /// Closes a sold service, and removes the account; returns `false` if the instance is no service. Reports the end only when
+    /// the account is gone, so that its seat stays taken until then. With `keeps_data`, an account that its buyer alone has used
+    /// stays, as the service has the buyer's data.
+    pub fn close(self: &Arc<Self>, instance: &Instance, keeps_data: bool) -> bool {
+        let mut sales = self.sales();
+        // After a restart, only the file tells of the service.
+        if !sales.contains_key(instance) && !self.is_stored(instance) {
+            return false;
+        }
+        let sale = sales.entry(instance.clone()).or_default();
+        if std::mem::replace(&mut sale.is_closing, true) && keeps_data {
+            return true;
+        }
+        sale.open = None;
+        let (lock, this, instance) = (Arc::clone(&sale.lock), Arc::clone(self), instance.clone());
+        self.tasks.spawn(async move {
+            let _lock = lock.lock().await;
+            let keeps_data = keeps_data && this.has_own_account(instance.allocation);
+            if !keeps_data {
+                this.remove(instance.allocation).await;
+            }
+            this.sales().remove(&instance);
+            let data = keeps_data.then_some(0);
+            let _ = this.agent.send_event(Event::Runtime(RuntimeEvent::Gone { instance, data })).await;
+        });
+        true
+    }
+
+    /// Returns whether there is a file with the account of an instance.
+    fn is_stored(&self, instance: &Instance) -> bool {
+        read(&self.file(instance.allocation)).is_ok_and(|file| file.is_some_and(|it| it.workload == instance.workload))
+    }
+
+    /// Returns whether an allocation has an account that no other buyer uses.
+    fn has_own_account(&self, allocation: AllocationId) -> bool {
+        let stored = read(&self.file(allocation)).ok().flatten();
+        stored.is_some_and(|it| it.account.is_some() && matches!(it.access.account, AccountSource::Commands { .. }))
+    }
+
+    /// Removes the accounts of contracts that ended while the node was down.
+    pub(super) fn remove_leftovers(self: &Arc<Self>, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
+        for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
+            let Ok(Some(stored)) = read(&entry.path()) else { continue };
+            let id = format!("{}/{}", entry.file_name().to_string_lossy(), stored.workload);
+            let Some(instance) = Instance::parse(&id).filter(|_| is_gone(&id)) else { continue };
+            // One that is here already is closed by the agent's order.
+            let is_new = {
+                let mut sales = self.sales();
+                let is_new = !sales.contains_key(&instance);
+                sales.entry(instance.clone()).or_default();
+                is_new
+            };
+            if is_new {
+                self.close(&instance, false);
+            }
+        }
+    }
+
+    /// Removes an account. Repeats it until it succeeds.
+    async fn remove(&self, allocation: AllocationId) {
+        let (file, mut pause) = (self.file(allocation), PAUSES.0);
+        loop {
+            let removed = match read(&file) {
+                Ok(None) => return,
+                Ok(Some(mut stored)) => {
+                    // The operator may have moved the command since.
+                    let offer = self.sold(allocation).await.and_then(|(_, offer)| offer?.access);
+                    if let Some(access) =
+                        offer.filter(|access| matches!(access.account, AccountSource::Commands { .. }))
+                    {
+                        stored.access = access;
+                    }
+                    self.remove_account(&file, &stored).await
+                }
+                Err(error) => Err(format!("cannot read {}: {error}", file.display())),
+            };
+            match removed {
+                Ok(()) => return,
+                Err(why) => tracing::warn!("cannot remove the account of an ended contract, and will try again: {why}"),
+            }
+            tokio::select! {
+                () = tokio::time::sleep(pause) => {}
+                () = self.agent.closed() => return,
+            }
+            pause = (pause * 2).min(PAUSES.1);
+        }
+    }
+
+    async fn remove_account(&self, file: &Path, stored: &StoredAccount) -> Result<(), String> {
+        if let AccountSource::Commands { remove: Some(remove), .. } = &stored.access.account {
+            commands::run(&self.path(remove), stored.contract).await.map_err(|why| format!("{remove} {why}"))?;
+        }
+        fs::remove_file(file).map_err(|error| format!("cannot remove {}: {error}", file.display()))
+    }
+
+    // -- connections ------------------------------------------------------------------------------------
+
+    /// Opens a port of a sold service; `None` if the instance is none.
+    pub(super) async fn connect(&self, id: &str, port: u16) -> Option<Result<Box<dyn Stream>, ConnectError>> {
+        let instance = Instance::parse(id)?;
+        let open = self.sales().get(&instance)?.open.clone();
+        let not_serving = || ConnectError::NotServing(id.to_owned());
+        let Some(open) = open else { return Some(Err(not_serving())) };
+        if port == ACCOUNT_PORT {
+            let account = open.account.as_ref().map(Account::encode).unwrap_or_default();
+            return Some(Ok(Box::new(tokio::io::join(io::Cursor::new(account), tokio::io::empty()))));
+        }
+        // The operator may have moved the service since, or withdrawn the offer.
+        let offer = self.sold(instance.allocation).await.and_then(|(_, offer)| offer?.access);
+        let Some(sold) = open.access.endpoints.iter().find(|endpoint| endpoint.port == port) else {
+            return Some(Err(ConnectError::UnknownPort { id: id.to_owned(), port }));
+        };
+        let present = offer.iter().flat_map(|access| &access.endpoints).find(|endpoint| endpoint.name == sold.name);
+        let endpoint = present.unwrap_or(sold);
+        let connecting = timeout(CONNECT_TIMEOUT, TcpStream::connect(&endpoint.to)).await;
+        let connected = connecting.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+        Some(match connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream)) {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => {
+                tracing::warn!(endpoint = endpoint.name, to = endpoint.to, %error, "a sold service is down");
+                Err(not_serving())
+            }
+        })
+    }
+}
+
+/// Reads the file of an account, if it exists.
+fn read(file: &Path) -> io::Result<Option<StoredAccount>> {
+    match fs::read(file) {
+        Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn write(file: &Path, stored: &StoredAccount) -> Result<(), String> {
+    let bytes = serde_json::to_vec(stored).map_err(|error| error.to_string())?;
+    write_private_file(file, &bytes).map_err(|error| format!("{error:#}"))
+}

@@ -1,0 +1,221 @@
+//! Storage for bundles: the contents of ConfigMaps and Secrets of pods, which no ledger contains.
+//!
+//! The node of the intent keeps its bundles on the disk. A provider keeps the received ones in memory until their pods
+//! have started.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    fs, io,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use daemon_files::data_dir::write_private_file;
+use daemon_host::host::AgentHandle;
+use kernel::Digest;
+use orchestrator::intent::{Component, Image, Intent};
+use rear_proto::{Code, Refusal, pod::Bundle};
+
+use crate::modules::Modules;
+
+/// Memory for received bundles; the oldest ones give way.
+const MAX_RECEIVED: usize = 64 << 20;
+/// Time between an upload and the submission of its intent.
+const UNUSED_FOR: Duration = Duration::from_secs(3600);
+/// Pause between two searches for unused bundles.
+const CLEAN_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The bundles of a node.
+pub struct Bundles {
+    folder: PathBuf,
+    received: Mutex<VecDeque<(Digest, Arc<Vec<u8>>)>>,
+}
+
+impl Bundles {
+    /// Creates the store in a folder that only this user can read.
+    pub fn new(folder: PathBuf) -> Self {
+        Self { folder, received: Mutex::default() }
+    }
+
+    /// Stores the bundle of an intent, and returns its digest.
+    ///
+    /// # Errors
+    /// When it is no bundle, or the disk fails.
+    pub fn put(&self, bytes: &[u8]) -> Result<Digest, Refusal> {
+        Bundle::decode(bytes)?;
+        let digest = Digest::of(bytes);
+        write_private_file(&self.path(&digest), bytes).map_err(|error| {
+            tracing::warn!(error = format!("{error:#}"), "cannot store the values of a pod");
+            Refusal::new(Code::Storage, "this node cannot store the contents of ConfigMaps and Secrets")
+        })?;
+        Ok(digest)
+    }
+
+    /// Returns a bundle's bytes, if it is here.
+    pub fn load(&self, digest: &Digest) -> Option<Arc<Vec<u8>>> {
+        let received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = received.iter().find(|(known, _)| known == digest).map(|(_, bytes)| Arc::clone(bytes));
+        found.or_else(|| fs::read(self.path(digest)).ok().filter(|bytes| Digest::of(bytes) == *digest).map(Arc::new))
+    }
+
+    /// Lets pods of a changed intent use their former bundles, by workload, if the values are the same. Otherwise each change
+    /// would replace them all, since every bundle has its own digest.
+    pub fn reuse(&self, before: &BTreeMap<String, Digest>, intent: &mut Intent) {
+        let values = |digest: &Digest| Some(Bundle::decode(&self.load(digest)?).ok()?.values);
+        let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+        for Component { workload, .. } in intent.workloads.iter_mut().chain(scheduled) {
+            let Image::Pod(pod) = &mut workload.image else { continue };
+            let Some((old, new)) = before.get(&workload.name).zip(pod.bundle.as_mut()) else { continue };
+            if values(old).is_some_and(|old| values(new) == Some(old)) {
+                *new = *old;
+            }
+        }
+    }
+
+    /// Keeps a received bundle in memory.
+    fn receive(&self, digest: Digest, bytes: Vec<u8>) -> Result<(), Refusal> {
+        if Digest::of(&bytes) != digest {
+            return Err(Refusal::new(Code::Malformed, "the values of the pod don't match their digest"));
+        }
+        Bundle::decode(&bytes)?;
+        let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        received.retain(|(known, _)| *known != digest);
+        received.push_back((digest, Arc::new(bytes)));
+        while received.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() > MAX_RECEIVED {
+            received.pop_front();
+        }
+        Ok(())
+    }
+
+    /// Removes the stored bundles that no intent uses, except for new ones.
+    fn clean(&self, used: &BTreeSet<Digest>) -> io::Result<()> {
+        for entry in fs::read_dir(&self.folder)? {
+            let entry = entry?;
+            let digest = entry.file_name().to_string_lossy().parse::<Digest>();
+            let age = entry.metadata()?.modified()?.elapsed().unwrap_or_default();
+            if digest.is_ok_and(|digest| !used.contains(&digest)) && age > UNUSED_FOR {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes unused bundles from time to time, for ever.
+    pub async fn clean_regularly(self: Arc<Self>, agent: AgentHandle) {
+        while let Ok(used) = agent.read(|managers, _| managers.orchestrator.bundles()).await {
+            if let Err(error) = self.clean(&used)
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                tracing::warn!(%error, "cannot remove unused values of pods");
+            }
+            tokio::time::sleep(CLEAN_INTERVAL).await;
+        }
+    }
+
+    fn path(&self, digest: &Digest) -> PathBuf {
+        self.folder.join(digest.to_string())
+    }
+}
+
+/// Components and bundles, which nodes send to each other in the same way.
+pub struct Stored {
+    /// The components.
+    pub components: Arc<dyn Modules>,
+    /// The bundles.
+    pub bundles: Arc<Bundles>,
+}
+
+#[async_trait::async_trait]
+impl Modules for Stored {
+    fn has(&self, digest: &Digest) -> bool {
+        self.components.has(digest) || self.bundles.load(digest).is_some()
+    }
+
+    async fn load(&self, digest: Digest) -> Result<Vec<u8>, Refusal> {
+        match self.bundles.load(&digest) {
+            Some(bytes) => Ok(bytes.to_vec()),
+            None => self.components.load(digest).await,
+        }
+    }
+
+    async fn keep(&self, digest: Digest, bytes: Vec<u8>) -> Result<(), Refusal> {
+        if Bundle::is_bundle(&bytes) {
+            return self.bundles.receive(digest, bytes);
+        }
+        self.components.keep(digest, bytes).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use kernel::{Resources, Span};
+    use orchestrator::intent::{Constraints, Workload};
+    use rear_proto::pod::Pod;
+
+    use super::*;
+
+    fn intent(workloads: Vec<Component>) -> Intent {
+        Intent {
+            name: "shop".to_owned(),
+            workloads,
+            place: Constraints::default(),
+            ceiling: None,
+            term: Span::secs(60),
+            wait: None,
+            away: None,
+            services: Vec::new(),
+            namespace: None,
+            capacity: None,
+            within: None,
+            schedules: Vec::new(),
+            run: None,
+            uses: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn stored_bundle_is_found_by_its_digest_and_only_unused_ones_are_removed() {
+        let root = tempfile::tempdir().unwrap();
+        let bundles = Bundles::new(root.path().join("bundles"));
+        let bytes = Bundle::new([1; 32], [b"secret".to_vec()]).encode();
+        let digest = bundles.put(&bytes).unwrap();
+        assert_eq!(*bundles.load(&digest).unwrap(), bytes);
+        assert_eq!(bundles.put(b"noise").unwrap_err().code(), Code::Malformed);
+        let old = std::time::SystemTime::UNIX_EPOCH;
+        fs::File::open(bundles.path(&digest)).unwrap().set_modified(old).unwrap();
+        bundles.clean(&BTreeSet::from([digest])).unwrap();
+        assert!(bundles.load(&digest).is_some());
+        bundles.clean(&BTreeSet::new()).unwrap();
+        assert!(bundles.load(&digest).is_none());
+    }
+
+    #[test]
+    fn unchanged_values_keep_their_bundle() {
+        let root = tempfile::tempdir().unwrap();
+        let bundles = Bundles::new(root.path().join("bundles"));
+        let bundle = |random, value: &[u8]| bundles.put(&Bundle::new([random; 32], [value.to_vec()]).encode()).unwrap();
+        let (old, same, other) = (bundle(1, b"secret"), bundle(2, b"secret"), bundle(3, b"changed"));
+        let reused = |new| {
+            let pod = Pod { bundle: Some(new), ..Pod::default() };
+            let workload = Workload::new("web", Image::Pod(Box::new(pod)), Resources::default());
+            let mut intent = intent(vec![Component { workload, replicas: 1, local: BTreeMap::new() }]);
+            bundles.reuse(&BTreeMap::from([("web".to_owned(), old)]), &mut intent);
+            let Image::Pod(pod) = &intent.workloads[0].workload.image else { unreachable!() };
+            pod.bundle
+        };
+        assert_eq!((reused(same), reused(other)), (Some(old), Some(other)));
+    }
+
+    #[test]
+    fn received_bundle_must_match_its_digest_and_never_reaches_the_disk() {
+        let root = tempfile::tempdir().unwrap();
+        let bundles = Bundles::new(root.path().join("bundles"));
+        let bytes = Bundle::new([1; 32], []).encode();
+        assert!(bundles.receive(Digest([0; 32]), bytes.clone()).is_err());
+        bundles.receive(Digest::of(&bytes), bytes.clone()).unwrap();
+        assert!(bundles.load(&Digest::of(&bytes)).is_some() && !root.path().join("bundles").exists());
+    }
+}

@@ -1,0 +1,272 @@
+//! Local ports: makes a replica's ports reachable on this machine, wherever the replica runs.
+//!
+//! A connection waits for its workload: for a free slot when there are too many, and for a provider that restarts. If
+//! it has waited in vain, an HTTP client gets an error response.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `opening.rs` | opens the local port |
+//! | `handover.rs` | passes an open port to the replica that replaces another |
+//! | `client.rs` | wraps the client's connection |
+//! | `navigation.rs` | gives each workload's page its own host name in browsers |
+
+mod client;
+mod handover;
+mod navigation;
+mod opening;
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use agent::Event;
+use daemon_host::host::AgentHandle;
+use kernel::RequestId;
+use rear_proto::local::LocalPort;
+use runtime::Stream;
+use tokio::{io, net::TcpListener, sync::watch};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use vfabric::messages::Target;
+
+pub(crate) use self::client::Client;
+use self::{
+    client::WorkloadError,
+    handover::{Destination, OpenPort, OpenPorts, ServedPort},
+};
+
+/// Connections to one port that may be open at once, including those that wait for their workload; the system's backlog
+/// holds further ones.
+const MAX_CONNECTIONS: usize = 2048;
+/// How long a connection waits for its workload.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Buffer for each direction between a local connection and its stream.
+const BUFFER: usize = 32 * 1024;
+/// Pause after a connection could not be accepted.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Opens ports at which workloads become reachable.
+#[async_trait::async_trait]
+pub trait PortBinder: Send + Sync + 'static {
+    /// Starts to listen on a port; 0 stands for any free one.
+    async fn listen(&self, port: u16) -> io::Result<Box<dyn PortListener>>;
+}
+
+/// One open port.
+#[async_trait::async_trait]
+pub trait PortListener: Send + 'static {
+    /// Returns its address.
+    fn address(&self) -> io::Result<SocketAddr>;
+
+    /// Accepts the next connection. Cancel-safe.
+    async fn accept(&mut self) -> io::Result<Box<dyn Stream>>;
+}
+
+/// The ports of this machine at one address.
+#[derive(Debug, Clone, Copy)]
+pub struct HostPorts(pub IpAddr);
+
+#[async_trait::async_trait]
+impl PortBinder for HostPorts {
+    async fn listen(&self, port: u16) -> io::Result<Box<dyn PortListener>> {
+        Ok(Box::new(TcpListener::bind(SocketAddr::new(self.0, port)).await?))
+    }
+}
+
+#[async_trait::async_trait]
+impl PortListener for TcpListener {
+    fn address(&self) -> io::Result<SocketAddr> {
+        self.local_addr()
+    }
+
+    async fn accept(&mut self) -> io::Result<Box<dyn Stream>> {
+        let (local, _) = Self::accept(self).await?;
+        // Without this, small requests and responses would wait to be combined into larger packets.
+        let _ = local.set_nodelay(true);
+        Ok(Box::new(local))
+    }
+}
+
+/// Opens streams to replicas.
+#[async_trait::async_trait]
+pub trait Opener: Send + Sync + 'static {
+    /// Opens a stream to a port of a replica. Retries for up to `max_wait` while the replica is overloaded or doesn't
+    /// respond.
+    async fn open(&self, target: &Target, port: u16, max_wait: Duration) -> io::Result<Box<dyn Stream>>;
+}
+
+/// The tokens that close the ports of a request: all of them, or one by its name.
+#[derive(Default)]
+struct Opened {
+    all: CancellationToken,
+    one: BTreeMap<String, CancellationToken>,
+}
+
+/// The executor of local ports: makes replicas' ports reachable.
+#[derive(Clone)]
+pub struct Expose {
+    binder: Arc<dyn PortBinder>,
+    opener: Arc<dyn Opener>,
+    agent: AgentHandle,
+    tasks: TaskTracker,
+    open: Arc<Mutex<BTreeMap<RequestId, Opened>>>,
+    ports: OpenPorts,
+}
+
+impl Expose {
+    /// Creates the executor, which opens its ports on `binder`.
+    pub fn new(binder: Arc<dyn PortBinder>, opener: Arc<dyn Opener>, agent: AgentHandle, tasks: TaskTracker) -> Self {
+        Self { binder, opener, agent, tasks, open: Arc::default(), ports: OpenPorts::default() }
+    }
+
+    /// Makes a replica's port reachable at a port of this machine, and tells the agent the address. If it had another one, that
+    /// closes.
+    pub fn expose(&self, request: RequestId, target: Target, name: String, port: u16, local: LocalPort) {
+        let stop = self.stop_of(request, &name);
+        let this = self.clone();
+        // At once: the replica before this one may close its ports next.
+        let claim = match local {
+            LocalPort::Chosen(port) | LocalPort::Last(port) => self.ports.claim(port),
+            LocalPort::Free => None,
+        };
+        self.tasks.spawn(async move {
+            let destination = Destination { target: Arc::new(target), port };
+            let opening = async {
+                if let Some(opened) = this.take_over(request, claim, &destination).await {
+                    return Some(opened);
+                }
+                let (listener, local) = this.open(request, &name, local).await?;
+                Some((OpenPort::new(listener, destination), local))
+            };
+            let opened = tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                opened = opening => opened,
+            };
+            let Some((port, local)) = opened else { return };
+            let served = this.ports.serve(local.port(), request);
+            let host = this.agent.read(move |managers, _| managers.orchestrator.page_host(request)).await;
+            let url = format!("http://{local}/");
+            if this.agent.send_event(Event::Exposed { request, port: name, url }).await.is_err() {
+                return;
+            }
+            this.serve(port, served, stop, host.ok().flatten()).await;
+        });
+    }
+
+    /// Closes a request's ports and all their connections.
+    pub fn unexpose(&self, request: RequestId) {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(opened) = open.remove(&request) {
+            opened.all.cancel();
+        }
+    }
+
+    /// Closes all ports.
+    pub fn close(&self) {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        std::mem::take(&mut *open).into_values().for_each(|opened| opened.all.cancel());
+    }
+
+    fn stop_of(&self, request: RequestId, name: &str) -> CancellationToken {
+        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let opened = open.entry(request).or_default();
+        let stop = opened.all.child_token();
+        if let Some(former) = opened.one.insert(name.to_owned(), stop.clone()) {
+            former.cancel();
+        }
+        stop
+    }
+
+    async fn serve(self, mut port: OpenPort, mut served: ServedPort, stop: CancellationToken, host: Option<String>) {
+        let host = host.map(Arc::from);
+        loop {
+            let accepting = async {
+                let permit = Arc::clone(&port.connections).acquire_owned().await;
+                (permit, port.listener.accept().await)
+            };
+            let (permit, accepted) = tokio::select! {
+                biased;
+                decided = served.claimed() => match decided.await {
+                    Ok(successor) => {
+                        drop(served);
+                        // A successor that has ended closes the port.
+                        let _ = successor.send(port);
+                        return;
+                    }
+                    Err(_) => continue,
+                },
+                () = stop.cancelled() => return port.cut.cancel(),
+                accepted = accepting => accepted,
+            };
+            let local = match accepted {
+                Ok(local) => local,
+                Err(error) => {
+                    // Usually too many files are open, which lasts a while: an immediate retry would only keep a
+                    // processor busy.
+                    tracing::debug!(%error, "cannot accept a connection to a workload");
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+            };
+            let (opener, destinations, cut) =
+                (Arc::clone(&self.opener), port.destination.subscribe(), port.cut.clone());
+            let client = Client::new(local).with_host(host.clone());
+            self.tasks.spawn(async move {
+                let _permit = permit;
+                let carrying = carry(&*opener, destinations, client);
+                tokio::select! {
+                    biased;
+                    () = cut.cancelled() => {}
+                    carried = carrying => if let Err(error) = carried {
+                        tracing::debug!(%error, "connection to a workload failed");
+                    }
+                }
+            });
+        }
+    }
+}
+
+/// Copies data between a client and a port of a replica until both have closed their sides.
+async fn carry(
+    opener: &dyn Opener,
+    destinations: watch::Receiver<Destination>,
+    mut client: Client<Box<dyn Stream>>,
+) -> io::Result<()> {
+    let mut remote = match connect(opener, destinations).await {
+        Ok(remote) => remote,
+        Err(error) => {
+            tracing::debug!(%error, "workload unreachable for a client");
+            return client.fail(WorkloadError::Unavailable, &error.to_string()).await;
+        }
+    };
+    match io::copy_bidirectional_with_sizes(&mut client, &mut remote, BUFFER, BUFFER).await {
+        Ok(_) => Ok(()),
+        Err(error) => {
+            drop(remote);
+            if client.is_redirected() {
+                return client.redirect().await;
+            }
+            client.fail(WorkloadError::Lost, &error.to_string()).await?;
+            Err(error)
+        }
+    }
+}
+
+/// Connects to the replica that serves the port, or to its successor if there is one before the connection is open.
+async fn connect(opener: &dyn Opener, mut destinations: watch::Receiver<Destination>) -> io::Result<Box<dyn Stream>> {
+    loop {
+        let Destination { target, port } = destinations.borrow_and_update().clone();
+        let moved = async {
+            if destinations.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            opened = opener.open(&target, port, OPEN_TIMEOUT) => return opened,
+            () = moved => {}
+        }
+    }
+}

@@ -1,0 +1,367 @@
+//! The executor of messages: sends the agent's requests to other nodes, and passes theirs to the agent.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `connections.rs` | the addresses over which other nodes are connected |
+//! | `hello.rs` | tracks which connected peers have sent HELLO |
+//! | `removal.rs` | notifies nodes that were removed from the domain |
+//! | `listening.rs` | remembers the listen addresses, and checks whether others can reach them |
+//! | `warnings.rs` | logs warnings about the node's state |
+
+mod hello;
+pub mod listening;
+mod removal;
+pub mod warnings;
+
+use std::sync::Arc;
+
+use agent::Event;
+use daemon_host::{
+    decode::{self, DecodePool},
+    host::AgentHandle,
+};
+use daemon_library::{Library, Reader};
+use daemon_schema::Connection;
+use kernel::{NodeId, OutgoingRequestId, Span};
+use rear_proto::{
+    Code, Refusal, Request, RequestMessage, Response, ResponseMessage, flavour::Party, signed::VerifiedCache,
+    wire::codec,
+};
+use tokio::sync::{Semaphore, watch};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use transport::{Handle, Protocol, RequestError, Tunnel};
+
+use self::{hello::HelloTracker, removal::RemovalNotices};
+pub use daemon_views::connections::Connections;
+
+/// Exchanges messages with other nodes for the agent.
+#[derive(Clone)]
+pub struct Net {
+    handle: Handle,
+    agent: AgentHandle,
+    tasks: TaskTracker,
+    dials: Arc<Semaphore>,
+    decoder: DecodePool,
+    hellos: HelloTracker,
+    connections: Connections,
+    removals: RemovalNotices,
+    /// Whether to announce this node's addresses to others.
+    announce: bool,
+    /// Addresses to announce beside those on which it listens.
+    external: watch::Receiver<Vec<String>>,
+}
+
+/// Nodes found on the local network that are dialled at once: any machine there can announce any number of them.
+const MAX_DIALS: usize = 64;
+
+/// Accepts the streams that other nodes open for a contract's channel.
+pub trait TunnelAcceptor: Send + Sync + 'static {
+    /// Serves one stream until it ends; the transport has authenticated `peer`.
+    fn admit(&self, peer: NodeId, stream: Tunnel);
+}
+
+impl Net {
+    /// Creates the executor on a running transport. Without `announce` it keeps this node's addresses to itself, since
+    /// others can't reach them.
+    pub fn new(
+        handle: Handle,
+        agent: AgentHandle,
+        tasks: TaskTracker,
+        decoder: DecodePool,
+        announce: bool,
+        external: watch::Receiver<Vec<String>>,
+    ) -> Self {
+        let dials = Arc::new(Semaphore::new(MAX_DIALS));
+        Self {
+            handle,
+            agent,
+            tasks,
+            dials,
+            decoder,
+            hellos: HelloTracker::default(),
+            connections: Connections::default(),
+            removals: RemovalNotices::default(),
+            announce,
+            external,
+        }
+    }
+
+    /// Returns the addresses over which other nodes are connected.
+    pub fn connections(&self) -> Connections {
+        self.connections.clone()
+    }
+
+    /// Returns whether this node announces its addresses.
+    pub fn announces(&self) -> bool {
+        self.announce
+    }
+
+    /// Returns those of this node's addresses at which a peer can open a new connection, and the others; `None` if the peer
+    /// can't test that.
+    pub async fn test_addresses(&self, peer: NodeId) -> Option<(Vec<String>, Vec<String>)> {
+        let all = self.addresses().await;
+        match self.handle.test_addresses(peer, &all).await {
+            Ok(reached) => Some(all.into_iter().partition(|address| reached.contains(address))),
+            Err(error) => {
+                tracing::debug!(%peer, %error, "the peer did not test this node's addresses");
+                None
+            }
+        }
+    }
+
+    /// Returns the addresses at which others may reach this node: first those for other networks.
+    pub async fn addresses(&self) -> Vec<String> {
+        let mut addresses = self.external.borrow().clone();
+        let listening = self.handle.listening().await;
+        addresses.extend(listening.into_iter().filter(|address| !self.external.borrow().contains(address)));
+        addresses
+    }
+
+    /// Sends a request, and passes the response or the failure to the agent.
+    pub fn request(&self, request_id: OutgoingRequestId, to: Party, body: RequestMessage, deadline: Span) {
+        let Self { handle, agent, decoder, hellos, removals, .. } = self.clone();
+        if !to.addresses.is_empty() {
+            // They may come from a record that is older than the node's last move.
+            handle.add_old_addresses(to.node, to.addresses);
+        }
+        self.tasks.spawn(async move {
+            let protocol = decode::protocol_of(&body.request);
+            let name = body.request.name();
+            let is_hello = matches!(body.request, Request::Hello(_));
+            tracing::trace!(to = %to.node, message = name, "sending request");
+            let answer = handle.request(to.node, protocol, codec::encode(&body), deadline).await;
+            let response = match answer {
+                Ok(bytes) => decoder.read_reply(handle.id(), to.node, bytes).await,
+                Err(error) => Err(refusal_of(&error)),
+            };
+            if let Err(refusal) = &response {
+                tracing::debug!(to = %to.node, message = name, %refusal, "request failed");
+            }
+            let is_identified =
+                is_hello && response.as_ref().is_ok_and(|response| matches!(response.answer, Response::Hello(_)));
+            // Fails only when the node is shutting down.
+            let _ = agent.send_event(Event::Response { request_id, response: response.map(Box::new) }).await;
+            if is_identified {
+                hellos.hello_received(&to.node);
+            }
+            if is_hello {
+                removals.hello_ended(&to.node);
+            }
+        });
+    }
+
+    /// Remembers a node's addresses and keeps a connection to it.
+    pub fn keep_connected(&self, party: Party) {
+        self.handle.know(party.node, party.addresses);
+        self.handle.keep(party.node, true);
+    }
+
+    /// Checks whether a connected node also runs at other addresses, as a copy with the same key would.
+    pub fn check_duplicate(&self, party: Party) {
+        self.handle.probe_addresses(party.node, party.addresses);
+    }
+
+    /// Closes all connections to a node that was removed from the domain, once it has been notified.
+    pub fn block(&self, node: NodeId) {
+        self.handle.keep(node, false);
+        self.removals.remove(&self.handle, node, self.hellos.is_connected(&node));
+    }
+
+    /// Sets whether a node is a member or belongs to a partner. Connections of unknown nodes can't displace those of
+    /// trusted ones; the transport stops redialling a node that is no longer trusted.
+    pub fn trust(&self, node: NodeId, trust: bool) {
+        self.handle.trust(node, trust);
+        if !trust {
+            self.handle.keep(node, false);
+        }
+    }
+
+    /// Reports transport events to the agent, until the transport stops or `stop` is cancelled.
+    pub async fn listen(
+        self,
+        mut events: transport::Events,
+        tunnels: impl TunnelAcceptor,
+        library: Option<Library>,
+        stop: CancellationToken,
+    ) {
+        let mut external = self.external.clone();
+        loop {
+            let event = tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                event = events.next() => event,
+                Ok(()) = external.changed(), if self.announce => {
+                    let _ = self.agent.send_event(Event::Addresses(self.addresses().await)).await;
+                    continue;
+                }
+            };
+            let sent = match event {
+                None => return,
+                Some(transport::Event::Listening { address }) => {
+                    tracing::info!(%address, "listening");
+                    if self.announce {
+                        self.agent.send_event(Event::Addresses(self.addresses().await)).await
+                    } else {
+                        Ok(())
+                    }
+                }
+                Some(transport::Event::Connected { peer, address, dialled }) => {
+                    tracing::debug!(%peer, %address, dialled, "connected");
+                    self.hellos.connected(peer);
+                    self.connections.opened(peer, Connection { address: address.clone(), dialled });
+                    self.removals.connected(&self.handle, peer);
+                    // The source address of an incoming connection can't be dialled; that of an outgoing one can.
+                    let addresses = if dialled { vec![address] } else { Vec::new() };
+                    self.agent.send_event(Event::PeerUp { party: Party { node: peer, addresses } }).await
+                }
+                Some(transport::Event::Disconnected { peer }) => {
+                    tracing::debug!(%peer, "disconnected");
+                    self.hellos.disconnected(&peer);
+                    self.connections.closed(&peer);
+                    self.agent.send_event(Event::PeerDown { node: peer }).await
+                }
+                Some(transport::Event::Request { peer, protocol, body, answer }) => {
+                    self.serve(peer, protocol, body, answer);
+                    Ok(())
+                }
+                Some(transport::Event::Opened { peer, tunnel }) => {
+                    tunnels.admit(peer, tunnel);
+                    Ok(())
+                }
+                Some(transport::Event::OpenedLibrary { peer, stream }) => {
+                    if let Some(library) = library.clone() {
+                        let hellos = self.hellos.clone();
+                        self.tasks.spawn(async move {
+                            // Without it, the node is a stranger.
+                            if !hellos.awaits_hello(&peer) || hellos.wait(&peer).await {
+                                library.serve(Reader::Node(peer), stream).await;
+                            }
+                        });
+                    }
+                    Ok(())
+                }
+                Some(transport::Event::RoundTrip { peer, span }) => {
+                    self.agent.send_event(Event::RoundTrip { peer, span }).await
+                }
+                Some(transport::Event::Found { peer, addresses }) => {
+                    self.dial_found(peer, addresses);
+                    Ok(())
+                }
+                Some(transport::Event::DuplicatePeer { peer, kept, refused }) => {
+                    tracing::warn!(
+                        %peer, %kept, %refused,
+                        "two nodes use the same key: the one that started later is refused. Stop one of them, or \
+                         create it again with `tombolo init --join`"
+                    );
+                    Ok(())
+                }
+                Some(transport::Event::DuplicateSelf { by, refused, address }) => {
+                    self.agent.send_event(Event::DuplicateKey { by, refused, address }).await
+                }
+                Some(transport::Event::Unreachable { peer }) => {
+                    tracing::debug!(%peer, "unreachable");
+                    Ok(())
+                }
+            };
+            if sent.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Connects to a node found on the local network; the HELLO that follows shows whether it belongs to us.
+    fn dial_found(&self, peer: NodeId, addresses: Vec<String>) {
+        let Ok(permit) = Arc::clone(&self.dials).try_acquire_owned() else {
+            return tracing::debug!(%peer, "found too many nodes at once: ignored this one");
+        };
+        let handle = self.handle.clone();
+        self.tasks.spawn(async move {
+            let _permit = permit;
+            for address in addresses {
+                // Does nothing if the peer is connected already.
+                match handle.dial(&format!("{address}/p2p/{peer}")).await {
+                    Ok(_) => return,
+                    Err(error) => tracing::trace!(%peer, %error, "cannot connect to a node found on the local network"),
+                }
+            }
+        });
+    }
+
+    /// Serves one request in its own task: decoding and signature checks then use other cores than the agent's.
+    fn serve(&self, peer: NodeId, protocol: Protocol, body: Vec<u8>, answer: transport::Responder) {
+        let (agent, decoder, hellos) = (self.agent.clone(), self.decoder.clone(), self.hellos.clone());
+        self.tasks.spawn(async move {
+            let response = match decoder.read_ask(peer, protocol, body).await {
+                Ok(message) => {
+                    tracing::trace!(from = %peer, message = message.request.name(), "received request");
+                    forward_request(&agent, &hellos, peer, message).await
+                }
+                Err(refusal) => Err(refusal),
+            };
+            let response = response.unwrap_or_else(|refusal| ResponseMessage {
+                answer: refusal.into(),
+                steps: Vec::new(),
+                extensions: Default::default(),
+            });
+            if let Err(error) = answer.send(codec::encode(&response)) {
+                tracing::debug!(to = %peer, %error, "cannot send response");
+            }
+        });
+    }
+}
+
+/// Passes a peer's request to the agent. If the agent refuses it because the peer is no member, retries once the peer
+/// has sent HELLO.
+async fn forward_request(
+    agent: &AgentHandle,
+    hellos: &HelloTracker,
+    peer: NodeId,
+    message: RequestMessage,
+) -> Result<ResponseMessage, Refusal> {
+    if matches!(message.request, Request::Hello(_)) {
+        let response = agent.request(peer, message).await;
+        hellos.hello_received(&peer);
+        return response;
+    }
+    let again = hellos.awaits_hello(&peer).then(|| message.clone());
+    let response = agent.request(peer, message).await;
+    let is_stranger = |response: &ResponseMessage| matches!(&response.answer, Response::Refused(why) if why.code() == Code::NotAMember);
+    match again {
+        Some(message) if response.as_ref().is_ok_and(is_stranger) && hellos.wait(&peer).await => {
+            agent.request(peer, message).await
+        }
+        Some(_) | None => response,
+    }
+}
+
+/// Converts a failed request into the refusal that the agent gets as its response.
+fn refusal_of(error: &RequestError) -> Refusal {
+    match error {
+        RequestError::Timeout { .. } => Refusal::new(Code::Timeout, error.to_string()),
+        RequestError::Busy { retry_after, .. } => {
+            Refusal::new(Code::Overloaded, error.to_string()).retry_after(*retry_after)
+        }
+        RequestError::RequestTooLarge { .. } => Refusal::new(Code::TooLarge, error.to_string()),
+        RequestError::Unreadable { .. } => Refusal::new(Code::Malformed, error.to_string()),
+        RequestError::NotSent(_) => Refusal::new(Code::Unavailable, error.to_string()),
+        // The peer may have acted on the request, so this counts as a timeout.
+        RequestError::NoAnswer(_) | RequestError::Closed(_) => Refusal::new(Code::Timeout, error.to_string()),
+    }
+}
+
+/// Sends one request without an agent, as joining a domain requires.
+///
+/// # Errors
+/// The peer's refusal, or the reason why there was no response.
+pub async fn ask_once(
+    handle: &Handle,
+    to: NodeId,
+    request: Request,
+    deadline: Span,
+) -> Result<ResponseMessage, Refusal> {
+    let protocol = decode::protocol_of(&request);
+    let body = RequestMessage { request, tell: false, extensions: Default::default() };
+    let bytes =
+        handle.request(to, protocol, codec::encode(&body), deadline).await.map_err(|error| refusal_of(&error))?;
+    decode::read_reply(&handle.id(), &to, &bytes, &VerifiedCache::default())
+}

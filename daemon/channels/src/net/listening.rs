@@ -1,0 +1,91 @@
+//! Listen addresses: remembers them for the next run, and checks whether other machines can reach them.
+
+use std::{
+    fs,
+    net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket},
+    path::Path,
+};
+
+/// Addresses to remember at most.
+const MOST: usize = 16;
+
+/// Reads the addresses on which earlier runs listened, the latest first; empty if unknown.
+pub fn last(file: &Path) -> Vec<String> {
+    fs::read_to_string(file).map(|text| text.lines().map(str::to_owned).collect()).unwrap_or_default()
+}
+
+/// The usual port of a node, so that a rule for the firewall can be written down.
+const PORT: u16 = 7401;
+
+/// Lets a new node listen on the usual port, unless another program does. It is then remembered as if the node had listened there, and a
+/// node that listens only on loopback ignores it. Returns whether the port is free.
+pub fn choose_usual_port(file: &Path) -> bool {
+    let any = (Ipv4Addr::UNSPECIFIED, PORT);
+    if UdpSocket::bind(any).is_err() || TcpListener::bind(any).is_err() {
+        return false;
+    }
+    let ways = [format!("udp/{PORT}/quic-v1"), format!("tcp/{PORT}")];
+    let addresses = ["ip4/0.0.0.0", "ip6/::"].iter().flat_map(|ip| ways.iter().map(move |way| format!("/{ip}/{way}")));
+    remember(file, &addresses.collect::<Vec<_>>());
+    true
+}
+
+/// Stores the current listen addresses. If that fails, the next run may listen on other ports.
+pub fn remember(file: &Path, addresses: &[String]) {
+    let former = last(file);
+    let former = former.iter().filter(|address| !addresses.contains(address));
+    let lines: String = addresses.iter().chain(former).take(MOST).map(|address| format!("{address}\n")).collect();
+    if let Err(error) = fs::write(file, lines) {
+        tracing::warn!(%error, "cannot write {}: after a restart this node may listen on other ports", file.display());
+    }
+}
+
+/// Returns advice if the node should listen on all addresses but the machine has only loopback.
+pub fn unreachable_advice(configured: &[String], listening: &[String]) -> Option<&'static str> {
+    let wants_all = configured.iter().filter_map(|address| ip(address)).any(|ip| ip.is_unspecified());
+    let is_alone = listening.iter().filter_map(|address| ip(address)).all(|ip| ip.is_loopback());
+    (wants_all && is_alone).then_some(
+        "no other machine can reach this node: this machine has only loopback addresses. Connect it to a network; \
+         the node will listen there as soon as it has an address",
+    )
+}
+
+fn ip(address: &str) -> Option<IpAddr> {
+    address.split('/').nth(2)?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn texts(addresses: &[&str]) -> Vec<String> {
+        addresses.iter().map(|address| (*address).to_owned()).collect()
+    }
+
+    #[test]
+    fn only_a_node_that_listens_on_all_addresses_gets_advice() {
+        let loopback = ["/ip4/127.0.0.1/tcp/1", "/ip6/::1/tcp/1"];
+        for (configured, listening, is_so) in [
+            (&["/ip4/0.0.0.0/tcp/0", "/ip6/::/tcp/0"][..], &loopback[..], true),
+            (&["/ip4/0.0.0.0/tcp/0"], &["/ip4/127.0.0.1/tcp/1", "/ip4/10.0.0.1/tcp/1"], false),
+            (&["/ip6/::/tcp/0"], &["/ip6/::1/tcp/1", "/ip6/fd77::6/tcp/1"], false),
+            (&["/ip4/127.0.0.1/tcp/0"], &["/ip4/127.0.0.1/tcp/1"], false),
+            (&[], &[], false),
+        ] {
+            let advice = unreachable_advice(&texts(configured), &texts(listening));
+            assert_eq!(advice.is_some(), is_so, "{configured:?} {listening:?}");
+        }
+    }
+
+    #[test]
+    fn remembered_addresses_are_read_after_a_restart() {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, addresses) = (folder.path().join("listened"), texts(&["/ip4/127.0.0.1/tcp/1", "/ip6/::1/tcp/2"]));
+        assert!(last(&file).is_empty(), "must be empty before the first run");
+        remember(&file, &addresses);
+        assert_eq!(last(&file), addresses);
+        remember(&file, &texts(&["/ip6/::1/tcp/2", "/ip4/10.0.0.1/tcp/1"]));
+        assert_eq!(last(&file), texts(&["/ip6/::1/tcp/2", "/ip4/10.0.0.1/tcp/1", "/ip4/127.0.0.1/tcp/1"]));
+    }
+}

@@ -1,0 +1,302 @@
+//! The network of workloads: connects each one to the services of its intent.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
+};
+
+use agent::{Managers, Watch};
+use daemon_host::host::AgentHandle;
+use futures::{FutureExt as _, future::BoxFuture};
+use kernel::{ContractId, Key, Time};
+use orchestrator::services::Services;
+use rear_proto::{Refusal, local::Placement};
+use runtime::{Driver, Name, NamedPort, Names, Network, Stream};
+use tokio::sync::{broadcast::error::RecvError, watch};
+use vfabric::messages::Instance;
+
+use crate::tunnel::{
+    Tunnels,
+    messages::ServicePort,
+    services::{ListedBackend, ListedPort, Rotation, ServiceList},
+};
+
+/// The ending of services' full names in Kubernetes.
+const CLUSTER_DOMAIN: &str = "svc.cluster.local";
+/// How long a new workload waits for the names of the others, before it starts without them.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(10);
+/// First and longest pause before the names are asked for again.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(15));
+
+/// The network of this node's workloads. Created before the parts that it uses, because drivers need it at their start.
+#[derive(Default)]
+pub struct ServiceNetwork {
+    parts: OnceLock<Parts>,
+    /// The services of each workload, by the driver's id of the workload.
+    workloads: Mutex<BTreeMap<String, Known>>,
+    rotation: Rotation,
+}
+
+struct Parts {
+    agent: AgentHandle,
+    tunnels: Tunnels,
+    driver: Arc<dyn Driver>,
+}
+
+/// The latest list of services; `None` until it is known.
+type Known = watch::Receiver<Option<Arc<KnownServices>>>;
+
+/// The services of an intent.
+struct KnownServices {
+    list: ServiceList,
+    /// Replicas of the list that run on this node, by token.
+    here: BTreeMap<Key, String>,
+}
+
+/// The user of a workload on this node.
+enum User {
+    Own(Instance),
+    Customer(ContractId, Instance),
+}
+
+/// Returns the services of the intent whose replica runs in a place, once they differ from `seen`; `None` if there is no
+/// such replica.
+pub(crate) async fn of(agent: &AgentHandle, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
+    let mut changes = agent.watch();
+    loop {
+        let name = workload.to_owned();
+        let query =
+            move |managers: &Managers, _: Time| managers.orchestrator.services(managers.vfabric.request_at(on, &name)?);
+        let services = agent.read(query).await.ok()??;
+        if seen.as_ref() != Some(&services) {
+            return Some(services);
+        }
+        loop {
+            match changes.recv().await {
+                Ok(Watch::Intent(changed)) if changed == services.intent => break,
+                Ok(_) => {}
+                Err(RecvError::Lagged(_)) => break,
+                Err(RecvError::Closed) => return None,
+            }
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ServiceNetwork {
+    /// Provides the parts of the started node.
+    pub fn connect(&self, agent: AgentHandle, tunnels: Tunnels, driver: Arc<dyn Driver>) {
+        let _ = self.parts.set(Parts { agent, tunnels, driver });
+    }
+
+    /// Follows the services of one workload for ever.
+    async fn follow(&self, id: &str, known: &watch::Sender<Option<Arc<KnownServices>>>) {
+        let Some(parts) = self.parts.get() else { return };
+        let mut pause = PAUSES.0;
+        // A workload without names is replaced when its intent gets the first ones.
+        while known.borrow().as_ref().is_none_or(|known| !known.list.services.is_empty()) {
+            match parts.user_of(id).await {
+                None => {}
+                Some(User::Own(Instance { allocation, workload })) => {
+                    let mut seen = None;
+                    while let Some(services) = of(&parts.agent, Placement::Local(allocation), &workload, seen).await {
+                        let (list, here) = (parts.tunnels.list(&services, None), BTreeMap::new());
+                        known.send_replace(Some(Arc::new(KnownServices { list, here })));
+                        (seen, pause) = (Some(services), PAUSES.0);
+                    }
+                }
+                Some(User::Customer(contract, Instance { workload, .. })) => {
+                    let has_learned = Self::follow_customer(parts, contract, &workload, known).await;
+                    pause = if has_learned { PAUSES.0 } else { pause };
+                }
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(PAUSES.1);
+        }
+        std::future::pending().await
+    }
+
+    /// Follows the services of a customer's workload until the connection ends; returns whether it learned any.
+    async fn follow_customer(
+        parts: &Parts,
+        contract: ContractId,
+        workload: &str,
+        known: &watch::Sender<Option<Arc<KnownServices>>>,
+    ) -> bool {
+        let (lists, latest) = watch::channel(None);
+        let receiving = async move {
+            let changed = |list| drop(lists.send_replace(Some(list)));
+            parts.tunnels.follow_services(contract, workload, changed).await
+        };
+        let store = |list: ServiceList| {
+            let storing = async move {
+                let here = parts.find_here(contract, &list).await;
+                known.send_replace(Some(Arc::new(KnownServices { list, here })));
+            };
+            storing.boxed()
+        };
+        let (ended, has_learned) = tokio::join!(receiving, for_latest(latest, store));
+        if let Err(refusal) = ended {
+            tracing::debug!(%contract, workload, %refusal, "cannot follow the services of a workload");
+        }
+        has_learned
+    }
+}
+
+/// Runs `store` for the latest value until the sender is gone, and for its last one also then; returns whether there was any.
+async fn for_latest<'a, T: Clone>(
+    mut latest: watch::Receiver<Option<T>>,
+    store: impl Fn(T) -> BoxFuture<'a, ()>,
+) -> bool {
+    let mut has_stored = false;
+    while latest.changed().await.is_ok() {
+        let value = latest.borrow_and_update().clone();
+        if let Some(value) = value {
+            store(value).await;
+            has_stored = true;
+        }
+    }
+    has_stored
+}
+
+impl Parts {
+    async fn user_of(&self, id: &str) -> Option<User> {
+        let instance = Instance::parse(id)?;
+        let of = instance.clone();
+        let contract = self.agent.read(move |managers, _| managers.vfabric.contract_of(&of)).await.ok()?;
+        Some(match contract {
+            Some(contract) => User::Customer(contract, instance),
+            None => User::Own(instance),
+        })
+    }
+
+    /// Returns the replicas of a list for a workload under `recipient` that run on this node.
+    async fn find_here(&self, recipient: ContractId, list: &ServiceList) -> BTreeMap<Key, String> {
+        let all = self.agent.read(|managers, _| managers.vfabric.customers_instances().collect::<Vec<_>>()).await;
+        let tokens = all.unwrap_or_default().into_iter().filter_map(|(contract, instance)| {
+            Some((self.tunnels.token(contract, recipient, &instance.workload)?, instance.to_string()))
+        });
+        let ports = list.services.iter().flat_map(|service| &service.ports);
+        let listed: BTreeSet<Key> = ports.flat_map(|port| &port.backends).map(|backend| backend.token).collect();
+        tokens.filter(|(token, _)| listed.contains(token)).collect()
+    }
+}
+
+/// Returns all forms of the services' names.
+fn names_of(list: &ServiceList) -> Names {
+    let namespace = &list.namespace;
+    let port = |port: &ListedPort| NamedPort { port: port.port, is_ready: !port.backends.is_empty() };
+    let names = list.services.iter().map(|service| {
+        let name = &service.name;
+        let forms = [
+            name.clone(),
+            format!("{name}.{namespace}"),
+            format!("{name}.{namespace}.svc"),
+            format!("{name}.{namespace}.{CLUSTER_DOMAIN}"),
+        ];
+        Name { forms: forms.into(), ports: service.ports.iter().map(port).collect() }
+    });
+    Names(names.collect())
+}
+
+/// The network of workloads, as drivers use it.
+#[derive(Clone, Default)]
+pub struct WorkloadNetwork(pub Arc<ServiceNetwork>);
+
+#[async_trait::async_trait]
+impl Network for WorkloadNetwork {
+    async fn names(&self, id: &str) -> watch::Receiver<Arc<Names>> {
+        let names = Arc::new(watch::Sender::new(Arc::default()));
+        let receiver = names.subscribe();
+        let (sender, mut known) = watch::channel(None);
+        lock(&self.0.workloads).insert(id.to_owned(), known.clone());
+        let (network, id) = (Arc::clone(&self.0), id.to_owned());
+        let (mut changes, output) = (known.clone(), Arc::clone(&names));
+        tokio::spawn(async move {
+            let copying = async {
+                while let Ok(services) = changes.wait_for(Option::is_some).await.map(|services| services.clone()) {
+                    output.send_replace(Arc::new(services.map(|known| names_of(&known.list)).unwrap_or_default()));
+                    if changes.changed().await.is_err() {
+                        return;
+                    }
+                }
+            };
+            tokio::select! {
+                () = network.follow(&id, &sender) => {}
+                () = copying => {}
+                () = output.closed() => {}
+            }
+            lock(&network.workloads).remove(&id);
+        });
+        if let Ok(Ok(services)) = tokio::time::timeout(FIRST_TIMEOUT, known.wait_for(Option::is_some)).await {
+            names.send_replace(Arc::new(services.as_ref().map(|known| names_of(&known.list)).unwrap_or_default()));
+        }
+        receiver
+    }
+
+    async fn open(&self, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+        let refused = |refusal: Refusal| io::Error::new(io::ErrorKind::ConnectionRefused, refusal.to_string());
+        let parts = self.0.parts.get().ok_or(io::ErrorKind::NotConnected)?;
+        let mut to = ServicePort { service: name.to_owned(), port, backend: None };
+        match parts.user_of(id).await.ok_or(io::ErrorKind::NotConnected)? {
+            User::Own(Instance { allocation, workload }) => {
+                let services = of(&parts.agent, Placement::Local(allocation), &workload, None).await;
+                let services = services.ok_or(io::ErrorKind::NotConnected)?;
+                parts.tunnels.open_own_service(&services, None, &to).await.map_err(refused)
+            }
+            User::Customer(contract, Instance { workload, .. }) => {
+                let known = lock(&self.0.workloads).get(id).and_then(|known| known.borrow().clone());
+                let known = known.ok_or(io::ErrorKind::NotConnected)?;
+                let service = known.list.services.iter().find(|service| service.name == name);
+                let listed = service.and_then(|service| service.ports.iter().find(|listed| listed.port == port));
+                let backends = listed.map_or(&[][..], |listed| &listed.backends);
+                let backend = self.0.rotation.next(backends).ok_or(io::ErrorKind::ConnectionRefused)?;
+                let ListedBackend { token, port } = *backend;
+                if let Some(instance) = known.here.get(&token)
+                    && let Ok(stream) = parts.driver.connect(instance, port).await
+                {
+                    return Ok(stream);
+                }
+                to.backend = Some(token);
+                parts.tunnels.open_service(contract, &workload, to).await.map_err(refused)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tunnel::services::ListedService;
+    use rear_proto::Extensions;
+
+    #[tokio::test]
+    async fn last_list_is_stored_even_if_its_stream_has_ended() {
+        let (lists, latest) = watch::channel(None);
+        lists.send_replace(Some(7));
+        drop(lists);
+        let stored = Mutex::new(Vec::new());
+        let keep = &stored;
+        let store = |list| async move { lock(keep).push(list) }.boxed();
+        assert!(for_latest(latest, store).await);
+        assert_eq!(*lock(&stored), [7]);
+    }
+
+    #[test]
+    fn services_are_found_by_short_and_full_names() {
+        let backend = ListedBackend { token: Key([1; 16]), port: 8080 };
+        let ports =
+            vec![ListedPort { port: 80, backends: vec![backend] }, ListedPort { port: 81, backends: Vec::new() }];
+        let services = vec![ListedService { name: "db-0.db".into(), ports }];
+        let names = names_of(&ServiceList { namespace: "shop".into(), services, extensions: Extensions::new() });
+        let forms = ["db-0.db", "db-0.db.shop", "db-0.db.shop.svc", "db-0.db.shop.svc.cluster.local"];
+        assert_eq!(names.0[0].forms, forms);
+        let ready: Vec<_> = names.0[0].ports.iter().map(|port| (port.port, port.is_ready)).collect();
+        assert_eq!(ready, [(80, true), (81, false)]);
+    }
+}

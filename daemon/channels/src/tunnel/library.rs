@@ -1,0 +1,42 @@
+//! Requests of providers to the library of their customer, for the images and files of its workloads.
+
+use daemon_library::{Customers, Reader};
+use kernel::ContractId;
+use rear_proto::{Code, Refusal};
+use runtime::Stream;
+use tokio::time::timeout;
+
+use super::{
+    TunnelState, Tunnels, dial,
+    failure::Failure,
+    limits::TRANSFER_TIMEOUT,
+    messages::{self, Purpose, Verdict},
+    metered::MeteredStream,
+    router::Router,
+    secure::Secure,
+};
+
+#[async_trait::async_trait]
+impl Customers for Tunnels {
+    async fn open_library(&self, contract: ContractId, workload: &str) -> Result<Box<dyn Stream>, Refusal> {
+        let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
+        let purpose = Purpose::Library { workload: workload.to_owned() };
+        Ok(Box::new(dial::accepted(&self.0, &router, purpose, None).await?))
+    }
+}
+
+/// Serves the requests of a provider until it closes the stream.
+pub(super) async fn serve(
+    state: &TunnelState,
+    router: &Router,
+    mut stream: Secure<MeteredStream>,
+    workload: String,
+) -> Result<(), Failure> {
+    let Some(library) = state.library.get() else {
+        let refusal = Refusal::new(Code::NotFound, "the customer has no library");
+        return messages::close(&mut stream, Verdict::Refused(refusal), state.environment.run_number()).await;
+    };
+    timeout(TRANSFER_TIMEOUT, messages::answer(&mut stream, Verdict::Go, state.environment.run_number())).await??;
+    library.serve(Reader::Provider { contract: router.contract, workload }, stream).await;
+    Ok(())
+}

@@ -1,0 +1,306 @@
+//! The configuration: one TOML file, in which every setting has a comment. Errors name the unknown key and its line.
+//!
+//! `text.rs` writes the file. The comment of a setting is the first paragraph of its field's doc comment; the other
+//! paragraphs are for readers of the code.
+
+mod runtime;
+mod runtimes;
+mod text;
+mod virtual_nodes;
+
+use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    path::{Path, PathBuf},
+};
+
+use kernel::{Quantity, Span};
+use rear::offer::Offer;
+use rear_proto::membership::Role;
+use serde::{Deserialize, Serialize};
+
+pub use self::{
+    runtime::{ContainerEngine, Runtime},
+    runtimes::{RUNTIME, add_runtimes},
+    text::{runs_containers, with_containers},
+    virtual_nodes::VirtualNodes,
+};
+
+/// The name of a domain whose founder chooses none.
+pub const DEFAULT_DOMAIN: &str = "home";
+
+kernel::settings! {
+    /// All settings of a node: general ones, its offers, and a table for each part.
+    #[derive(Debug, Clone, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+    pub struct Config {
+        /// The role of this node in its domain: "node"; "supernode", which represents the domain towards other domains and
+        /// stores the offers of its nodes; or "catalogue", which stores offers of other domains. It must match the node's
+        /// certificate; only the first node of a domain may become a supernode.
+        pub role: Role,
+        /// The name of this node in tables and logs of its domain; by default, that of its machine. Partners don't learn
+        /// it.
+        pub name: String,
+        /// Multiaddresses on which to accept other nodes, over QUIC and TCP; port 0 lets the system choose. Behind a
+        /// firewall, choose fixed ports and open them. `[]` for a node that only connects to others.
+        pub listen: Vec<String>,
+        /// Whether to announce this node's addresses to others. Use `false` if other networks can't reach it, for
+        /// example behind a router that blocks incoming connections. Then it connects to others itself, others reach it
+        /// through a supernode of its domain, and it can't be found on the local network.
+        pub announce: bool,
+        /// Further multiaddresses to announce, at which other networks reach this node, such as
+        /// "/dns/tombolo.example.org/tcp/7401" for a port that a router forwards.
+        pub external_addresses: Vec<String>,
+        /// Multiaddresses of nodes through which to find the domain; `init --join` takes them from the token.
+        pub bootstrap: Vec<String>,
+        /// Whether to find nodes, and be found, on the local network.
+        pub mdns: bool,
+        /// Address and port of the local API; port 0 lets the system choose. The API uses plain HTTP with a bearer
+        /// token: with another address than loopback, other machines can reach it.
+        pub api: SocketAddr,
+        /// Addresses and ports that serve only the metrics, for a Prometheus on another machine; it needs a token with the
+        /// scope `read`. None by default: the local API has them, too.
+        pub metrics: Vec<SocketAddr>,
+        /// The address of an OpenTelemetry collector that gets the steps of each intent as a trace, such as
+        /// "http://127.0.0.1:4318/v1/traces". None by default.
+        pub traces: String,
+        /// Addresses and ports of the gateway for partners that use HTTP, over mutual TLS; only at a supernode.
+        /// Partners are told the first one. None by default.
+        pub gateway: Vec<SocketAddr>,
+        /// The local address at which the ports of this node's own workloads are reachable.
+        pub expose: IpAddr,
+        /// The flavours that this node offers: one `[[offer]]` table for each, and none for a node that only uses
+        /// offers of others. The amounts are the total capacity; the node subtracts the part in use itself.
+        /// `tombolo flavours offer FILE` adds offers without a restart.
+        pub offer: Vec<Offer>,
+        /// Connections to other nodes.
+        pub transport: Transport,
+        /// Disk space.
+        pub storage: Storage,
+        /// Models, images and other files that this domain publishes, and copies from partners.
+        pub library: Library,
+        /// Limits and permissions of workloads.
+        pub runtime: Runtime,
+        /// Capacity of other clusters as nodes of this node's own cluster.
+        pub virtual_nodes: VirtualNodes,
+        /// The Orchestrator.
+        pub orchestrator: orchestrator::Config,
+        /// The REAR Manager.
+        pub rear: rear::Config,
+        /// The Discovery Manager.
+        pub discovery: discovery::Config,
+        /// The Contract Manager.
+        pub contract: contract::Config,
+        /// The Network Manager.
+        pub network: network::Config,
+        /// The Virtual Fabric Manager.
+        pub vfabric: vfabric::Config,
+        /// The Federation Manager.
+        pub federation: federation::Config,
+    }
+
+    /// Settings of the connections to other nodes.
+    #[derive(Debug, Clone, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+    pub struct Transport {
+        /// Interval between the pings on a connection.
+        pub ping_every: Span,
+        /// Consecutive pings that must fail before a connection is closed; at least 2.
+        pub ping_failures: u32,
+        /// The longest pause between two attempts to reconnect to a node; the pauses double up to it.
+        pub redial_most: Span,
+        /// Maximum number of connections, incoming and outgoing together.
+        pub max_connections: u32,
+    }
+
+    /// Settings for disk space.
+    #[derive(Debug, Clone, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+    pub struct Storage {
+        /// Free disk space in MiB below which this node refuses new contracts and files of the library; the rest is for
+        /// recording releases.
+        pub floor_mib: u64,
+    }
+}
+
+kernel::settings! {
+    /// The library.
+    #[derive(Debug, Clone, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+    pub struct Library {
+        /// The most disk space that it takes.
+        pub size: Quantity,
+    }
+}
+
+impl Default for Library {
+    fn default() -> Self {
+        Self { size: Quantity::bytes(32 << 30) }
+    }
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            role: Role::Node,
+            name: String::new(),
+            listen: ["/ip4/0.0.0.0/udp/0/quic-v1", "/ip4/0.0.0.0/tcp/0", "/ip6/::/udp/0/quic-v1", "/ip6/::/tcp/0"]
+                .map(str::to_owned)
+                .to_vec(),
+            announce: true,
+            external_addresses: Vec::new(),
+            bootstrap: Vec::new(),
+            mdns: true,
+            api: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0),
+            metrics: Vec::new(),
+            traces: String::new(),
+            gateway: Vec::new(),
+            expose: IpAddr::V4(Ipv4Addr::LOCALHOST),
+            offer: Vec::new(),
+            transport: Transport::default(),
+            storage: Storage::default(),
+            library: Library::default(),
+            runtime: Runtime::default(),
+            virtual_nodes: VirtualNodes::default(),
+            orchestrator: orchestrator::Config::default(),
+            rear: rear::Config::default(),
+            discovery: discovery::Config::default(),
+            contract: contract::Config::default(),
+            network: network::Config::default(),
+            vfabric: vfabric::Config::default(),
+            federation: federation::Config::default(),
+        }
+    }
+}
+
+impl Default for Transport {
+    fn default() -> Self {
+        // Three pings of ten seconds: a dead node is detected in half a minute, well within a lease of sixty seconds.
+        Self { ping_every: Span::secs(10), ping_failures: 3, redial_most: Span::secs(30), max_connections: 1024 }
+    }
+}
+
+impl Default for Storage {
+    fn default() -> Self {
+        Self { floor_mib: 64 }
+    }
+}
+
+/// Why a configuration can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    /// The file can't be read.
+    #[error("cannot read the configuration {path}")]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The system's error, or the encoding error.
+        source: std::io::Error,
+    },
+    /// The file is not valid TOML, or has an unknown key or a value of the wrong type.
+    #[error("{path}, line {line}: {what}")]
+    Text {
+        /// The file.
+        path: PathBuf,
+        /// The line, from 1.
+        line: usize,
+        /// The problem and its key.
+        what: String,
+    },
+    /// A value is invalid.
+    #[error("{path}: {what}")]
+    Value {
+        /// The file.
+        path: PathBuf,
+        /// The problem and its key.
+        what: String,
+    },
+}
+
+impl Config {
+    /// Reads a configuration file.
+    ///
+    /// # Errors
+    /// When the file can't be read, has an unknown key or an invalid value. The error names the line if known.
+    pub fn read(path: &Path) -> Result<Self, ConfigError> {
+        let text = crate::text::read(path, crate::text::DOCUMENT)
+            .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+        let config = Self::parse(&text).map_err(|error| ConfigError::Text {
+            path: path.to_owned(),
+            line: error
+                .span()
+                .map_or(1, |span| 1 + text.bytes().take(span.start).filter(|&byte| byte == b'\n').count()),
+            what: one_line(error.message()),
+        })?;
+        config.check().map_err(|what| ConfigError::Value { path: path.to_owned(), what })?;
+        Ok(config)
+    }
+
+    fn parse(text: &str) -> Result<Self, toml::de::Error> {
+        toml::from_str(text)
+    }
+
+    /// Checks the constraints that the types don't express.
+    fn check(&self) -> Result<(), String> {
+        for offer in &self.offer {
+            offer.check().map_err(|error| format!("in [[offer]]: {error}"))?;
+        }
+        let name = |section: &str, name: &str, also: &str| {
+            let is_name = name == also || rear_proto::door::partner_name(name).is_ok();
+            let wrong = || format!("{section}: '{name}' is neither \"{also}\" nor a valid name of a partner");
+            if is_name { Ok(()) } else { Err(wrong()) }
+        };
+        for rule in &self.discovery.expose {
+            rule.partners.iter().try_for_each(|partner| name("discovery.expose", partner, "*"))?;
+        }
+        self.discovery.subscribe.iter().try_for_each(|rule| name("discovery.subscribe", &rule.to, "catalogues"))?;
+        for address in &self.external_addresses {
+            transport::check_address(address).map_err(|error| format!("external-addresses: {error}"))?;
+        }
+        if !self.name.is_empty() && !federation::is_node_name(&self.name) {
+            return Err(format!(
+                "name: '{}' is too long, or has others than letters, digits, '-', '_' and '.'",
+                self.name
+            ));
+        }
+        collector(&self.traces)?;
+        self.virtual_nodes.ceiling()?;
+        self.virtual_nodes.ports()?;
+        if self.runtime.keep_percent > 100 {
+            return Err("runtime.keep-percent must be at most 100".to_owned());
+        }
+        if self.transport.ping_failures < 2 {
+            return Err("transport.ping-failures must be at least 2".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns the settings of the agent.
+    pub fn agent(&self) -> agent::Config {
+        agent::Config {
+            orchestrator: self.orchestrator.clone(),
+            rear: rear::Config { offers: self.offer.clone(), ..self.rear.clone() },
+            discovery: self.discovery.clone(),
+            contract: self.contract.clone(),
+            network: self.network.clone(),
+            vfabric: self.vfabric.clone(),
+            federation: self.federation.clone(),
+        }
+    }
+}
+
+fn one_line(text: &str) -> String {
+    text.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("; ")
+}
+
+/// Returns the address of the collector.
+///
+/// # Errors
+/// If it is not an HTTP URL.
+pub fn collector(text: &str) -> Result<Option<hyper::Uri>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let url =
+        text.parse::<hyper::Uri>().ok().filter(|url| url.scheme_str() == Some("http") && url.authority().is_some());
+    url.map(Some).ok_or_else(|| format!("traces: '{text}' is not an address such as http://127.0.0.1:4318/v1/traces"))
+}

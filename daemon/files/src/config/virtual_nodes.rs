@@ -1,0 +1,105 @@
+//! Settings of virtual nodes.
+
+use std::ops::RangeInclusive;
+
+use kernel::{Quantity, Span};
+use rear_proto::price::Rate;
+use serde::{Deserialize, Serialize};
+
+kernel::settings! {
+    /// Capacity of other clusters as nodes of this node's own Kubernetes cluster.
+    #[derive(Debug, Clone, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+    pub struct VirtualNodes {
+        /// Whether pods that tolerate tombolo.io/virtual-node get a virtual node when the cluster has no capacity for
+        /// them.
+        pub enabled: bool,
+        /// The most virtual nodes at a time.
+        pub nodes: usize,
+        /// The most cores of one virtual node.
+        pub cpu: Quantity,
+        /// The most memory of one virtual node.
+        pub memory: Quantity,
+        /// The most pods of one virtual node.
+        pub pods: u32,
+        /// The highest price of one virtual node, such as "0.5EUR/h"; any price if it is empty.
+        pub max_price: String,
+        /// How long a pod waits before capacity is bought for it. With an autoscaler in the cluster, let that one try first.
+        pub delay: Span,
+        /// How long a virtual node without pods stays.
+        pub idle: Span,
+        /// The port at which the API server reaches virtual nodes, for kubectl logs and exec. Firewalls of clusters admit
+        /// it to the default one. If it is taken, virtual nodes use another.
+        pub port: u16,
+        /// The ports for connections from the cluster's Services to remote pods, such as "20000-20999"; any port if it is
+        /// empty. Each port of each pod needs one.
+        pub service_ports: String,
+        /// The ClusterRole that a node in the cluster takes in the namespaces of pods on virtual nodes, to read their
+        /// ConfigMaps and Secrets.
+        ///
+        /// Empty if the node's account needs none.
+        pub kube_role: String,
+    }
+}
+
+impl Default for VirtualNodes {
+    fn default() -> Self {
+        Self {
+            enabled: false,
+            nodes: 16,
+            cpu: Quantity::units(32),
+            memory: Quantity::bytes(128 << 30),
+            // As many as a kubelet usually runs.
+            pods: 110,
+            max_price: String::new(),
+            delay: Span::ZERO,
+            idle: Span::secs(60),
+            // That of kubelets.
+            port: 10250,
+            service_ports: String::new(),
+            kube_role: String::new(),
+        }
+    }
+}
+
+impl VirtualNodes {
+    /// Returns the ports for Services; `None` for any.
+    ///
+    /// # Errors
+    /// If they are no range of ports.
+    pub fn ports(&self) -> Result<Option<RangeInclusive<u16>>, String> {
+        let text = self.service_ports.trim();
+        if text.is_empty() {
+            return Ok(None);
+        }
+        let ends = text
+            .split_once('-')
+            .and_then(|(first, last)| Some((first.trim().parse::<u16>().ok()?, last.trim().parse::<u16>().ok()?)));
+        let range = ends.filter(|(first, last)| *first > 0 && first <= last).map(|(first, last)| first..=last);
+        range.map(Some).ok_or_else(|| format!("virtual-nodes.service-ports: '{text}' is no range such as 20000-20999"))
+    }
+
+    /// Returns the highest price.
+    ///
+    /// # Errors
+    /// If it is not a price.
+    pub fn ceiling(&self) -> Result<Option<Rate>, String> {
+        let parsed = Some(&self.max_price).filter(|text| !text.trim().is_empty()).map(|text| text.parse::<Rate>());
+        parsed.transpose().map_err(|error| format!("virtual-nodes.max-price: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ports_for_services_are_a_range() {
+        let ports = |text: &str| VirtualNodes { service_ports: text.to_owned(), ..VirtualNodes::default() }.ports();
+        assert_eq!(ports(""), Ok(None));
+        assert_eq!(ports("20000 - 20999"), Ok(Some(20000..=20999)));
+        for wrong in ["20000", "0-5", "9-8", "1-70000"] {
+            assert!(ports(wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Measures the processors and the free memory and disk of this machine, within the limits of this process, as the base of a
+//! node's default offer.
+//!
+//! `cgroup.rs` reads the limits of control groups.
+
+mod cgroup;
+
+use std::path::Path;
+
+use kernel::{Quantity, Resource, Resources};
+use ledger::commit::free_space;
+use rear::offer::{EXPIRES_IN, Offer};
+use rear_proto::{
+    Currency, Flavour, Kind, Money, Period, Policies, Price, Properties,
+    flavour::{K8Slice, Partitionable},
+};
+use sysinfo::System;
+
+use self::cgroup::Limits;
+
+/// Property of flavours that are capacity of a cluster, which withdraws them when their machine is gone.
+pub const CLUSTER: (&str, &str) = ("source", "cluster");
+
+/// The share of free capacity kept for the machine and the node itself: one in this many parts.
+const RESERVE_PARTS: u64 = 4;
+/// Workloads to offer per core: enough for many small ones, while their bookkeeping stays bounded.
+const PODS_PER_CORE: u64 = 32;
+/// Amounts are rounded down to multiples of these, for readability.
+const CPU_STEP_MILLIS: u64 = 100;
+const MEMORY_STEP: u64 = 64 << 20;
+const STORAGE_STEP: u64 = 1 << 30;
+/// Step sizes for partitions of memory and storage: the needs of the smallest workloads.
+const PART_MEMORY: u64 = 16 << 20;
+const PART_STORAGE: u64 = 1 << 20;
+/// The currency of the default offer, which costs nothing.
+const DEFAULT_CURRENCY: Currency = Currency::EUR;
+
+/// The measured capacity of a machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Machine {
+    /// Its architecture, in Kubernetes' naming.
+    pub architecture: String,
+    /// Its processors, free memory and free disk, without the reserve.
+    pub free: Resources,
+}
+
+/// The machine's capacity can't be measured.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot measure the free capacity of this machine ({what}): use --no-offer, and write an offer yourself")]
+pub struct MeasureError {
+    what: &'static str,
+    source: Box<dyn std::error::Error + Send + Sync>,
+}
+
+/// Returns the name of this machine, without its domain; empty if it has none that others could use.
+pub fn host_name() -> String {
+    let name = System::host_name().unwrap_or_default();
+    let name = name.split('.').next().unwrap_or_default().to_owned();
+    if name == "localhost" || !federation::is_node_name(&name) { String::new() } else { name }
+}
+
+/// Measures this machine; storage is that of the disk with `data_dir`.
+///
+/// # Errors
+/// When the system doesn't provide a value.
+pub fn machine(data_dir: &Path) -> Result<Machine, MeasureError> {
+    let error = |what| move |source: sysinfo::Error| MeasureError { what, source: source.into() };
+    let mut system = System::new().map_err(error("memory"))?;
+    system.refresh_memory();
+    let (cores, limits) = (cores(), Limits::read());
+    // All of them, busy or not: the load of this moment, such as a build, says little about the next months.
+    let cpu = (cores * 1000).min(limits.cpu.unwrap_or(u64::MAX));
+    let memory = system.available_memory().min(limits.free_memory.unwrap_or(u64::MAX));
+    let storage = free_space(data_dir).map_err(|source| MeasureError { what: "storage", source: source.into() })?;
+    let less = |amount: u64| amount - amount / RESERVE_PARTS;
+    let free = Resources {
+        cpu: Quantity::millis(less(cpu)),
+        memory: Quantity::bytes(less(memory)),
+        pods: Quantity::units(cores * PODS_PER_CORE),
+        storage: Quantity::bytes(less(storage)),
+        gpu: Quantity::ZERO,
+    };
+    Ok(Machine { architecture: architecture().to_owned(), free: rounded(&free) })
+}
+
+/// Returns whether a flavour is capacity of a cluster, not of this machine.
+pub fn is_from_cluster(flavour: &Flavour) -> bool {
+    flavour.properties.additional.get(CLUSTER.0).is_some_and(|source| source == CLUSTER.1)
+}
+
+/// Rounds a capacity down to readable amounts.
+pub fn rounded(free: &Resources) -> Resources {
+    let down = |amount: u64, step: u64| amount / step * step;
+    Resources {
+        cpu: Quantity::millis(down(free.cpu.to_millis(), CPU_STEP_MILLIS)),
+        memory: Quantity::bytes(down(free.memory.to_units(), MEMORY_STEP)),
+        storage: Quantity::bytes(down(free.storage.to_units(), STORAGE_STEP)),
+        pods: Quantity::units(free.pods.to_units()),
+        gpu: Quantity::units(free.gpu.to_units()),
+    }
+}
+
+/// Returns the number of processors that this process may use.
+fn cores() -> u64 {
+    std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64)
+}
+
+/// Returns a warning if this node's flavours add up to more than the whole machine, busy or not.
+pub fn oversold(flavours: impl IntoIterator<Item = Flavour>) -> Option<String> {
+    // Only flavours for workloads use this machine's capacity: a service or a sensor may be anywhere.
+    let is_here = |it: &Flavour| matches!(it.kind, Kind::K8Slice(_)) && !is_from_cluster(it);
+    beyond(flavours.into_iter().filter(is_here).map(|flavour| flavour.base), &whole_machine()?)
+}
+
+/// Returns the same warning for the offers of a configuration.
+pub fn oversold_offers(offers: &[Offer]) -> Option<String> {
+    let slices = offers.iter().filter(|offer| matches!(offer.kind, Kind::K8Slice(_)));
+    oversold_capacity(slices.map(|offer| offer.base))
+}
+
+/// Returns the same warning for the capacity of some offers.
+pub fn oversold_capacity(offered: impl IntoIterator<Item = Resources>) -> Option<String> {
+    beyond(offered, &whole_machine()?)
+}
+
+/// Returns the processors and the memory that this process may use.
+fn whole_machine() -> Option<Resources> {
+    let mut system = System::new().ok()?;
+    system.refresh_memory();
+    let limits = Limits::read();
+    let cpu = limits.cpu.unwrap_or(u64::MAX).min(cores() * 1000);
+    let memory = limits.memory.unwrap_or(u64::MAX).min(system.total_memory()) / MEMORY_STEP * MEMORY_STEP;
+    Some(Resources { cpu: Quantity::millis(cpu), memory: Quantity::bytes(memory), ..Resources::default() })
+}
+
+fn beyond(offered: impl IntoIterator<Item = Resources>, most: &Resources) -> Option<String> {
+    let sum = offered.into_iter().try_fold(Resources::default(), |sum, base| sum.checked_add(&base))?;
+    let over = |name: &str, sum: Quantity, most: Quantity| (sum > most).then(|| format!("{name} {sum} of {most}"));
+    let over: Vec<_> =
+        over("cpu", sum.cpu, most.cpu).into_iter().chain(over("memory", sum.memory, most.memory)).collect();
+    (!over.is_empty()).then(|| {
+        format!(
+            "the flavours of this node add up to more than this machine has ({}): workloads may get less than they pay for",
+            over.join(", ")
+        )
+    })
+}
+
+impl Machine {
+    /// Returns an offer of the free capacity for the given runtimes: divisible into small partitions, and free of charge
+    /// until the operator sets a price.
+    pub fn offer(&self, runtimes: Vec<String>) -> Offer {
+        let least = Resources {
+            cpu: Quantity::millis(CPU_STEP_MILLIS),
+            memory: Quantity::bytes(PART_MEMORY),
+            pods: Quantity::units(1),
+            ..Resources::default()
+        };
+        let mut step = Resources { storage: Quantity::bytes(PART_STORAGE), ..least };
+        // A resource with zero capacity has no step size.
+        for resource in Resource::ALL {
+            if self.free.of(resource).is_zero() {
+                *step.of_mut(resource) = Quantity::ZERO;
+            }
+        }
+        Offer {
+            name: "machine".to_owned(),
+            kind: Kind::K8Slice(K8Slice { architecture: self.architecture.clone(), gpu_model: None, runtimes }),
+            base: self.free,
+            policies: Policies { partitionable: Some(Partitionable { min: least, step }), aggregatable: None },
+            price: Price {
+                amount: Money(0),
+                currency: DEFAULT_CURRENCY,
+                period: Period::Hour,
+                priced: vec![Resource::Cpu, Resource::Memory, Resource::Storage],
+            },
+            properties: Properties::default(),
+            location: None,
+            expires_in: EXPIRES_IN,
+            access: None,
+        }
+    }
+}
+
+/// Returns this machine's architecture in Kubernetes' naming.
+pub fn architecture() -> &'static str {
+    match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        "x86" => "386",
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flavours_that_add_up_to_more_than_the_machine_are_named_with_both_amounts() {
+        let offered = Resources { cpu: Quantity::units(2), memory: Quantity::bytes(4 << 30), ..Resources::default() };
+        let most = Resources { cpu: Quantity::millis(3500), memory: Quantity::bytes(8 << 30), ..Resources::default() };
+        assert_eq!(beyond([offered], &most), None);
+        let warning = beyond([offered, offered], &most).unwrap_or_default();
+        assert!(warning.contains("(cpu 4 of 3500m)"), "{warning}");
+    }
+}

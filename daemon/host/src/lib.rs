@@ -1,0 +1,18 @@
+//! The task that hosts the agent, and the handle through which all other tasks reach it.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `host.rs` | the one task that hosts the agent |
+//! | `decode.rs` | decodes and verifies messages from other nodes |
+//! | `clock.rs` | the only file that reads the clock |
+//! | `run.rs`, `epoch.rs` | the number of the node's current run |
+//! | `recent_log.rs` | the last lines of the log |
+//! | `failpoint.rs` | failpoints that end a debug build where a test asks for it |
+
+pub mod clock;
+pub mod decode;
+pub mod epoch;
+pub mod failpoint;
+pub mod host;
+pub mod recent_log;
+pub mod run;

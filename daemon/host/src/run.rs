@@ -1,0 +1,88 @@
+//! The runs of a node: counts its starts, and lets its clock continue from the end of the last run.
+
+use std::sync::Arc;
+
+use anyhow::bail;
+use kernel::{ClockCorrection, Time};
+use ledger::row::Tables;
+use rear_proto::{Record, Row, Table, record, wire::codec};
+use serde::{Deserialize, Serialize};
+
+use crate::clock::{Clock, ClockMonitor, ClockSource};
+
+/// The number of starts, and the latest time that the clock has reported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Starts {
+    count: u32,
+    latest: Time,
+    /// Start of the period in which all times came from the same, unadjusted wall clock; `None` if unknown.
+    since: Option<Time>,
+}
+
+impl Record for Starts {
+    const VERSION: u16 = 2;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        if version != 1 {
+            return Err(format!("unknown version {version}"));
+        }
+        let (count, latest) = codec::decode(bytes).map_err(|error| error.to_string())?;
+        Ok(Self { count, latest, since: None })
+    }
+}
+
+/// Reads the time from a row in the table of starts.
+pub fn last_reported(value: &[u8]) -> Option<Time> {
+    record::decode::<Starts>(Table::Starts, value).ok().map(|starts| starts.latest)
+}
+
+/// The key of the one row in the table of starts.
+const STARTS_KEY: &[u8] = b"starts";
+
+/// One run of a node, from start to stop: its number and its clock.
+#[derive(Clone)]
+pub struct NodeRun {
+    /// The number of starts so far, including this one.
+    pub number: u32,
+    /// The clock, which continues from the time at which the last run ended.
+    pub clock: Arc<Clock>,
+    /// Detects jumps of the wall clock.
+    pub jumps: ClockMonitor,
+    /// How the clock was set since the last run, if it was set back by more than half a minute.
+    pub set: Option<ClockCorrection>,
+}
+
+impl NodeRun {
+    /// Starts the next run of the node to which these stored rows belong.
+    ///
+    /// # Errors
+    /// When the stored row is damaged, or the start counter overflows.
+    pub fn next(kept: &Tables, source: Arc<dyn ClockSource>) -> anyhow::Result<Self> {
+        let last = match kept.value(Table::Starts.into(), STARTS_KEY) {
+            Some(value) => record::decode::<Starts>(Table::Starts, value)?,
+            None => Starts { count: 0, latest: Time::default(), since: None },
+        };
+        let Some(number) = last.count.checked_add(1) else { bail!("this node has started too many times") };
+        let (clock, jumps, set) = Clock::resume(source, last.latest, last.since);
+        Ok(Self { number, clock, jumps, set })
+    }
+
+    /// Returns the row that stores the current time, the start of the clock's unadjusted period, and the number of this
+    /// run.
+    pub fn time_row(&self, now: Time, since: Time) -> Row {
+        Row::put(Table::Starts, STARTS_KEY, &Starts { count: self.number, latest: now, since: Some(since) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn starts_that_an_earlier_program_kept_are_read() {
+        let bytes = [&1u16.to_le_bytes()[..], &codec::encode(&(7u32, Time(1_700_000_000_000)))].concat();
+        let read: Starts = record::decode(Table::Starts, &bytes).unwrap();
+        assert_eq!(read, Starts { count: 7, latest: Time(1_700_000_000_000), since: None });
+    }
+}

@@ -1,0 +1,14 @@
+//! Connections with partners that use HTTP.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `tls.rs` | mutual TLS for incoming and outgoing calls |
+//! | `client.rs` | the connection to a partner's gateway |
+//! | `calls.rs`, `changes.rs` | contents of the interconnect's calls; a library's changes as JSON |
+//! | `address.rs` | addresses of gateways |
+
+pub mod address;
+pub mod calls;
+pub mod changes;
+pub mod client;
+pub mod tls;

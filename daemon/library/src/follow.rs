@@ -1,0 +1,247 @@
+//! Asks the partners of subscriptions for changes, and copies the files of new revisions.
+//!
+//! `follow/http.rs` does it for partners that use HTTP, and `follow/registry.rs` for their registries.
+
+mod http;
+mod registry;
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, PoisonError},
+};
+
+use agent::Managers;
+use daemon_http::partners::tls::Identity;
+use federation::interconnect::HttpPartner;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use kernel::{DomainKey, NodeId, Time};
+use library::{Command, State, Subscription, SubscriptionId};
+use rear_proto::{
+    Code, Refusal,
+    library::{Blob, ItemName, LibraryAnswer, LibraryRequest},
+};
+
+use self::http::Gateway;
+use super::{Library, client::ask, copy::Node};
+
+/// A partner, as a subscription needs it.
+struct Partner {
+    name: String,
+    reached: Reached,
+}
+
+/// The partner's side of a copy.
+enum CopySource<'a> {
+    Supernodes(&'a [NodeId]),
+    Gateway(&'a Gateway),
+}
+
+/// How to reach a partner.
+enum Reached {
+    /// By the protocol between nodes. Supernodes that are connected come first.
+    By(Vec<NodeId>),
+    /// By HTTP.
+    ByHttp(HttpPartner),
+}
+
+impl Library {
+    /// Sets the certificate with which the library reads those of partners that use HTTP; `None` for a node without a gateway.
+    pub fn identify(&self, identity: Option<Arc<Identity>>) {
+        // The gateway starts once.
+        let _ = self.0.identity.set(identity);
+    }
+
+    /// Asks the partners of all subscriptions when they are due, for ever. A long copy from one partner doesn't delay the others.
+    pub(super) async fn follow(&self) {
+        let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+        // A copy may have ended with the last run of this node.
+        let mut is_start = true;
+        loop {
+            let known = |managers: &Managers, _: Time| {
+                let known = managers.library.subscriptions().map(|(id, subscription)| (id, subscription.clone()));
+                known.collect::<Vec<_>>()
+            };
+            let Ok(known) = self.0.agent.read(known).await else { return };
+            let (now, mut next) = (self.0.clock.read(), None);
+            for (id, subscription) in known {
+                if busy.contains(&id) {
+                    continue;
+                }
+                let due = subscription.due();
+                if is_start || due <= now {
+                    busy.insert(id);
+                    running.push(self.follow_once(id, subscription));
+                } else {
+                    next = next.into_iter().chain([due]).min();
+                }
+            }
+            is_start = false;
+            let until_next = async {
+                match next {
+                    Some(next) => tokio::time::sleep(now.until(next).to_std()).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                Some(id) = running.next() => drop(busy.remove(&id)),
+                () = self.0.changed.notified() => {}
+                () = until_next => {}
+            }
+        }
+    }
+
+    /// Asks the partner of a subscription, and stores a failure.
+    async fn follow_once(&self, id: SubscriptionId, subscription: Subscription) -> SubscriptionId {
+        if let Err(refusal) = self.ask_partner(id, subscription).await {
+            tracing::info!(subscription = id.0, %refusal, "cannot follow a partner's library");
+            let _ = self.change(Command::Fail { subscription: id, reason: refusal.text() }).await;
+        }
+        id
+    }
+
+    /// Asks a partner for all changes, and copies the files.
+    async fn ask_partner(&self, id: SubscriptionId, mut subscription: Subscription) -> Result<(), Refusal> {
+        let Partner { name, reached } = self.partner(subscription.partner).await?;
+        let supernodes = match reached {
+            Reached::By(supernodes) => supernodes,
+            Reached::ByHttp(web) => return self.ask_gateway(web, id, &name, &mut subscription).await,
+        };
+        // Each of them has a library of its own.
+        let mut result = Err(Refusal::new(Code::Unavailable, "no supernode of the partner is connected"));
+        for node in &supernodes {
+            let asked = self.ask_node(*node, id, &name, &subscription.pattern).await;
+            result = if result.is_ok() { result } else { asked };
+        }
+        result?;
+        if !subscription.copies_files {
+            return Ok(());
+        }
+        self.copy_revisions(&subscription, &name, &CopySource::Supernodes(&supernodes)).await
+    }
+
+    async fn ask_node(&self, node: NodeId, id: SubscriptionId, name: &str, pattern: &str) -> Result<(), Refusal> {
+        let positions = || self.0.positions.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stream = self.open(node).await?;
+        loop {
+            let after = positions().get(&(id, node)).copied().unwrap_or_default();
+            let answer = ask(&mut stream, &LibraryRequest::Changes { after, pattern: pattern.to_owned() }).await?;
+            let LibraryAnswer::Changes { changes, next, more } = answer else { return Err(Code::Malformed.into()) };
+            positions().insert((id, node), next);
+            self.change(Command::Learn { subscription: id, name: name.to_owned(), changes, next }).await?;
+            if !more {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Copies the missing blobs of a subscription's revisions. One that the partner doesn't have any more, or that doesn't fit,
+    /// keeps no other back.
+    ///
+    /// # Errors
+    /// The first failure.
+    async fn copy_revisions(
+        &self,
+        subscription: &Subscription,
+        name: &str,
+        source: &CopySource<'_>,
+    ) -> Result<(), Refusal> {
+        let mut result = Ok(());
+        for (item, blobs) in self.copies(subscription, name).await? {
+            // The manifest comes last: a node that has it has everything.
+            for blob in blobs.iter().rev() {
+                if self.0.store.touch(blob.digest, self.0.clock.read()).is_some() {
+                    continue;
+                }
+                let copied = match source {
+                    CopySource::Supernodes(nodes) => self.copy_from(nodes, &item, *blob).await,
+                    CopySource::Gateway(gateway) => self.copy_from_gateway(gateway, &item, *blob).await,
+                };
+                match copied {
+                    Err(refusal) if matches!(refusal.code(), Code::NotFound | Code::Storage) => {
+                        result = result.and(Err(refusal));
+                        break;
+                    }
+                    copied => copied?,
+                }
+            }
+        }
+        result
+    }
+
+    /// Returns the blobs of a subscription's revisions, each with the partner's name of the item.
+    async fn copies(&self, subscription: &Subscription, name: &str) -> Result<Vec<(ItemName, Vec<Blob>)>, Refusal> {
+        let (partner, pattern, prefix) = (subscription.partner, subscription.pattern.clone(), format!("{name}/"));
+        let query = move |managers: &Managers, _: Time| {
+            let mut copies = Vec::new();
+            for (item, known) in managers.library.items() {
+                let there = item.as_ref().strip_prefix(&prefix).filter(|there| library::selects(&pattern, there));
+                let Some(Ok(there)) = there.map(str::parse::<ItemName>) else { continue };
+                // Copies from a registry are drafts.
+                let usable =
+                    known.revisions.values().filter(|it| matches!(it.state, State::Draft | State::Released(_)));
+                let from_partner = usable.filter(|it| it.from == Some(partner));
+                copies.extend(from_partner.map(|revision| (there.clone(), revision.blobs.clone())));
+            }
+            copies
+        };
+        self.0.agent.read(query).await.map_err(|_| Code::Unavailable.into())
+    }
+
+    /// Copies a blob of a partner's revision that a workload or a user needs now. `item` is its name here.
+    ///
+    /// # Errors
+    /// If the partner can't be reached, or doesn't share it any more.
+    pub(super) async fn copy_from_partner(
+        &self,
+        partner: DomainKey,
+        item: &ItemName,
+        blob: Blob,
+    ) -> Result<(), Refusal> {
+        let Partner { name, reached } = self.partner(partner).await?;
+        let there = name_there(&name, item)?;
+        match reached {
+            Reached::By(supernodes) => self.copy_from(&supernodes, &there, blob).await,
+            Reached::ByHttp(web) => self.copy_by_http(&name, web, &there, blob).await,
+        }
+    }
+
+    /// Returns whether a partner has a blob that is here, too. `item` is its name here.
+    ///
+    /// # Errors
+    /// If the partner can't be reached, or doesn't share it any more.
+    pub(super) async fn partner_has(&self, partner: DomainKey, item: &ItemName, blob: Blob) -> Result<bool, Refusal> {
+        let Partner { name, reached } = self.partner(partner).await?;
+        let there = name_there(&name, item)?;
+        // Platforms without Tombolo have sent the whole file.
+        let Reached::By(supernodes) = reached else { return Ok(true) };
+        let mut result = Err(Code::Unavailable.into());
+        for node in supernodes {
+            result = self.has_blob(&Node(self, node), &there, blob).await;
+            if result.is_ok() {
+                break;
+            }
+        }
+        result
+    }
+
+    async fn partner(&self, domain: DomainKey) -> Result<Partner, Refusal> {
+        let query = move |managers: &Managers, now: Time| {
+            if let Some(partner) = managers.federation.partners(now).find(|partner| partner.domain.key == domain) {
+                let mut supernodes = partner.supernodes;
+                supernodes.sort_by_key(|(_, is_connected)| !is_connected);
+                let nodes = supernodes.into_iter().map(|(party, _)| party.node).collect();
+                return Some(Partner { name: partner.name, reached: Reached::By(nodes) });
+            }
+            let link = managers.federation.interconnect().link(&domain)?;
+            Some(Partner { name: link.name().to_owned(), reached: Reached::ByHttp(link.web()?.clone()) })
+        };
+        let partner = self.0.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
+        partner.ok_or_else(|| Refusal::new(Code::NotFound, "the domain is no partner any more"))
+    }
+}
+
+/// Returns a partner's name of an item, from that of its copy.
+fn name_there(partner: &str, item: &ItemName) -> Result<ItemName, Refusal> {
+    let there = item.as_ref().strip_prefix(partner).and_then(|rest| rest.strip_prefix('/'));
+    there.ok_or_else(|| Refusal::from(Code::NotFound))?.parse()
+}

@@ -1,0 +1,299 @@
+//! The library on this machine: the blobs of its revisions, and copies from partners.
+//!
+//! Partners read it over `/tombolo/library/1`, a stream beside contracts. Each request and each answer has its length in front; the
+//! bytes of a blob follow their answer.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `library/serve.rs` | answers the requests of partners |
+//! | `library/client.rs` | sends requests to partners |
+//! | `library/copy.rs`, `library/turns.rs` | copies blobs from other nodes |
+//! | `library/domain.rs` | uses the libraries of this domain's supernodes |
+//! | `library/follow.rs` | asks the partners of subscriptions |
+//! | `library/publish.rs` | stores files as a revision |
+//! | `library/pin.rs` | finds the revisions that intents name |
+//! | `library/workloads.rs` | gets images and files for the workloads on this node |
+//! | `library/registry.rs` | the library for container tools |
+#![allow(missing_docs, reason = "only other parts of the daemon use it")]
+
+mod client;
+mod copy;
+mod domain;
+mod follow;
+mod pin;
+mod publish;
+mod registry;
+mod serve;
+mod turns;
+mod workloads;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex, OnceLock},
+    time::Duration,
+};
+
+use agent::{Command, CommandResponse};
+use blob_store::{
+    Cleaned, Store, StoreError,
+    manifest::{MAX_BYTES, Manifest},
+};
+use daemon_host::{clock::Clock, host::AgentHandle};
+use kernel::{Digest, DomainKey, NodeId, Time};
+use library::SubscriptionId;
+use rear_proto::{
+    Code, Refusal,
+    library::{Blob, Position},
+    wire::codec,
+    workload::Image,
+};
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    sync::Notify,
+};
+use transport::Handle;
+
+use self::turns::Turns;
+pub use self::{
+    publish::{NewRevision, PublishedFile},
+    registry::Login,
+    serve::Reader,
+    workloads::{Customers, WorkloadLibrary},
+};
+
+/// The most bytes of a request or an answer.
+const MAX_MESSAGE: u32 = 8 << 20;
+/// Interval at which blobs that nothing needs are removed.
+const CLEAN_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The library of a node; cheap to clone.
+#[derive(Clone)]
+pub struct Library(Arc<Inner>);
+
+struct Inner {
+    store: Store,
+    agent: AgentHandle,
+    transport: Handle,
+    clock: Arc<Clock>,
+    /// Signals each change of the library's tables.
+    changed: Notify,
+    login: OnceLock<Login>,
+    turns: Turns,
+    /// Blobs that a task copies because a workload needs them.
+    coming: Mutex<BTreeSet<Digest>>,
+    /// The latest known changes of the libraries that subscriptions follow. Each supernode of a partner has one of its own.
+    positions: Mutex<BTreeMap<(SubscriptionId, NodeId), Position>>,
+    /// The blobs that partners have, although this library has them from elsewhere, too.
+    proven: Mutex<BTreeSet<(DomainKey, Digest)>>,
+    /// For partners that use HTTP; `None` without a gateway.
+    identity: tokio::sync::SetOnce<Option<Arc<daemon_http::partners::tls::Identity>>>,
+}
+
+impl Library {
+    /// Creates the library on a running transport.
+    pub fn new(store: Store, agent: AgentHandle, transport: Handle, clock: Arc<Clock>) -> Self {
+        let (changed, login, turns, coming, positions, proven, identity) = Default::default();
+        Self(Arc::new(Inner {
+            store,
+            agent,
+            transport,
+            clock,
+            changed,
+            login,
+            turns,
+            coming,
+            positions,
+            proven,
+            identity,
+        }))
+    }
+
+    /// Follows the libraries of partners, and removes blobs that nothing needs, for ever.
+    pub async fn run(self) {
+        tokio::join!(self.follow(), self.clean());
+    }
+
+    /// Returns the store.
+    pub fn store(&self) -> &Store {
+        &self.0.store
+    }
+
+    /// Returns the bytes of a manifest; `None` if it is missing, or larger than one.
+    pub(crate) async fn manifest(&self, digest: Digest) -> Option<Vec<u8>> {
+        let store = self.0.store.clone();
+        tokio::task::spawn_blocking(move || read_manifest(&store, digest)).await.ok().flatten()
+    }
+
+    async fn clean(&self) {
+        loop {
+            tokio::time::sleep(CLEAN_INTERVAL).await;
+            self.remove_unused(Store::clean).await;
+        }
+    }
+
+    /// Removes replaced files early if the library is nearly full, before a blob of this size arrives.
+    pub(crate) async fn make_room(&self, size: Option<u64>) {
+        if self.0.store.lacks_room_for(size) {
+            self.remove_unused(Store::make_room).await;
+        }
+    }
+
+    /// Begins or continues the copy of a blob from another node.
+    async fn begin_copy(&self, Blob { digest, size }: Blob) -> Result<Arc<blob_store::Copy>, Refusal> {
+        self.make_room(Some(size)).await;
+        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        on_disk(move || store.begin_copy(digest, size, now)).await.map(Arc::new)
+    }
+
+    /// Returns the blobs that revisions need.
+    async fn named_blobs(&self) -> Option<BTreeSet<Digest>> {
+        self.0.agent.read(|managers, _| managers.library.blobs().collect::<BTreeSet<_>>()).await.ok()
+    }
+
+    /// Removes files that nothing needs; `clean` decides how soon.
+    async fn remove_unused(&self, clean: fn(&Store, Time, &BTreeSet<Digest>) -> Result<Cleaned, StoreError>) {
+        let query = |managers: &agent::Managers, _| {
+            let hosted = managers.vfabric.images_here().flat_map(Image::library_references);
+            // Later replicas need the same files, even if the revision has changed since.
+            let used = hosted.chain(managers.orchestrator.library_references());
+            let used: Vec<_> = used.filter_map(|reference| reference.manifest()).collect();
+            (managers.library.blobs().collect::<BTreeSet<Digest>>(), used)
+        };
+        let Ok((mut needed, used)) = self.0.agent.read(query).await else { return };
+        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let cleaning = move || {
+            let manifests = with_contents(&store, used, &mut needed);
+            let mut unused = store.trees().into_iter().filter(|tree| !manifests.contains(tree));
+            unused.try_for_each(|tree| store.remove_tree(tree))?;
+            clean(&store, now, &needed)
+        };
+        if let Err(error) = on_disk(cleaning).await {
+            tracing::warn!(%error, "cannot remove old files of the library");
+        }
+    }
+
+    /// Changes the library's tables.
+    ///
+    /// # Errors
+    /// The agent's refusal.
+    pub async fn change(&self, command: library::Command) -> Result<Option<SubscriptionId>, Refusal> {
+        let before = if may_replace(&command) { self.named_blobs().await } else { None };
+        let response = self.0.agent.command(Command::Library(command)).await;
+        if let Some(before) = before
+            && let Some(after) = self.named_blobs().await
+        {
+            self.0.store.note_replaced(before.difference(&after));
+        }
+        self.0.changed.notify_one();
+        match response? {
+            CommandResponse::Library(subscription) => Ok(subscription),
+            _ => Err(Refusal::from(Code::Unavailable)),
+        }
+    }
+}
+
+/// Returns whether a command can replace or remove a revision.
+fn may_replace(command: &library::Command) -> bool {
+    use library::Command::{
+        Ask, Fail, Find, Learn, Release, Remove, Share, Store, Subscribe, Unshare, Unsubscribe, Withdraw,
+    };
+    match command {
+        Store { .. } | Remove { .. } | Find { .. } => true,
+        Learn { changes, .. } => !changes.is_empty(),
+        Release { .. }
+        | Withdraw { .. }
+        | Share { .. }
+        | Unshare { .. }
+        | Subscribe { .. }
+        | Unsubscribe(_)
+        | Ask(_)
+        | Fail { .. } => false,
+    }
+}
+
+fn read_manifest(store: &Store, digest: Digest) -> Option<Vec<u8>> {
+    let size = store.size(digest).and_then(|size| usize::try_from(size).ok()).filter(|size| *size <= MAX_BYTES)?;
+    let mut bytes = Vec::with_capacity(size);
+    std::io::Read::read_to_end(&mut store.open_blob(digest).ok()?, &mut bytes).ok()?;
+    Some(bytes)
+}
+
+/// Returns the manifests that workloads use, with those that an index lists, and adds their blobs to `needed`.
+fn with_contents(store: &Store, mut rest: Vec<Digest>, needed: &mut BTreeSet<Digest>) -> BTreeSet<Digest> {
+    let mut manifests = BTreeSet::new();
+    while let Some(digest) = rest.pop() {
+        if !manifests.insert(digest) {
+            continue;
+        }
+        needed.insert(digest);
+        let Some(manifest) = read_manifest(store, digest).and_then(|bytes| Manifest::parse(&bytes).ok()) else {
+            continue;
+        };
+        needed.extend(manifest.blobs().into_keys());
+        rest.extend(manifest.manifests.iter().map(|it| it.digest));
+    }
+    manifests
+}
+
+/// Runs a file operation on a thread that may block.
+///
+/// # Errors
+/// The refusal for the caller; the operator finds the path in the log.
+async fn on_disk<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
+) -> Result<T, Refusal> {
+    let done = tokio::task::spawn_blocking(work).await.map_err(|_| Refusal::from(Code::Unavailable))?;
+    done.map_err(|error| refusal_of(&error))
+}
+
+/// Returns the refusal for a failure of the store.
+pub(crate) fn refusal_of(error: &StoreError) -> Refusal {
+    if let StoreError::Disk { source, .. } = error {
+        tracing::warn!(error = %source, "the library cannot use its disk");
+    }
+    let code = match error {
+        StoreError::UnknownBlob(_) | StoreError::UnknownUpload(_) => Code::NotFound,
+        _ if error.is_full() => Code::Storage,
+        StoreError::Disk { .. } => Code::Storage,
+        StoreError::Incomplete { .. } | StoreError::Damaged(_) => Code::Unavailable,
+        _ => Code::Malformed,
+    };
+    let text = match error {
+        StoreError::Full { needed, free } => {
+            let (needed, free) = (kernel::Quantity::bytes(*needed), kernel::Quantity::bytes(*free));
+            format!("the library has no space: {needed} needed, {free} free. Remove revisions, or raise library.size")
+        }
+        StoreError::DiskFull { needed, free } => {
+            let (needed, free) = (kernel::Quantity::bytes(*needed), kernel::Quantity::bytes(*free));
+            format!("the disk of the library is nearly full: {needed} needed, {free} free above storage.floor-mib")
+        }
+        other => other.to_string(),
+    };
+    Refusal::new(code, text)
+}
+
+/// Writes a message after its length.
+async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
+    let bytes = codec::encode(message);
+    let length = u32::try_from(bytes.len()).ok().filter(|length| *length <= MAX_MESSAGE);
+    to.write_u32(length.ok_or(io::ErrorKind::InvalidData)?).await?;
+    to.write_all(&bytes).await?;
+    to.flush().await
+}
+
+/// Reads a message; `None` at the end of the stream.
+async fn receive<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin), most: u32) -> io::Result<Option<T>> {
+    let length = match from.read_u32().await {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
+        length => length?,
+    };
+    if length > most {
+        return Err(io::ErrorKind::InvalidData.into());
+    }
+    // The sender may never send that much.
+    let mut bytes = Vec::new();
+    from.take(length.into()).read_to_end(&mut bytes).await?;
+    codec::decode(&bytes).map(Some).map_err(io::Error::other)
+}

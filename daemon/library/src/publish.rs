@@ -1,0 +1,173 @@
+//! Stores files as a revision.
+
+use std::{collections::BTreeMap, io};
+
+use agent::Managers;
+use blob_store::{
+    StoreError,
+    manifest::{self, FileName},
+};
+use daemon_views::tables::partner_names;
+use futures::{Stream, StreamExt as _};
+use kernel::{Digest, Time};
+use library::Command;
+use rear_proto::{
+    Code, Refusal,
+    library::{Blob, ItemName, RevisionName},
+};
+use tokio::sync::mpsc;
+use tokio_util::bytes::{Buf as _, Bytes};
+
+use super::{Library, on_disk};
+
+/// Pieces of an upload that wait for the disk.
+const PIECES: usize = 16;
+
+/// A revision to store.
+pub struct NewRevision {
+    pub item: ItemName,
+    pub revision: RevisionName,
+    pub files: Vec<PublishedFile>,
+}
+
+/// A file whose bytes are in the store.
+pub struct PublishedFile {
+    pub name: String,
+    pub digest: Digest,
+}
+
+impl Library {
+    /// Stores the bytes of a stream as a blob. `size` is their announced number.
+    ///
+    /// # Errors
+    /// If there is no space, or the stream breaks.
+    pub async fn upload(
+        &self,
+        bytes: impl Stream<Item = io::Result<Bytes>>,
+        size: Option<u64>,
+    ) -> Result<Blob, Refusal> {
+        self.make_room(size).await;
+        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let (pieces, received) = mpsc::channel(PIECES);
+        let storing = on_disk(move || store.add(Received { pieces: received, rest: Bytes::new() }, now));
+        let sending = async move {
+            let mut bytes = std::pin::pin!(bytes);
+            while let Some(piece) = bytes.next().await {
+                let is_last = piece.is_err();
+                // The store has stopped reading if there is no space.
+                if pieces.send(piece).await.is_err() || is_last {
+                    return;
+                }
+            }
+        };
+        tokio::join!(storing, sending).0.map(known)
+    }
+
+    /// Stores a draft whose files are blobs already.
+    ///
+    /// # Errors
+    /// If a file is missing or has an invalid name, or the revision is released.
+    pub async fn publish(&self, NewRevision { item, revision, files }: NewRevision) -> Result<(), Refusal> {
+        let find = |PublishedFile { name, digest }| match self.touch(digest) {
+            Some(size) => Ok((name, blob_store::Blob { digest, size })),
+            None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' is not uploaded"))),
+        };
+        let named = by_name(files.into_iter().map(find).collect::<Result<Vec<_>, _>>()?)?;
+        let built = manifest::for_files(&named, &BTreeMap::new()).map_err(|error| malformed(error.to_string()))?;
+        let (store, now) = (self.0.store.clone(), self.0.clock.read());
+        let add =
+            move || Ok::<_, StoreError>([store.add(&built.manifest[..], now)?, store.add(&built.config[..], now)?]);
+        let mut blobs: Vec<_> = on_disk(add).await?.map(known).into();
+        blobs.extend(named.into_values().map(known));
+        // Two files may have the same content.
+        let mut seen = std::collections::BTreeSet::new();
+        blobs.retain(|blob| seen.insert(blob.digest));
+        self.store_draft(Command::Store { item, revision, blobs }).await
+    }
+
+    /// Returns the size of a blob, and keeps it for the revision that is about to name it; `None` if it isn't here.
+    pub fn touch(&self, digest: Digest) -> Option<u64> {
+        self.0.store.touch(digest, self.0.clock.read())
+    }
+
+    /// Checks the names of a draft and of its files, before these are uploaded.
+    ///
+    /// # Errors
+    /// The refusal of [`Self::publish`] for these names.
+    pub async fn check(&self, item: ItemName, revision: RevisionName, files: Vec<String>) -> Result<(), Refusal> {
+        let empty = blob_store::Blob { digest: Digest::of(b""), size: 0 };
+        let named = by_name(files.into_iter().map(|name| (name, empty)).collect())?;
+        manifest::for_files(&named, &BTreeMap::new()).map_err(|error| malformed(error.to_string()))?;
+        self.check_own(&item).await?;
+        self.0
+            .agent
+            .read(move |managers, _| managers.library.may_store(&item, &revision))
+            .await
+            .map_err(|_| Refusal::from(Code::Unavailable))?
+    }
+
+    /// Stores a draft, unless its name is that of a partner's copies.
+    ///
+    /// # Errors
+    /// `NotShared` for such a name, or the agent's refusal.
+    pub(super) async fn store_draft(&self, command: Command) -> Result<(), Refusal> {
+        if let Command::Store { item, .. } = &command {
+            self.check_own(item).await?;
+        }
+        self.change(command).await.map(drop)
+    }
+
+    /// Refuses a name that begins with that of a partner.
+    async fn check_own(&self, item: &ItemName) -> Result<(), Refusal> {
+        let owner = item.as_ref().split_once('/').map(|(owner, _)| owner.to_owned());
+        let is_partner = move |managers: &Managers, now: Time| {
+            let mut names = partner_names(managers, now).into_values();
+            names.any(|name| Some(name) == owner)
+        };
+        if self.0.agent.read(is_partner).await.map_err(|_| Refusal::from(Code::Unavailable))? {
+            let text = format!("{item} would be a copy from a partner: choose another name");
+            return Err(Refusal::new(Code::NotShared, text));
+        }
+        Ok(())
+    }
+}
+
+/// Parses the names of files, which must differ.
+fn by_name(files: Vec<(String, blob_store::Blob)>) -> Result<BTreeMap<FileName, blob_store::Blob>, Refusal> {
+    let mut named = BTreeMap::new();
+    for (name, blob) in files {
+        let file = name.parse::<FileName>().map_err(|error| malformed(error.to_string()))?;
+        if named.insert(file, blob).is_some() {
+            return Err(malformed(format!("two files have the name '{name}'")));
+        }
+    }
+    Ok(named)
+}
+
+fn malformed(text: String) -> Refusal {
+    Refusal::new(Code::Malformed, text)
+}
+
+/// The bytes of a stream, for a thread that may block.
+struct Received {
+    pieces: mpsc::Receiver<io::Result<Bytes>>,
+    rest: Bytes,
+}
+
+impl io::Read for Received {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.rest.is_empty() {
+            match self.pieces.blocking_recv() {
+                Some(piece) => self.rest = piece?,
+                None => return Ok(0),
+            }
+        }
+        let length = buffer.len().min(self.rest.len());
+        self.rest.copy_to_slice(&mut buffer[..length]);
+        Ok(length)
+    }
+}
+
+fn known(blob_store::Blob { digest, size }: blob_store::Blob) -> Blob {
+    Blob { digest, size }
+}

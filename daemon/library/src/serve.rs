@@ -1,0 +1,278 @@
+//! Answers the requests of partners, and of the providers of this node's workloads.
+
+use std::{
+    io::{self, Read as _, SeekFrom},
+    time::Duration,
+};
+
+use agent::Managers;
+use blob_store::manifest::MAX_BYTES;
+use daemon_schema::Federation;
+use daemon_views::federations::table_or_one;
+use federation::LibraryReader;
+use kernel::{ContractId, Digest, NodeId, Time};
+use rear_proto::{
+    Code, Refusal,
+    library::{Blob, ItemName, LibraryAnswer, LibraryRequest, MAX_PIECE, proof_start},
+    local::Placement,
+    workload::Image,
+};
+use sha2::{Digest as _, Sha256};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _},
+    time::timeout,
+};
+
+use super::{
+    Library,
+    client::{ask_within, proof_timeout},
+    copy::Source,
+    domain::{self, parse},
+    receive, send,
+};
+
+/// The most bytes of a request.
+const MAX_REQUEST: u32 = 4 << 10;
+/// How long a stream may be idle, or a client may stop reading.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a reader waits for a manifest that this library has to copy first.
+const MANIFEST_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Bytes that are hashed at once.
+const BLOCK: usize = 1 << 20;
+
+/// A node that reads this library.
+#[derive(Debug, Clone)]
+pub enum Reader {
+    /// A node that the transport has authenticated: a supernode of a partner, or a member of this domain.
+    Node(NodeId),
+    /// The provider of one of this node's workloads.
+    Provider { contract: ContractId, workload: String },
+}
+
+impl Library {
+    /// Serves one stream until it ends.
+    pub async fn serve(&self, reader: Reader, mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+        loop {
+            let result = match timeout(IDLE_TIMEOUT, receive(&mut stream, MAX_REQUEST)).await {
+                Ok(Ok(Some(request))) => self.answer(&reader, request, &mut stream).await,
+                Ok(Ok(None)) | Err(_) => return,
+                Ok(Err(error)) => Err(error),
+            };
+            if let Err(error) = result {
+                return tracing::debug!(?reader, %error, "a stream to the library broke");
+            }
+        }
+    }
+
+    async fn answer(
+        &self,
+        reader: &Reader,
+        request: LibraryRequest,
+        stream: &mut (impl AsyncWrite + Unpin),
+    ) -> io::Result<()> {
+        let asked = (reader.clone(), request.clone());
+        let decide = move |managers: &Managers, now: Time| decide(managers, now, &asked.0, &asked.1);
+        let decision = self.0.agent.read(decide).await.unwrap_or_else(|_| Decision::Answer(Code::Unavailable.into()));
+        let (blob, is_own) = match decision {
+            Decision::Answer(answer) => return send(stream, &answer).await,
+            Decision::Federations(federations) => {
+                let json = serde_json::to_vec(&federations)?;
+                let writing = async {
+                    send(stream, &LibraryAnswer::Blob(json.len() as u64)).await?;
+                    stream.write_all(&json).await?;
+                    stream.flush().await
+                };
+                return timeout(IDLE_TIMEOUT, writing).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            }
+            Decision::Blob { item, blob } => ((item, blob), true),
+            Decision::Needed { item, digest, manifests, is_own } => {
+                match self.needed_blob(&item, digest, manifests).await {
+                    Some(size) => ((item, Blob { digest, size }), is_own),
+                    None => return send(stream, &LibraryAnswer::from(Code::NotFound)).await,
+                }
+            }
+        };
+        let (item, Blob { digest, size }) = blob;
+        let blob = Blob { digest, size };
+        let mut file = self.0.store.open_blob(digest);
+        if file.is_err() {
+            if !is_own {
+                return self.forward(&request, stream).await;
+            }
+            // Readers need a manifest before anything else, and it arrives soon.
+            if size > MAX_BYTES as u64 || timeout(MANIFEST_TIMEOUT, self.bring(&item, blob)).await.is_err() {
+                self.bring_later(item, blob);
+                return send(stream, &LibraryAnswer::from(missing())).await;
+            }
+            file = self.0.store.open_blob(digest);
+        }
+        let Ok(file) = file else { return send(stream, &LibraryAnswer::from(missing())).await };
+        if !self.is_honest(&item, blob).await {
+            return send(stream, &LibraryAnswer::from(Code::NotFound)).await;
+        }
+        let (from, length) = match request {
+            LibraryRequest::Blob { from, length, .. } => (from, size.saturating_sub(from).min(length).min(MAX_PIECE)),
+            LibraryRequest::Proof { nonce, .. } => {
+                let proof = self.prove(digest, nonce).await.map_or_else(LibraryAnswer::from, LibraryAnswer::Proof);
+                return send(stream, &proof).await;
+            }
+            LibraryRequest::Changes { .. } | LibraryRequest::Find(_) | LibraryRequest::Federations(_) => return Ok(()),
+        };
+        send(stream, &LibraryAnswer::Blob(length)).await?;
+        let mut file = tokio::fs::File::from_std(file);
+        file.seek(SeekFrom::Start(from)).await?;
+        let copying = async {
+            tokio::io::copy(&mut file.take(length), stream).await?;
+            stream.flush().await
+        };
+        // A piece has a limited size, so a client that reads at all is faster.
+        timeout(IDLE_TIMEOUT * 10, copying).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    /// Returns the size of a blob if one of these manifests needs it.
+    async fn needed_blob(&self, item: &ItemName, digest: Digest, manifests: Vec<Digest>) -> Option<u64> {
+        for wanted in manifests {
+            let manifest = self.manifest_of(item, wanted).await.ok()?;
+            if wanted == digest {
+                return self.0.store.size(digest);
+            }
+            if let Some(size) = manifest.blobs().get(&digest) {
+                return Some(*size);
+            }
+            for part in manifest.manifests {
+                if part.digest == digest {
+                    // Its blobs are asked for next.
+                    self.manifest_of(item, digest).await.ok()?;
+                    return Some(part.size);
+                }
+                let known = self.manifest(part.digest).await.and_then(|bytes| parse(&bytes).ok());
+                if let Some(size) = known.and_then(|known| known.blobs().get(&digest).copied()) {
+                    return Some(size);
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns whether a reader may have the content of a blob. A partner that only knows the digest of a file could name it in a
+    /// revision of its own, and get the file by a workload with that revision.
+    async fn is_honest(&self, item: &ItemName, blob: Blob) -> bool {
+        let (of, digest) = (item.clone(), blob.digest);
+        let Ok(claimant) = self.0.agent.read(move |managers, _| managers.library.claimant(&of, &digest)).await else {
+            return false;
+        };
+        let Some(partner) = claimant else { return true };
+        let proven = || self.0.proven.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if proven().contains(&(partner, digest)) {
+            return true;
+        }
+        let is_proven = self.partner_has(partner, item, blob).await.unwrap_or_else(|refusal| {
+            tracing::warn!(%item, %digest, %refusal, "a partner has not proven that it has a file of its revision");
+            false
+        });
+        if is_proven {
+            proven().insert((partner, digest));
+        }
+        is_proven
+    }
+
+    /// Returns whether another node has a blob that is here.
+    ///
+    /// # Errors
+    /// If it doesn't say so, or the blob is missing here.
+    pub(super) async fn has_blob(&self, source: &dyn Source, item: &ItemName, blob: Blob) -> Result<bool, Refusal> {
+        let (digest, nonce) = (blob.digest, rand::random());
+        let (own, other) = tokio::join!(self.prove(digest, nonce), async {
+            let mut stream = source.open().await?;
+            let request = LibraryRequest::Proof { item: item.clone(), digest, nonce };
+            ask_within(proof_timeout(blob.size), &mut stream, &request).await
+        });
+        Ok(other? == LibraryAnswer::Proof(own?))
+    }
+
+    /// Returns the hash that proves that a blob is here.
+    ///
+    /// # Errors
+    /// If it isn't.
+    async fn prove(&self, digest: Digest, nonce: [u8; 32]) -> Result<Digest, Refusal> {
+        let mut file = self.0.store.open_blob(digest).map_err(|_| missing())?;
+        let hashing = move || {
+            let mut hash = Sha256::new_with_prefix(proof_start(&nonce));
+            let mut block = vec![0; BLOCK];
+            loop {
+                match file.read(&mut block)? {
+                    0 => return Ok::<_, io::Error>(Digest(hash.finalize().into())),
+                    length => hash.update(&block[..length]),
+                }
+            }
+        };
+        let hashed = tokio::task::spawn_blocking(hashing).await.map_err(io::Error::other).flatten();
+        hashed.map_err(|error| Refusal::new(Code::Storage, format!("cannot read a file of the library: {error}")))
+    }
+}
+
+/// The refusal for a blob that a reader may have, but that is not here yet.
+fn missing() -> Refusal {
+    Refusal::new(Code::Unavailable, "the library is still copying this file: try again soon")
+}
+
+/// The result of checking a reader's rights.
+enum Decision {
+    Answer(LibraryAnswer),
+    /// The reader is a node of the domain, and may read its federations.
+    Federations(Vec<Federation>),
+    /// The reader may have this blob of an item.
+    Blob {
+        item: ItemName,
+        blob: Blob,
+    },
+    /// The reader may have the blob if one of these manifests needs it.
+    Needed {
+        item: ItemName,
+        digest: Digest,
+        manifests: Vec<Digest>,
+        /// Whether this node's library has the item. Otherwise, a supernode has it.
+        is_own: bool,
+    },
+}
+
+fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequest) -> Decision {
+    let refused = || Decision::Answer(Code::NotFound.into());
+    let blob = match request {
+        LibraryRequest::Blob { item, digest, .. } | LibraryRequest::Proof { item, digest, .. } => Some((item, *digest)),
+        LibraryRequest::Changes { .. } | LibraryRequest::Find(_) | LibraryRequest::Federations(_) => None,
+    };
+    let node = match (reader, blob) {
+        (Reader::Node(node), _) => node,
+        (Reader::Provider { .. }, None) => return refused(),
+        (Reader::Provider { contract, workload }, Some((item, digest))) => {
+            let image = managers.vfabric.image_at(Placement::Remote(*contract), workload);
+            let references = image.into_iter().flat_map(Image::library_references);
+            let manifests = references.filter(|it| it.item == *item).filter_map(|it| it.manifest()).collect();
+            let is_own = managers.library.item(item).is_some();
+            return Decision::Needed { item: item.clone(), digest, manifests, is_own };
+        }
+    };
+    let reader = match managers.federation.library_reader(now, node) {
+        Ok(reader) => reader,
+        Err(refusal) => return Decision::Answer(refusal.into()),
+    };
+    match (request, reader, blob) {
+        (LibraryRequest::Changes { after, pattern }, LibraryReader::Partner(partner), _) => {
+            Decision::Answer(managers.library.changes(&partner, *after, pattern))
+        }
+        (LibraryRequest::Federations(which), LibraryReader::Member, _) => {
+            Decision::Federations(table_or_one(managers, now, which.as_ref()))
+        }
+        (LibraryRequest::Find(reference), reader, _) => Decision::Answer(domain::find(managers, reader, reference)),
+        (_, reader, Some((item, digest))) => {
+            let size = match reader {
+                LibraryReader::Member => managers.library.own_blob(item, &digest),
+                LibraryReader::Partner(partner) => managers.library.shared_blob(&partner, item, &digest),
+            };
+            size.map_or_else(refused, |size| Decision::Blob { item: item.clone(), blob: Blob { digest, size } })
+        }
+        (_, LibraryReader::Member, None) | (_, LibraryReader::Partner(_), None) => refused(),
+    }
+}

@@ -1,0 +1,175 @@
+//! Gets images and files for the workloads on this node from the libraries of their customers.
+//!
+//! Blobs of all customers are in one store, so that nothing is copied twice. But a digest is no permission: for a blob that is
+//! here already, the customer must prove that it has the blob, too.
+
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+
+use blob_store::manifest::{FileName, Kind, Manifest};
+use kernel::{ContractId, Digest};
+use rear_proto::{
+    Code, Refusal,
+    library::{Blob, ItemName, Reference},
+};
+use runtime::{StoredImage, Stream};
+use tokio::sync::SetOnce;
+use vfabric::messages::Instance;
+
+use super::{
+    Library,
+    copy::{Source, receive_manifest},
+    on_disk,
+};
+
+/// The libraries of the customers whose workloads run here.
+#[async_trait::async_trait]
+pub trait Customers: Send + Sync {
+    /// Opens a stream to the library of a workload's customer.
+    ///
+    /// # Errors
+    /// If the customer can't be reached, or has no library.
+    async fn open_library(&self, contract: ContractId, workload: &str) -> Result<Box<dyn Stream>, Refusal>;
+}
+
+/// Gets images and files for drivers. They need it at their start, so it exists before the parts that it uses, and waits for them.
+#[derive(Clone, Default)]
+pub struct WorkloadLibrary(Arc<SetOnce<Parts>>);
+
+struct Parts {
+    library: Library,
+    customers: Box<dyn Customers>,
+}
+
+/// The customer of a workload.
+struct Customer<'a> {
+    customers: &'a dyn Customers,
+    contract: ContractId,
+    workload: String,
+}
+
+#[async_trait::async_trait]
+impl Source for Customer<'_> {
+    async fn open(&self) -> Result<Box<dyn Stream>, Refusal> {
+        self.customers.open_library(self.contract, &self.workload).await
+    }
+}
+
+impl WorkloadLibrary {
+    /// Provides the parts of the started node.
+    pub fn connect(&self, library: Library, customers: impl Customers + 'static) {
+        let _ = self.0.set(Parts { library, customers: Box::new(customers) });
+    }
+}
+
+#[async_trait::async_trait]
+impl runtime::Library for WorkloadLibrary {
+    async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal> {
+        let parts = self.0.wait().await;
+        let (_, manifest) = parts.bring(id, reference).await?;
+        let (Kind::Image, Some(config)) = (manifest.kind, &manifest.config) else {
+            return Err(Refusal::new(Code::Malformed, "it is no container image"));
+        };
+        let layers = manifest.layers.iter().map(|layer| parts.file(layer.digest));
+        Ok(StoredImage { config: parts.file(config.digest)?, layers: layers.collect::<Result<_, _>>()? })
+    }
+
+    async fn folder(&self, id: &str, reference: &str) -> Result<PathBuf, Refusal> {
+        let parts = self.0.wait().await;
+        let (digest, manifest) = parts.bring(id, reference).await?;
+        let files = mounted_files(&manifest)?;
+        let store = parts.library.0.store.clone();
+        let folder = on_disk(move || store.tree(digest, &files)).await?;
+        // The engine mounts it, and has another working directory.
+        std::path::absolute(folder).map_err(|error| Refusal::new(Code::Storage, error.to_string()))
+    }
+}
+
+/// Returns the files of a revision by name.
+///
+/// # Errors
+/// If workloads can't mount them.
+pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Digest>, Refusal> {
+    let files = manifest.files();
+    if files.is_empty() || files.len() < manifest.layers.len() {
+        let text = "it has no files, or packed folders: publish the files with `tombolo library publish`";
+        return Err(Refusal::new(Code::Malformed, text));
+    }
+    Ok(files)
+}
+
+impl Parts {
+    /// Makes sure that all blobs of a revision are here, and that the workload's customer has them. Returns the manifest for
+    /// this machine.
+    async fn bring(&self, id: &str, reference: &str) -> Result<(Digest, Manifest), Refusal> {
+        let reference: Reference = reference.parse()?;
+        let digest =
+            reference.manifest().ok_or_else(|| Refusal::new(Code::Malformed, "the reference has no digest"))?;
+        let item = &reference.item;
+        let instance = Instance::parse(id).ok_or(Code::Malformed)?;
+        let (of, workload) = (instance.clone(), instance.workload);
+        let contract = self.library.0.agent.read(move |managers, _| managers.vfabric.contract_of(&of)).await;
+        let contract = contract.map_err(|_| Refusal::from(Code::Unavailable))?;
+        let customer = contract.map(|contract| Customer { customers: &*self.customers, contract, workload });
+
+        let manifest = self.manifest(customer.as_ref(), item, digest).await?;
+        let (digest, manifest) = if manifest.kind == Kind::Index {
+            let own = platform();
+            let fitting = manifest.manifests.iter().find(|it| it.platform.as_ref() == Some(&own));
+            let text =
+                || Refusal::new(Code::Malformed, format!("it has no image for {own}, the platform of this node"));
+            let digest = fitting.ok_or_else(text)?.digest;
+            (digest, self.manifest(customer.as_ref(), item, digest).await?)
+        } else {
+            (digest, manifest)
+        };
+        for (digest, size) in manifest.blobs() {
+            let blob = Blob { digest, size };
+            match &customer {
+                None => self.library.bring(item, blob).await?,
+                Some(customer) => {
+                    if self.library.copy_blob(customer, item, blob).await? {
+                        self.check(customer, item, blob).await?;
+                    }
+                }
+            }
+        }
+        Ok((digest, manifest))
+    }
+
+    /// Returns a manifest; a customer sends it each time.
+    async fn manifest(
+        &self,
+        customer: Option<&Customer<'_>>,
+        item: &ItemName,
+        digest: Digest,
+    ) -> Result<Manifest, Refusal> {
+        match customer {
+            None => self.library.manifest_of(item, digest).await,
+            Some(customer) => receive_manifest(&self.library, customer, item, digest).await,
+        }
+    }
+
+    /// Checks that a customer has a blob that was here before.
+    async fn check(&self, customer: &Customer<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
+        if self.library.has_blob(customer, item, blob).await? {
+            Ok(())
+        } else {
+            Err(Refusal::new(Code::NotFound, "the customer's library doesn't have it"))
+        }
+    }
+
+    fn file(&self, digest: Digest) -> Result<PathBuf, Refusal> {
+        let removed = || Refusal::new(Code::Storage, "somebody has removed a file of the library");
+        self.library.0.store.file(digest).ok_or_else(removed)
+    }
+}
+
+/// Returns the platform of this machine, as images name it.
+fn platform() -> String {
+    let processor = match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => other,
+    };
+    format!("linux/{processor}")
+}

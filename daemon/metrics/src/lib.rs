@@ -1,0 +1,184 @@
+//! Metrics for Prometheus, in the OpenMetrics format.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `observer.rs` | counts the agent's events and answers, beside the agent |
+//! | `tables.rs` | sums of the tables: one short read for each scrape |
+//!
+//! No label has an id of a node, an intent or a contract: their number grows without end.
+
+mod observer;
+mod tables;
+pub mod traces;
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+};
+
+use daemon_channels::tunnel::Tunnels;
+use daemon_host::{
+    clock::Stopwatch,
+    host::{AgentHandle, NodeStopping, Observer},
+};
+use ledger::commit::{Metrics as LedgerMetrics, SyncTimer, free_space};
+use prometheus_client::{
+    encoding::text::encode,
+    metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
+    registry::{Metric, Registry},
+};
+
+/// The labels of a metric.
+type Labels = Vec<(&'static str, String)>;
+/// A gauge that may have a fraction.
+type Float = Gauge<f64, std::sync::atomic::AtomicU64>;
+
+/// Reads the statistics of the ledger.
+type LedgerReader = Arc<dyn Fn() -> LedgerMetrics + Send + Sync>;
+
+/// The metrics of a node; cheap to clone.
+#[derive(Clone)]
+pub struct Metrics(Arc<Inner>);
+
+struct Inner {
+    started: f64,
+    data: PathBuf,
+    ledger: LedgerReader,
+    tunnels: OnceLock<Tunnels>,
+    counted: Counted,
+}
+
+/// The numbers that grow while the node runs.
+#[derive(Clone)]
+struct Counted {
+    events: Counter,
+    requests: Family<Labels, Counter>,
+    request_duration: Family<Labels, Histogram>,
+    round_trip: Family<Labels, Histogram>,
+    contracts_ended: Family<Labels, Counter>,
+    phases: Family<Labels, Histogram>,
+    replicas_lost: Counter,
+    syncs: Histogram,
+}
+
+impl Default for Counted {
+    fn default() -> Self {
+        // A rate needs a value before the first event.
+        let contracts_ended = Family::<Labels, Counter>::default();
+        for role in ["consumer", "provider", "forwarder"] {
+            for state in ["Released", "Expired", "Lost"] {
+                drop(contracts_ended.get_or_create(&vec![("role", role.to_owned()), ("state", state.to_owned())]));
+            }
+        }
+        let seconds = || Histogram::new([0.001, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 20.0, 60.0]);
+        Self {
+            events: Counter::default(),
+            requests: Family::default(),
+            request_duration: Family::new_with_constructor(seconds),
+            round_trip: Family::new_with_constructor(seconds),
+            contracts_ended,
+            phases: Family::new_with_constructor(seconds),
+            replicas_lost: Counter::default(),
+            syncs: seconds(),
+        }
+    }
+}
+
+impl Metrics {
+    /// Creates the metrics of a node that has started at this time, in seconds since 1970.
+    pub fn new(started: f64, data: PathBuf, ledger: LedgerReader) -> Self {
+        Self(Arc::new(Inner { started, data, ledger, tunnels: OnceLock::new(), counted: Counted::default() }))
+    }
+
+    /// Returns an observer that counts events and answers, and passes them on to `next`.
+    pub fn observe(&self, next: Box<dyn Observer>) -> Box<dyn Observer> {
+        Box::new(observer::Counting::new(self.0.counted.clone(), next))
+    }
+
+    /// Returns a function that takes the time of the ledger's syncs.
+    pub fn sync_timer(&self) -> SyncTimer {
+        let syncs = self.0.counted.syncs.clone();
+        Box::new(move || {
+            let (syncs, watch) = (syncs.clone(), Stopwatch::start());
+            Box::new(move || syncs.observe(watch.elapsed().as_secs_f64()))
+        })
+    }
+
+    /// Adds the traffic of these tunnels.
+    pub fn connect(&self, tunnels: Tunnels) {
+        // The daemon creates them once.
+        let _ = self.0.tunnels.set(tunnels);
+    }
+
+    /// Returns all metrics as text.
+    ///
+    /// # Errors
+    /// When the node is shutting down.
+    pub async fn text(&self, agent: &AgentHandle) -> Result<String, NodeStopping> {
+        let Inner { started, data, ledger, tunnels, counted } = &*self.0;
+        let traffic = tunnels.get().map(Tunnels::traffic).unwrap_or_default();
+        let sums = agent.read(tables::sums).await?;
+        let mut out = Registry::default();
+        add(&mut out, "process_start_time_seconds", "When the daemon started, in seconds since 1970", float(*started));
+        let mut registry = Registry::with_prefix("tombolo");
+        let to = &mut registry;
+        add(to, "agent_queue_length", "Events that wait for the agent", whole(agent.queued() as u64));
+        add(to, "agent_events", "Events that the agent has handled", counted.events.clone());
+        add(to, "requests", "Requests of other nodes, by kind and outcome", counted.requests.clone());
+        let text = "Time for the answer to another node, by kind";
+        add(to, "request_duration_seconds", text, counted.request_duration.clone());
+        add(to, "peer_round_trip_seconds", "Round trips to other nodes", counted.round_trip.clone());
+        add(to, "contracts_ended", "Ended contracts, by role and state", counted.contracts_ended.clone());
+        let text = "Time of each phase until an intent ran";
+        add(to, "intent_phase_duration_seconds", text, counted.phases.clone());
+        add(
+            to,
+            "replicas_lost",
+            "Replicas of this node's intents whose provider was lost",
+            counted.replicas_lost.clone(),
+        );
+        add(to, "ledger_sync_duration_seconds", "Time of each sync of the disk for the ledger", counted.syncs.clone());
+        let LedgerMetrics { commits, syncs, durable, applied, .. } = ledger();
+        add(to, "ledger_batches", "Batches that the ledger has stored", total(commits));
+        add(to, "ledger_syncs", "Syncs of the disk for them", total(syncs));
+        let text = "Stored batches that the tables lack; run `tombolo repair` if it stays above 0";
+        add(to, "ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
+        let free = free_space(data).unwrap_or_default();
+        add(to, "storage_free_bytes", "Free space on the disk of the data directory", whole(free));
+        let bytes = Family::<Labels, Counter>::default();
+        for (direction, count) in [("to_provider", traffic.0), ("to_consumer", traffic.1)] {
+            bytes.get_or_create(&vec![("direction", direction.to_owned())]).inc_by(count);
+        }
+        add(to, "router_bytes", "Traffic of contracts", bytes);
+        sums.add_to(to);
+        let mut text = String::new();
+        // A String accepts everything.
+        let _ = encode(&mut text, &out).and_then(|()| {
+            text.truncate(text.len() - "# EOF\n".len());
+            encode(&mut text, &registry)
+        });
+        Ok(text)
+    }
+}
+
+fn add(registry: &mut Registry, name: &str, help: &str, metric: impl Metric) {
+    registry.register(name, help, metric);
+}
+
+fn whole(value: u64) -> Gauge {
+    let gauge = Gauge::default();
+    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
+    gauge
+}
+
+fn float(value: f64) -> Float {
+    let gauge = Float::default();
+    gauge.set(value);
+    gauge
+}
+
+fn total(value: u64) -> Counter {
+    let counter = Counter::default();
+    counter.inc_by(value);
+    counter
+}

@@ -1,0 +1,149 @@
+//! `GET /v1/status`: identity and state of this node.
+
+use kernel::{DomainKey, NodeId, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::EnumValue;
+
+/// The identity and state of this node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Status {
+    /// Its node id.
+    pub id: NodeId,
+    /// Its name, if it has one.
+    #[serde(default)]
+    pub name: Option<String>,
+    /// `node`, `supernode` or `catalogue`.
+    pub role: Option<EnumValue>,
+    /// Its domain.
+    pub domain: Domain,
+    /// Whether it may admit nodes to the domain.
+    pub issuer: bool,
+    /// Seconds until its certificate expires.
+    pub certificate_expires_in_s: Option<u64>,
+    /// The end of its certificate, in milliseconds since 1970.
+    #[serde(default)]
+    pub certificate_expires_at: Option<Time>,
+    /// A problem that its operator should solve: an expiring certificate, a wrong clock, a full disk, or a removal from
+    /// the domain.
+    pub warning: Option<String>,
+    /// The same problems, one by one.
+    #[serde(default)]
+    pub warnings: Vec<Warning>,
+    /// Another node that uses this node's key.
+    #[serde(default)]
+    pub duplicate: Option<DuplicateNode>,
+    /// Former name of `duplicate`.
+    pub twin: Option<DuplicateNode>,
+    /// Number of members of the domain, including this node.
+    pub members: usize,
+    /// The domain's other supernodes.
+    pub supernodes: Vec<PeerSupernode>,
+    /// Number of the domain's partners.
+    pub partners: usize,
+    /// The domain's federations, as supernodes know them.
+    #[serde(default)]
+    pub federations: Vec<FederationState>,
+    /// Number of offers that it stores as a catalogue.
+    pub catalogued: usize,
+    /// Number of its contracts in force.
+    pub contracts: usize,
+    /// Number of its intents.
+    pub intents: usize,
+    /// Number of ended contracts and intents whose data it keeps.
+    #[serde(default)]
+    pub kept: usize,
+    /// The size of that data, as far as it is known.
+    #[serde(default)]
+    pub kept_bytes: u64,
+    /// Number of its starts.
+    pub starts: u32,
+    /// Number of requests refused because of overload.
+    #[serde(default)]
+    pub refused_requests: u64,
+    /// Former name of `refusedRequests`.
+    pub turned_away: u64,
+    /// The version of the program.
+    pub version: EnumValue,
+}
+
+/// The domain of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Domain {
+    /// Its name for its members.
+    pub name: Option<String>,
+    /// Its key, which identifies it regardless of its name.
+    pub key: DomainKey,
+}
+
+/// Another supernode of the domain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PeerSupernode {
+    /// Its node id.
+    pub node: NodeId,
+    /// Whether it is connected to this one.
+    pub connected: bool,
+}
+
+/// A federation of the node's domain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FederationState {
+    /// Its name.
+    pub name: Option<String>,
+    /// `Pending`, `Activated`, `Failed` or `Dissolved`.
+    pub state: EnumValue,
+}
+
+/// Another node that uses this node's key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DuplicateNode {
+    /// Its address.
+    pub address: String,
+    /// Whether members accept the other node and refuse this one.
+    pub refused: bool,
+    /// The member that has reported it, or this node itself.
+    pub reported_by: NodeId,
+    /// Former name of `reportedBy`.
+    pub said_by: NodeId,
+}
+
+/// A problem that the operator should solve.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Warning {
+    /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`,
+    /// `supernodes`, `partners`, `intents`, `schedules`, `silence` or `data`.
+    pub kind: EnumValue,
+    /// The problem.
+    pub text: String,
+    /// The way to solve it.
+    pub remedy: String,
+}
+
+impl From<federation::Warning> for Warning {
+    fn from(it: federation::Warning) -> Self {
+        let federation::Warning { kind, text, remedy } = it;
+        Self { kind: kind.name().into(), text, remedy }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use federation::WarningKind;
+
+    #[test]
+    fn the_manual_names_every_kind_of_warning() {
+        let objects = include_str!("../../../docs/api-objects.md");
+        let field = objects.lines().find(|line| line.contains("`duplicate-key`")).unwrap_or_default();
+        let checks = include_str!("../../../docs/monitoring.md");
+        for kind in WarningKind::ALL {
+            let name = format!("`{}`", kind.name());
+            assert!(field.contains(&name), "the comment on `Warning::kind` lacks {name}");
+            // `doctor` has checks with other names for these.
+            let has_own_check = matches!(kind, WarningKind::Disk | WarningKind::Partners);
+            assert!(has_own_check || checks.contains(&name), "monitoring.md lacks {name}");
+        }
+    }
+}

@@ -1,0 +1,463 @@
+//! Converts the agent's tables to the JSON schema.
+//!
+//! Tables that grow with the node's activity are only copied in the agent's task, and converted to JSON outside of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use agent::Managers;
+use daemon_schema as schema;
+use daemon_schema::{Amounts, Rate};
+use discovery::messages::Why;
+use federation::Warning;
+use kernel::{DomainKey, FlavourId, NodeId, Time};
+use orchestrator::{
+    IntentView,
+    view::{KeptData, Silence, StepView},
+};
+use rear_proto::{
+    Selector,
+    local::{Candidate, Realm},
+    membership::Role,
+    workload::{Cause, LogLine},
+};
+
+use super::{
+    page::{Render, deferred, small},
+    warnings::warnings,
+};
+use crate::{connections::Connections, federations};
+
+/// Details of the node that the agent doesn't know; the host adds them to the status.
+pub struct Host {
+    pub id: NodeId,
+    pub domain: DomainKey,
+    pub starts: u32,
+    /// Number of requests refused because of overload.
+    pub refused_requests: u64,
+}
+
+/// Returns the node's identity and state, as a table with one row.
+pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::Status; 1]> {
+    let own = managers.federation.status(now);
+    let members = managers.federation.members().filter(|member| !member.revoked).count() + 1;
+    let duplicate = managers.federation.duplicate(now).map(|duplicate| schema::DuplicateNode {
+        address: duplicate.address.clone(),
+        refused: duplicate.refused,
+        reported_by: duplicate.by,
+        said_by: duplicate.by,
+    });
+    let warnings = warnings(managers, now, own.iter().flat_map(|own| own.warnings.clone()));
+    small([schema::Status {
+        id: host.id,
+        name: managers.federation.name(&host.id).map(str::to_owned),
+        role: own.as_ref().map(|own| own.role.name().into()),
+        domain: schema::Domain { name: own.as_ref().map(|own| own.domain.name.clone()), key: host.domain },
+        issuer: own.as_ref().is_some_and(|own| own.issuer),
+        certificate_expires_in_s: own.as_ref().map(|own| now.until(own.expires).as_secs()),
+        certificate_expires_at: own.as_ref().map(|own| own.expires),
+        warning: joined(&warnings),
+        warnings: warnings.into_iter().map(schema::Warning::from).collect(),
+        twin: duplicate.clone(),
+        duplicate,
+        members,
+        supernodes: supernodes(managers, own.as_ref().map(|own| own.node)),
+        partners: managers.federation.partners(now).count(),
+        federations: federations::states(managers),
+        catalogued: managers.discovery.catalogued(),
+        contracts: managers.contract.contracts().filter(|contract| contract.state.is_live()).count(),
+        intents: managers.orchestrator.count(),
+        kept: managers.rear.kept().count(),
+        kept_bytes: managers.rear.kept().filter_map(|it| it.kept).fold(0, |sum, it| it.bytes.saturating_add(sum)),
+        starts: host.starts,
+        refused_requests: host.refused_requests,
+        turned_away: host.refused_requests,
+        version: env!("CARGO_PKG_VERSION").into(),
+    }])
+}
+
+fn joined(warnings: &[Warning]) -> Option<String> {
+    let texts: Vec<_> = warnings.iter().map(ToString::to_string).collect();
+    (!texts.is_empty()).then(|| texts.join("; "))
+}
+
+/// Returns the other supernodes of this domain.
+fn supernodes(managers: &Managers, me: Option<NodeId>) -> Vec<schema::PeerSupernode> {
+    managers
+        .federation
+        .members()
+        .filter(|member| member.role == Role::Supernode && !member.revoked && Some(member.node) != me)
+        .map(|member| schema::PeerSupernode { node: member.node, connected: member.connected })
+        .collect()
+}
+
+/// Returns the present and former members of the domain, this node first.
+pub fn members(managers: &Managers, now: Time) -> Render<Vec<schema::Member>> {
+    let federation = &managers.federation;
+    let own = federation.status(now).map(|own| schema::Member {
+        node: own.node,
+        name: federation.name(&own.node).map(str::to_owned),
+        role: own.role.name().into(),
+        addresses: federation.own_addresses().to_vec(),
+        connected: true,
+        last_heard_s: Some(0),
+        last_heard_at: Some(now),
+        expires_in_s: now.until(own.expires).as_secs(),
+        expires_at: Some(own.expires),
+        revoked: federation.is_revoked(&own.node),
+        is_self: true,
+    });
+    let others: Vec<_> = federation.members().collect();
+    deferred(move || {
+        let others = others.into_iter().map(|member| schema::Member {
+            node: member.node,
+            name: member.name,
+            role: member.role.name().into(),
+            addresses: member.addresses,
+            connected: member.connected,
+            last_heard_s: member.last_heard.map(|at| now.since(at).as_secs()),
+            last_heard_at: member.last_heard,
+            expires_in_s: now.until(member.expires).as_secs(),
+            expires_at: Some(member.expires),
+            revoked: member.revoked,
+            is_self: false,
+        });
+        own.into_iter().chain(others).collect::<Vec<_>>()
+    })
+}
+
+/// Returns the names of this domain's nodes by their ids.
+pub fn names(managers: &Managers, _now: Time) -> Render<BTreeMap<NodeId, String>> {
+    let names = managers.federation.names();
+    deferred(move || names)
+}
+
+/// Returns the nodes to which this one is or was connected: those of its own domain, supernodes of partners, and
+/// catalogues of other domains.
+pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Render<Vec<schema::Peer>> {
+    let own = managers.federation.status(now).map(|own| own.domain.name);
+    let members = managers.federation.members().filter(|member| !member.revoked).map(|member| schema::Peer {
+        node: member.node,
+        name: member.name,
+        role: member.role.name().into(),
+        domain: own.clone(),
+        realm: "own".into(),
+        addresses: member.addresses,
+        connected: member.connected,
+        last_heard_s: member.last_heard.map(|at| now.since(at).as_secs()),
+        last_heard_at: member.last_heard,
+        connection: None,
+    });
+    let abroad = managers.federation.partners(now).flat_map(|partner| {
+        // Many domains call themselves `home`, so commands and intents use this domain's name for a partner.
+        let domain = partner.name;
+        partner.supernodes.into_iter().map(move |(party, connected)| schema::Peer {
+            node: party.node,
+            name: None,
+            role: Role::Supernode.name().into(),
+            domain: Some(domain.clone()),
+            realm: "partner".into(),
+            addresses: party.addresses,
+            connected,
+            last_heard_s: None,
+            last_heard_at: None,
+            connection: None,
+        })
+    });
+    let known: BTreeSet<_> = managers.federation.members().map(|member| member.node).collect();
+    let catalogues = managers
+        .discovery
+        .endpoints()
+        .filter(|endpoint| endpoint.realm == Realm::Catalogue && !known.contains(&endpoint.node))
+        .map(|endpoint| schema::Peer {
+            node: endpoint.node,
+            name: None,
+            role: endpoint.role.name().into(),
+            domain: None,
+            realm: "catalogue".into(),
+            addresses: endpoint.addresses.to_vec(),
+            connected: endpoint.up,
+            last_heard_s: endpoint.last_heard.map(|at| now.since(at).as_secs()),
+            last_heard_at: endpoint.last_heard,
+            connection: None,
+        });
+    let connected = |peer: schema::Peer| schema::Peer { connection: connections.with(&peer.node), ..peer };
+    small(members.chain(abroad).chain(catalogues).map(connected).collect::<Vec<_>>())
+}
+
+/// Returns this node's flavours.
+pub fn flavours(managers: &Managers, _now: Time) -> Render<Vec<schema::Flavour>> {
+    let all: Vec<_> = managers.rear.flavours().collect();
+    deferred(move || all.iter().map(schema::Flavour::from).collect::<Vec<_>>())
+}
+
+/// Returns the known candidates, ranked for an empty selector.
+pub fn candidates(managers: &Managers, now: Time) -> Render<Vec<schema::Candidate>> {
+    let seen: Vec<_> = managers
+        .discovery
+        .candidates(now)
+        .map(|view| Candidate { flavour: view.flavour.clone(), seen: now - view.age, via: view.seen_via })
+        .collect();
+    deferred(ranked(managers, now, seen))
+}
+
+/// Returns the results of a search, and the excluded offers with the reason.
+pub fn discovered(
+    managers: &Managers,
+    now: Time,
+    found: discovery::messages::Discovered,
+) -> Render<schema::Discovered> {
+    let ranked = ranked(managers, now, found.candidates);
+    deferred(move || schema::Discovered {
+        candidates: ranked(),
+        ruled_out: found.ruled_out.iter().map(|(out, why)| ruled_out(out, why, now)).collect(),
+        partial: found.partial,
+        silent: found.silent,
+        asked: found.asked,
+        remarks: found.remarks,
+    })
+}
+
+fn ruled_out(out: &Candidate, why: &Why, now: Time) -> schema::ExcludedOffer {
+    let (mismatch, rejected) = match why {
+        Why::Mismatch(mismatch) => (Some(mismatch), None),
+        Why::Rejected(why) => (None, Some(why.clone())),
+    };
+    schema::ExcludedOffer {
+        candidate: seen(out, now),
+        filter: mismatch.map(|it| it.wanted.clone()),
+        has: mismatch.map(|it| it.has.clone()),
+        disbelieved: rejected.clone(),
+        rejected,
+    }
+}
+
+/// Ranks candidates for an empty selector, and returns a function that converts them to JSON. Candidates without a
+/// usable partition come last, without a rank.
+fn ranked(managers: &Managers, now: Time, all: Vec<Candidate>) -> impl FnOnce() -> Vec<schema::Candidate> + use<> {
+    let ranked = managers.rear.rank(&Selector::default(), all.clone());
+    move || {
+        let usable: BTreeSet<_> = ranked.iter().map(|ranked| name(&ranked.candidate)).collect();
+        let first = (1..).zip(&ranked).map(|(rank, it)| schema::Candidate {
+            seen: seen(&it.candidate, now),
+            rank: Some(rank),
+            why: it.why.to_string(),
+        });
+        let others = all.iter().filter(|other| !usable.contains(&name(other))).map(|other| schema::Candidate {
+            seen: seen(other, now),
+            rank: None,
+            why: "no capacity left".to_owned(),
+        });
+        first.chain(others).collect()
+    }
+}
+
+/// Returns the key that identifies a candidate: several relays may offer the same flavour.
+fn name(candidate: &Candidate) -> (FlavourId, NodeId, NodeId) {
+    (candidate.flavour.id, candidate.flavour.provider.node, candidate.via)
+}
+
+fn seen(candidate: &Candidate, now: Time) -> schema::ReportedOffer {
+    schema::ReportedOffer {
+        flavour: schema::Flavour::from(&candidate.flavour),
+        seen_via: candidate.via,
+        age_s: now.since(candidate.seen).as_secs(),
+        seen_at: Some(candidate.seen),
+    }
+}
+
+/// Returns the reservations.
+pub fn reservations(managers: &Managers, now: Time) -> Render<Vec<schema::Reservation>> {
+    let all: Vec<_> = managers.contract.reservations(now).collect();
+    deferred(move || {
+        let shown = all.iter().map(|view| schema::Reservation {
+            id: view.id,
+            flavour: view.flavour,
+            partition: Amounts(view.partition),
+            buyer: view.buyer,
+            seller: view.seller,
+            purchase_within_s: view.purchase_within.as_secs(),
+            purchase_by: Some(now + view.purchase_within),
+            state: view.state.name().into(),
+        });
+        shown.collect::<Vec<_>>()
+    })
+}
+
+/// Returns the contracts.
+pub fn contracts(managers: &Managers, _now: Time) -> Render<Vec<schema::Contract>> {
+    let all: Vec<_> = managers.contract.contracts().collect();
+    deferred(move || {
+        let shown = all.iter().map(|view| schema::Contract {
+            id: view.id,
+            digest: view.digest,
+            buyer: view.buyer,
+            seller: view.seller,
+            flavour: view.flavour,
+            partition: Amounts(view.partition),
+            price: Rate::from(&view.price),
+            start: view.start,
+            end: view.end,
+            state: view.state.name().into(),
+            reason: view.reason.map(|reason| reason.name().into()),
+            backed_by: view.backed_by,
+            role: view.part.name().into(),
+        });
+        shown.collect::<Vec<_>>()
+    })
+}
+
+/// Returns the allocations.
+pub fn allocations(managers: &Managers, _now: Time) -> Render<Vec<schema::Allocation>> {
+    let kept = |allocation: &rear::Allocation| {
+        let data = allocation.kept.filter(|_| allocation.status == rear::Status::Kept)?;
+        Some(schema::KeptAllocation {
+            customer: allocation.role.buyer(),
+            workloads: managers.vfabric.kept_on(allocation.id).map(str::to_owned).collect(),
+            bytes: Some(data.bytes).filter(|bytes| *bytes > 0),
+            since: data.since,
+            left_s: data.left.as_secs(),
+        })
+    };
+    let all: Vec<_> = managers.rear.allocations().map(|allocation| (kept(allocation), allocation.clone())).collect();
+    deferred(move || {
+        let shown = all.into_iter().map(|(kept, allocation)| schema::Allocation {
+            id: allocation.id,
+            kind: allocation.role.name().into(),
+            status: allocation.status.name().into(),
+            contract: allocation.contract,
+            flavour: allocation.role.flavour(),
+            resources: Amounts(allocation.resources),
+            kept,
+        });
+        shown.collect::<Vec<_>>()
+    })
+}
+
+/// Returns the virtual routers.
+pub fn routers(managers: &Managers, _now: Time) -> Render<Vec<schema::Router>> {
+    let all: Vec<_> = managers.network.routers().collect();
+    deferred(move || {
+        let side = |node: Option<NodeId>| node.map_or_else(|| "here".to_owned(), |node| node.to_string());
+        let shown = all.iter().map(|view| schema::Router {
+            contract: view.contract,
+            backed_by: view.backed_by,
+            towards_consumer: side(view.towards_consumer),
+            towards_provider: side(view.towards_provider),
+            streams: view.streams,
+            max_streams: Some(view.max_streams),
+            bytes_up: view.bytes_up,
+            bytes_down: view.bytes_down,
+        });
+        shown.collect::<Vec<_>>()
+    })
+}
+
+/// Returns the ratings.
+pub fn ratings(managers: &Managers, now: Time) -> Render<Vec<schema::Rating>> {
+    let all: Vec<_> = managers.rear.ratings().map(|(peer, rating)| (peer, rating.clone())).collect();
+    deferred(move || {
+        let shown = all.iter().map(|(peer, rating)| schema::Rating {
+            peer: *peer,
+            score: rating.score(),
+            contracts: rating.contracts,
+            failures: rating.failures,
+            round_trip_ms: rating.round_trip_ms(),
+            last_heard_s: now.since(rating.last_heard).as_secs(),
+            last_heard_at: Some(rating.last_heard),
+        });
+        shown.collect::<Vec<_>>()
+    })
+}
+
+/// Returns the address of a replica's port for browsers, if it is on a loopback address.
+fn page(intent: &str, replica: &str, url: &str) -> Option<String> {
+    let port = url.strip_prefix("http://127.0.0.1:")?;
+    Some(format!("http://{}:{port}", orchestrator::page_host(intent, replica)))
+}
+
+/// Returns an intent for the list: without its steps.
+pub fn listed(view: &IntentView) -> schema::Intent {
+    let times = &view.times;
+    let duration = |name: &str| {
+        let (_, from, to) = times.phases().find(|(phase, ..)| *phase == name)?;
+        Some(to.minus(from).0)
+    };
+    let workloads = view.workloads.iter().map(|workload| schema::Workload {
+        name: workload.name.clone(),
+        node: workload.node,
+        status: workload.status.clone(),
+        reason: workload.reason.clone(),
+        cause: workload.cause.map(|cause| cause.name().into()),
+        exit_code: workload.cause.and_then(|cause| match cause {
+            Cause::Exited(code) => Some(code),
+            _ => None,
+        }),
+        contract: workload.contract,
+        price: workload.price.as_ref().map(Rate::from),
+        endpoints: workload
+            .endpoints
+            .iter()
+            .map(|endpoint| schema::Endpoint {
+                name: endpoint.name.clone(),
+                url: endpoint.url.clone(),
+                page: page(&view.name, &workload.name, &endpoint.url),
+            })
+            .collect(),
+        silent: workload.silence.map(|Silence { node, since, until }| schema::Silent { node, since, until }),
+    });
+    let kept = view.kept.iter().map(|KeptData { workload, node, until }| schema::KeptData {
+        workload: workload.clone(),
+        node: *node,
+        until: *until,
+    });
+    schema::Intent {
+        id: view.id,
+        name: view.name.clone(),
+        phase: view.phase.name().into(),
+        reason: view.reason.clone(),
+        story: view.story,
+        created_at: Some(view.arrived),
+        workloads: workloads.collect(),
+        kept: kept.collect(),
+        phases_ms: schema::Phases {
+            discover: duration("discover"),
+            reserve: duration("reserve"),
+            peer: duration("peer"),
+            deploy: duration("deploy"),
+            total: times.running.map(|span| span.0),
+        },
+        steps: None,
+        version: None,
+    }
+}
+
+/// Returns one intent with its steps, and the number of its latest change.
+pub fn intent(view: &IntentView, version: u64) -> schema::Intent {
+    let steps = view.steps.iter().map(step).collect();
+    schema::Intent { steps: Some(steps), version: Some(version), ..listed(view) }
+}
+
+fn step(step: &StepView) -> schema::Step {
+    schema::Step {
+        step: step.step,
+        story: step.story,
+        node: step.node.clone(),
+        manager: format!("{:?}", step.manager).into(),
+        at_ms: step.at_ms,
+        workload: step.workload.clone(),
+        what: step.action.sentence().into(),
+    }
+}
+
+/// Returns a line of a log.
+pub fn log_line(line: &LogLine) -> schema::LogLine {
+    let stream = if line.stderr { "stderr" } else { "stdout" };
+    schema::LogLine { seq: line.seq, stream: stream.into(), text: line.text.clone() }
+}
+
+/// Returns the local names of all partners, also of those that use HTTP.
+pub fn partner_names(managers: &Managers, now: Time) -> BTreeMap<DomainKey, String> {
+    let by_http = managers.federation.interconnect().links().filter(|(_, link)| link.web().is_some());
+    let by_http = by_http.map(|(domain, link)| (*domain, link.name().to_owned()));
+    by_http.chain(managers.federation.partners(now).map(|partner| (partner.domain.key, partner.name))).collect()
+}

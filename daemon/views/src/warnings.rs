@@ -1,0 +1,124 @@
+//! The problems of a node that its operator should solve, for `status`, the log, `doctor` and the metrics.
+
+use agent::Managers;
+use federation::{Warning, WarningKind};
+use kernel::{Span, Time};
+use rear_proto::{membership::Role, partner::PartnerState};
+
+/// Time after which a lost connection and an intent without capacity are problems.
+const PATIENCE: Span = Span::secs(60);
+/// Time after which a silent provider is a problem: by then, most machines have restarted.
+const SILENCE: Span = Span::secs(600);
+/// Time for which the early removal of data is reported.
+const DAY: Span = Span::secs(86_400);
+/// Maximum number of names in one warning.
+const MAX_NAMES: usize = 3;
+
+/// Returns the warnings; `membership` are those about the node's membership.
+pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item = Warning>) -> Vec<Warning> {
+    let disk = || {
+        let text = "the disk of this node is nearly full, so it refuses new contracts, and commands wait";
+        Warning::new(WarningKind::Disk, text, "free space, or lower storage.floor-mib")
+    };
+    let drain = || {
+        let text = "this node is being drained: it offers nothing until its next start";
+        Warning::new(WarningKind::Draining, text, "`tombolo node drain --end` ends that now")
+    };
+    let full = || {
+        let text = "a contract has reached the limit of open connections (`tombolo routers`)";
+        Warning::new(WarningKind::Connections, text, "raise network.streams-per-contract, at both ends")
+    };
+    let data = |rear::EarlyRemoval { allocation, customer, count, .. }| {
+        let customer = managers.federation.name(&customer).map_or_else(|| customer.to_string(), str::to_owned);
+        let others = if count > 1 { format!(", and that of {} others", count - 1) } else { String::new() };
+        let text = format!(
+            "for lack of room, this node has removed the data of allocation {allocation} of {customer} before its time{others}"
+        );
+        Warning::new(WarningKind::Data, text, "offer more storage, or raise rear.kept-storage")
+    };
+    let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
+    let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
+    let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
+    let warnings = warnings.chain(managers.rear.removed_early().filter(|it| now.since(it.at) < DAY).map(data));
+    let warnings = warnings.chain(supernode(managers, now)).chain(partners(managers, now));
+    let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
+    warnings.chain(of_intents).collect()
+}
+
+/// A node without a supernode finds no offers of partners, and can't renew its certificate.
+fn supernode(managers: &Managers, now: Time) -> Option<Warning> {
+    let members = managers.federation.members().filter(|member| !member.revoked && member.role == Role::Supernode);
+    let supernodes: Vec<_> = members.collect();
+    let is_lost = managers.federation.role() == Role::Node
+        && !supernodes.is_empty()
+        && supernodes.iter().all(|it| !it.connected && it.last_heard.is_some_and(|at| now.since(at) >= PATIENCE));
+    let text = "no supernode of this domain is connected";
+    is_lost.then(|| {
+        Warning::new(WarningKind::Supernodes, text, "start one of them; `tombolo peers` lists their addresses")
+    })
+}
+
+fn partners(managers: &Managers, now: Time) -> Option<Warning> {
+    // Only supernodes connect to partners.
+    let partners = managers.federation.partners(now).filter(|_| managers.federation.role() == Role::Supernode);
+    let is_silent = |at: Option<Time>| at.is_some_and(|at| now.since(at) >= PATIENCE);
+    let lost = partners.filter(|it| it.state == PartnerState::On && is_silent(it.last_heard));
+    let lost = lost.filter(|it| it.supernodes.iter().all(|(_, is_connected)| !is_connected));
+    let names: Vec<_> = lost.map(|partner| partner.name).collect();
+    let text = match &names[..] {
+        [] => return None,
+        [name] => format!("no supernode of partner {name} is connected"),
+        _ => format!("no supernodes of partners {} are connected", listed(&names)),
+    };
+    Some(Warning::new(
+        WarningKind::Partners,
+        text,
+        format!("ask its operator; `tombolo partner ping {}` tries again", names[0]),
+    ))
+}
+
+fn intents(managers: &Managers, now: Time) -> Option<Warning> {
+    let waiting: Vec<_> = managers.orchestrator.waiting(now).filter(|(_, waited, _)| *waited >= PATIENCE).collect();
+    let names: Vec<_> = waiting.iter().map(|(name, ..)| (*name).to_owned()).collect();
+    let seeks_place = waiting.iter().all(|(.., seeks_place)| *seeks_place);
+    let text = match (&names[..], seeks_place) {
+        ([], _) => return None,
+        ([name], true) => format!("intent {name} waits for capacity"),
+        ([name], false) => format!("intent {name} doesn't run"),
+        (_, true) => format!("{} intents wait for capacity: {}", names.len(), listed(&names)),
+        (_, false) => format!("{} intents don't run: {}", names.len(), listed(&names)),
+    };
+    Some(Warning::new(WarningKind::Intents, text, format!("`tombolo explain {}` says why", names[0])))
+}
+
+fn schedules(managers: &Managers) -> Option<Warning> {
+    let failed = managers.orchestrator.failed_schedules();
+    let names: Vec<_> = failed.iter().map(|(schedule, _)| (*schedule).to_owned()).collect();
+    let text = match &names[..] {
+        [] => return None,
+        [name] => format!("the latest run of the schedule {name} has failed"),
+        _ => format!("the latest runs of {} schedules have failed: {}", names.len(), listed(&names)),
+    };
+    Some(Warning::new(WarningKind::Schedules, text, format!("`tombolo logs {}` shows its output", failed[0].1)))
+}
+
+fn silence(managers: &Managers, now: Time) -> Option<Warning> {
+    let silent = managers.orchestrator.silent(now).filter(|(_, lasts)| *lasts >= SILENCE);
+    let names: Vec<_> = silent.map(|(name, _)| name.to_owned()).collect();
+    let text = match &names[..] {
+        [] => return None,
+        [name] => format!("a provider of intent {name} has long been silent"),
+        _ => format!("providers of {} intents have long been silent: {}", names.len(), listed(&names)),
+    };
+    Some(Warning::new(
+        WarningKind::Silence,
+        text,
+        format!("start its machine; `tombolo intents show {}` names it", names[0]),
+    ))
+}
+
+fn listed(names: &[String]) -> String {
+    let more = names.len().saturating_sub(MAX_NAMES);
+    let shown = names[..names.len().min(MAX_NAMES)].join(", ");
+    if more == 0 { shown } else { format!("{shown} and {more} more") }
+}

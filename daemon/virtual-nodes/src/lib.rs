@@ -1,0 +1,354 @@
+//! Virtual nodes of this node's cluster: lets them use the agent and the tunnels.
+
+use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
+
+use agent::{Command, Managers};
+use anyhow::{Context as _, bail};
+use contract::ContractView;
+use daemon_channels::{bundles::Bundles, expose::Opener as _, tunnel::Tunnels};
+use daemon_files::config::{self, Config};
+use daemon_host::{clock::Clock, host::AgentHandle};
+use daemon_library::Library;
+use daemon_schema::{Amounts, Rate, VirtualNode};
+use daemon_views::{page, tables as view};
+use kernel::{ContractId, IntentId, NodeId, Quantity, Resources, Time};
+use orchestrator::{
+    Phase,
+    intent::{Constraints, Intent},
+    view::LogPlace,
+};
+use rear_proto::{
+    Refusal,
+    pod::{PodAnswer, PodCall, PodReport, Volume},
+    workload::{Cause, Reason},
+};
+use runtime::{Cache, ClusterAccess, Stream};
+use serde_json::Value;
+use tokio::sync::{broadcast::error::RecvError, mpsc, watch};
+use vfabric::{PeeringState, messages::Target};
+use virtual_node::{ClaimPhase, Limits, NodeClaim, Pool, Progress, Role, Settings, Table, VirtualNodes, workload_of};
+
+/// The most rows of a table in the cluster.
+const MAX_ROWS: usize = 256;
+/// How long a connection waits for its pod.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Starts virtual nodes, if the configuration has them; the result runs for ever.
+///
+/// # Errors
+/// If there is no cluster, or it can't have virtual nodes.
+pub async fn start(
+    config: &Config,
+    owner: NodeId,
+    agent: AgentHandle,
+    tunnels: Tunnels,
+    bundles: Arc<Bundles>,
+    library: Option<(Library, Arc<Cache>)>,
+    clock: Arc<Clock>,
+) -> anyhow::Result<Option<impl Future<Output = ()> + Send + use<>>> {
+    let config::VirtualNodes { enabled, nodes, cpu, memory, pods, delay, idle, port, .. } = &config.virtual_nodes;
+    if !enabled {
+        release_capacity(&agent).await;
+        return Ok(None);
+    }
+    let unusable = "virtual-nodes.enabled needs a Kubernetes cluster";
+    let context = Some(config.runtime.kube_context.as_str()).filter(|context| !context.is_empty());
+    let access = ClusterAccess::open(None, context).await.map_err(anyhow::Error::msg).context(unusable)?;
+    let address = access.address().await.map_err(anyhow::Error::msg).context(unusable)?;
+    let size = Resources { cpu: *cpu, memory: *memory, pods: Quantity::units((*pods).into()), ..unlimited() };
+    let kube_role = Some(config.virtual_nodes.kube_role.clone()).filter(|role| !role.is_empty());
+    let role = match (kube_role, access.account()) {
+        (Some(name), Some((namespace, account))) => Some(Role { name, namespace, account }),
+        (Some(_), None) => bail!("virtual-nodes.kube-role needs a daemon that runs in the cluster: remove it"),
+        (None, _) => None,
+    };
+    let settings = Settings {
+        // Labels have at most 63 characters.
+        owner: owner.to_string().chars().rev().take(16).collect(),
+        address,
+        machine: access.machine(),
+        port: *port,
+        service_ports: config.virtual_nodes.ports().map_err(anyhow::Error::msg)?,
+        limits: Limits {
+            nodes: *nodes,
+            size,
+            max_price: config.virtual_nodes.ceiling().map_err(anyhow::Error::msg)?,
+            delay: *delay,
+            idle: *idle,
+        },
+        role,
+        clock: Arc::new(move || clock.read()),
+    };
+    let pool = Arc::new(AgentPool::new(agent, tunnels.clone(), bundles, library));
+    let virtual_nodes = VirtualNodes::new(access.client, settings, pool).await?;
+    tunnels.offer_cluster_services(virtual_nodes.cluster_services());
+    Ok(Some(virtual_nodes.run()))
+}
+
+/// Releases the capacity of an earlier run that had virtual nodes.
+async fn release_capacity(agent: &AgentHandle) {
+    let claims =
+        agent.read(|managers, _| managers.orchestrator.capacity_intents().map(|(id, ..)| id).collect::<Vec<_>>());
+    for claim in claims.await.unwrap_or_default() {
+        let _ = agent.command(Command::Delete(claim)).await;
+    }
+}
+
+/// Returns the most of each resource that no setting limits.
+const fn unlimited() -> Resources {
+    let most = Quantity::units(u64::MAX);
+    Resources { cpu: most, memory: most, pods: most, storage: most, gpu: most }
+}
+
+/// The agent and its tunnels.
+struct AgentPool {
+    agent: AgentHandle,
+    tunnels: Tunnels,
+    bundles: Arc<Bundles>,
+    /// Also the components that users upload.
+    library: Option<(Library, Arc<Cache>)>,
+    changes: watch::Sender<u64>,
+}
+
+impl AgentPool {
+    fn new(
+        agent: AgentHandle,
+        tunnels: Tunnels,
+        bundles: Arc<Bundles>,
+        library: Option<(Library, Arc<Cache>)>,
+    ) -> Self {
+        let changes = watch::Sender::new(0);
+        let (counter, mut changed) = (changes.clone(), agent.watch());
+        tokio::spawn(async move {
+            while !matches!(changed.recv().await, Err(RecvError::Closed)) {
+                counter.send_modify(|count: &mut u64| *count += 1);
+            }
+        });
+        Self { agent, tunnels, bundles, library, changes }
+    }
+}
+
+#[async_trait::async_trait]
+impl Pool for AgentPool {
+    async fn submit(&self, id: IntentId, mut intent: Intent, bundles: Vec<Vec<u8>>) -> Result<(), Refusal> {
+        if let Some((library, components)) = &self.library {
+            library.pin(&mut intent, components).await?;
+        }
+        for bundle in bundles {
+            self.bundles.put(&bundle)?;
+        }
+        self.agent.command(Command::Submit { id, intent, contract: None }).await.map(drop)
+    }
+
+    async fn delete(&self, id: IntentId) -> Result<(), Refusal> {
+        self.agent.command(Command::Delete(id)).await.map(drop)
+    }
+
+    async fn claims(&self) -> Option<Vec<NodeClaim>> {
+        self.agent.read(claims).await.ok()
+    }
+
+    async fn inside(&self, claim: IntentId) -> Vec<IntentId> {
+        self.agent.read(move |managers, _| managers.orchestrator.inside(claim).collect()).await.unwrap_or_default()
+    }
+
+    fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
+    async fn progress(&self, id: IntentId) -> Option<Progress> {
+        match self.agent.read(move |managers, _| progress(managers, &id)).await {
+            Ok(progress) => progress,
+            // The agent is shutting down, and the pod may run on.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    async fn follow(
+        &self,
+        contract: ContractId,
+        names: watch::Receiver<BTreeSet<String>>,
+        reports: mpsc::Sender<(String, PodReport)>,
+    ) -> Result<(), Refusal> {
+        self.tunnels.follow_pods(contract, names, reports).await
+    }
+
+    async fn refresh(
+        &self,
+        contract: ContractId,
+        pod: &str,
+        volumes: Vec<Volume>,
+        bundle: Option<Vec<u8>>,
+    ) -> Result<(), Refusal> {
+        self.tunnels.refresh_pod(contract, pod, &volumes, bundle).await
+    }
+
+    async fn call(
+        &self,
+        contract: ContractId,
+        pod: &str,
+        call: PodCall,
+    ) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+        self.tunnels.call_pod(contract, pod, &call).await
+    }
+
+    async fn last_lines(&self, id: IntentId) -> Option<Vec<String>> {
+        let query = move |managers: &Managers, _: Time| match managers.orchestrator.log_of(&id, None)?.place {
+            LogPlace::Kept(lines) => Some(lines.iter().map(|line| line.text.clone()).collect()),
+            LogPlace::Live(_) => None,
+        };
+        self.agent.read(query).await.ok().flatten()
+    }
+
+    async fn table(&self, table: Table) -> Vec<(String, Value)> {
+        let query = move |managers: &Managers, now: Time| match table {
+            Table::Flavours => (json(view::candidates(managers, now)), None),
+            Table::Contracts => {
+                let live = managers.contract.contracts().filter(|contract| contract.state.is_live());
+                (json(view::contracts(managers, now)), Some(live.map(|contract| contract.id.to_string()).collect()))
+            }
+            Table::Intents => {
+                let live = managers.orchestrator.intents().filter(|intent| intent.phase != Phase::Deleted);
+                let live: Vec<_> = live.collect();
+                (json(page::deferred(move || live.iter().map(view::listed).collect::<Vec<_>>())), None)
+            }
+        };
+        let Ok((render, live)) = self.agent.read(query).await else { return Vec::new() };
+        rows(render(), live.as_ref())
+    }
+
+    async fn connect(&self, contract: ContractId, pod: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+        let target = Target::There { contract, workload: pod.to_owned() };
+        self.tunnels.open(&target, port, OPEN_TIMEOUT).await
+    }
+}
+
+/// Returns a function that creates the JSON of a table.
+fn json<T: 'static>(render: page::Render<T>) -> Box<dyn FnOnce() -> Value + Send> {
+    Box::new(move || render().to_value())
+}
+
+/// Returns the rows of a table, only the `live` ones if there is such a list, without the fields that always change.
+fn rows(table: Value, live: Option<&BTreeSet<String>>) -> Vec<(String, Value)> {
+    let Value::Array(rows) = table else { return Vec::new() };
+    let row = |mut row: Value| {
+        let constant = |name: &str, value: &Value| {
+            !value.is_null() && !["ageS", "epoch", "expiresInS", "rank", "why"].contains(&name)
+        };
+        row.as_object_mut()?.retain(|name, value| constant(name, value));
+        let id = row["id"].as_str()?.to_owned();
+        live.is_none_or(|live| live.contains(&id)).then_some((id, row))
+    };
+    rows.into_iter().filter_map(row).take(MAX_ROWS).collect()
+}
+
+/// Returns all virtual nodes, for the API.
+pub fn table(managers: &Managers, now: Time) -> Vec<VirtualNode> {
+    let row = |claim: NodeClaim| {
+        let (phase, reason) = match claim.phase {
+            ClaimPhase::Pending => ("Pending", None),
+            ClaimPhase::Open => ("Open", None),
+            ClaimPhase::Failed(reason) => ("Failed", Some(reason)),
+            ClaimPhase::Ending => ("Ending", None),
+        };
+        let contract = managers.contract.contracts().find(|known| Some(known.id) == claim.contract);
+        VirtualNode {
+            id: claim.id,
+            phase: phase.into(),
+            reason,
+            ready: phase == "Open" && claim.is_connected,
+            contract: claim.contract,
+            resources: Amounts(claim.resources),
+            pods: managers.orchestrator.inside(claim.id).count(),
+            price: contract.map(|contract| Rate::from(&contract.price)),
+        }
+    };
+    claims(managers, now).into_iter().map(row).collect()
+}
+
+/// Returns the capacity of all virtual nodes.
+fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
+    let claim = |(id, intent, is_ending): (IntentId, &Intent, bool)| {
+        let workload = managers.orchestrator.workloads(&id).into_iter().next();
+        let contract = workload.and_then(|workload| workload.contract);
+        let phase = match managers.orchestrator.phase(&id)? {
+            _ if is_ending => ClaimPhase::Ending,
+            Phase::Failed => ClaimPhase::Failed(reason(managers, &id).unwrap_or_default()),
+            Phase::Running => ClaimPhase::Open,
+            Phase::Deleted => return None,
+            _ => ClaimPhase::Pending,
+        };
+        let mut peerings = managers.vfabric.peerings();
+        let is_open = peerings.any(|it| Some(it.contract) == contract && it.state == PeeringState::Open);
+        let is_silent = contract.is_some_and(|contract| managers.contract.misses_keepalives(now, &contract));
+        let bought = managers.contract.contracts().find(|known| Some(known.id) == contract);
+        let requested = intent.capacity.unwrap_or_default();
+        Some(NodeClaim {
+            id,
+            phase,
+            contract,
+            is_connected: is_open && !is_silent,
+            place: intent.place.clone(),
+            resources: bought.as_ref().map_or(requested, |contract| contract.partition),
+            labels: labels(managers, now, &intent.place, bought.as_ref()),
+        })
+    };
+    managers.orchestrator.capacity_intents().filter_map(claim).collect()
+}
+
+/// Returns the labels that tell about the provider. A place that the pods have asked for is a label in the same words.
+fn labels(managers: &Managers, now: Time, place: &Constraints, bought: Option<&ContractView>) -> Vec<(String, String)> {
+    let mut offers = managers.discovery.candidates(now).map(|view| view.flavour);
+    let offer = bought.and_then(|contract| offers.find(|offer| offer.id == contract.flavour));
+    let country = || offer?.location.as_ref()?.country.clone();
+    let location = place.location.clone().or_else(country);
+    let architecture = || offer?.kind.architecture().map(str::to_owned);
+    let domain = || offer.map(|offer| offer.domain.name.clone());
+    let found = [
+        ("kubernetes.io/arch", place.architecture.clone().or_else(architecture)),
+        ("topology.kubernetes.io/region", location.clone()),
+        // A node without a zone would end the cluster's routing by zones.
+        ("topology.kubernetes.io/zone", location.or_else(|| Some("remote".to_owned()))),
+        ("tombolo.io/domain", place.domains.first().cloned().or_else(domain)),
+        ("tombolo.io/price", bought.map(|contract| contract.price.to_string())),
+    ];
+    found.into_iter().filter_map(|(key, value)| Some((key.to_owned(), label(&value?)))).collect()
+}
+
+/// Returns a text as the value of a label.
+fn label(text: &str) -> String {
+    let plain: String =
+        text.chars().map(|it| if it.is_ascii_alphanumeric() || "-_.".contains(it) { it } else { '_' }).collect();
+    let longest: String = plain.trim_start_matches(['-', '_', '.']).chars().take(63).collect();
+    longest.trim_end_matches(['-', '_', '.']).to_owned()
+}
+
+fn progress(managers: &Managers, id: &IntentId) -> Option<Progress> {
+    let phase = managers.orchestrator.phase(id).filter(|phase| *phase != Phase::Deleted);
+    let Some(phase) = phase else {
+        // Until its provider has confirmed the end, no other pod may take its place.
+        return managers.vfabric.is_stopping(&workload_of(id)).then_some(Progress::Starting(None));
+    };
+    Some(match phase {
+        Phase::Running => Progress::Running,
+        Phase::Succeeded => Progress::Succeeded,
+        Phase::Failed => {
+            let mut reason: Reason =
+                reason(managers, id).unwrap_or_else(|| "the provider doesn't run it".to_owned()).into();
+            reason.cause = managers.orchestrator.workloads(id).into_iter().find_map(|workload| workload.cause);
+            match reason.cause {
+                Some(Cause::NotStarted | Cause::TooLarge) => Progress::Refused(reason),
+                _ => Progress::Failed(reason),
+            }
+        }
+        Phase::Pending | Phase::Discovering | Phase::Reserving | Phase::Peering | Phase::Deploying | Phase::Deleted => {
+            Progress::Starting(reason(managers, id))
+        }
+    })
+}
+
+/// Returns the reason for the phase of an intent with one workload.
+fn reason(managers: &Managers, id: &IntentId) -> Option<String> {
+    let of_workload = managers.orchestrator.workloads(id).into_iter().find_map(|workload| workload.reason);
+    of_workload.or_else(|| managers.orchestrator.times(id).and_then(|(_, reason)| reason.map(str::to_owned)))
+}
