@@ -13,7 +13,7 @@ use daemon_http::problem::Problem;
 
 use super::{
     State,
-    list::{self, List, RowType},
+    list::{self, Lister, RowType},
     openapi::{Documented, Operation},
     schema::Scope,
 };
@@ -75,14 +75,12 @@ impl Routes {
     }
 
     /// Adds a `GET` call that returns a list.
-    pub(super) fn list<T, H, F, L>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    pub(super) fn list<T, H, A>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
     where
         T: 'static,
-        H: Handler<T, State> + Documented<T> + Fn(Extract<State>) -> F,
-        F: Future<Output = Result<L, Problem>>,
-        L: List,
+        H: Handler<T, State> + Documented<T> + Lister<A>,
     {
-        let rows = RowType::of::<L::Row>();
+        let rows = RowType::of::<H::Row>();
         let handler = list::with_parts(on(MethodFilter::GET, handler), rows);
         let mut routes = self.add::<T, H>(Method::GET, Some(scope), path, handler, text);
         routes.listed.last_mut().into_iter().for_each(|route| route.rows = Some(rows));

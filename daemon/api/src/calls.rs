@@ -36,7 +36,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             tokens::open_session,
             "Creates a code with which a browser gets the rights of this token",
         )
-        .get(
+        .list(
             Operate,
             "/v1/reachability",
             reachability::test,
@@ -131,7 +131,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             operators::set_certificate,
             "Accepts another certificate of a partner that uses HTTP",
         )
-        .get(
+        .list(
             Read,
             "/v1/partners/{name}/leave-plan",
             operators::leave_plan,

@@ -28,6 +28,19 @@ pub(super) struct Part {
     limit: Option<usize>,
 }
 
+/// A handler with the arguments `A` that returns a list.
+pub(super) trait Lister<A> {
+    type Row: Row + DeserializeOwned;
+}
+
+impl<H: Fn(A) -> F, A, F: Future<Output = Result<L, Problem>>, L: List> Lister<(A,)> for H {
+    type Row = L::Row;
+}
+
+impl<H: Fn(A, B) -> F, A, B, F: Future<Output = Result<L, Problem>>, L: List> Lister<(A, B)> for H {
+    type Row = L::Row;
+}
+
 /// A response with rows.
 pub(super) trait List {
     type Row: Row + DeserializeOwned;

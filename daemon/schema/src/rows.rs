@@ -2,8 +2,8 @@
 
 use super::{
     Allocation, Candidate, Contract, Federation, Flavour, HostedWorkload, Intent, IntroducedDomain,
-    LibrarySubscription, ListedPartner, Member, PartnershipRequest, Peer, Rating, Reservation, Revision, Router,
-    Status, Subscription, Token, VirtualNode, Zone,
+    LibrarySubscription, ListedPartner, Member, Obstacle, PartnershipRequest, Peer, Rating, Reachability, Reservation,
+    Revision, Router, Status, Subscription, Token, VirtualNode, Zone,
 };
 
 /// A row of a list.
@@ -63,9 +63,11 @@ rows! {
     ListedPartner, |it| "name" => ("{}", it.partner.name), short: it.partner.domain.clone(),
         "state" => Some(&it.partner.state);
     Member, |it| "node" => ("{}", it.node);
+    Obstacle, |it| "what" => ("{}", it.what);
     PartnershipRequest, |it| "key" => ("{}", it.key), short: Some(it.domain.clone()), "state" => Some(&it.state);
     Peer, |it| "node" => ("{}", it.node);
     Rating, |it| "peer" => ("{}", it.peer);
+    Reachability, |it| "node" => ("{}", it.node);
     Reservation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
     Revision, |it| "item:revision" => ("{}:{}", it.item, it.revision),
         short: Some(it.digest.map_or_else(|| it.item.clone(), |digest| digest.to_string())), "state" => Some(&it.state);

@@ -21,6 +21,17 @@ fn every_call_has_a_purpose_and_a_part_of_the_api() {
 }
 
 #[test]
+fn callers_can_choose_parts_of_every_list() {
+    let routes = routes();
+    let document = document(&routes);
+    for route in routes.iter().filter(|route| route.method == "GET") {
+        let schema =
+            &document["paths"][&route.path]["get"]["responses"]["200"]["content"]["application/json"]["schema"];
+        assert_eq!(schema["type"] == "array", route.rows.is_some(), "{}", route.path);
+    }
+}
+
+#[test]
 fn the_reference_in_docs_is_that_of_the_routes() {
     let document = document(&routes());
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
