@@ -1,7 +1,5 @@
 //! The list of a node's managers, and the calls that reach each of them.
 
-use std::collections::BTreeSet;
-
 use kernel::{ClockCorrection, Manager as _, Rng, Time, Wake};
 use rear_proto::{RecordError, Table, local::NodeIdentity};
 
@@ -99,12 +97,9 @@ managers! {
 
 impl Managers {
     /// Returns the name of a workload that may lose the data of its volumes if this node is drained: its contract keeps none, or
-    /// kept data would take more storage than it may.
+    /// there is no room for kept data.
     pub fn endangered_by_drain(&self) -> Option<String> {
-        let mut ending = BTreeSet::new();
-        let mut with_data = self.vfabric.with_data();
-        let first =
-            with_data.find(|instance| ending.insert(instance.allocation) && !self.rear.has_room_to_keep(&ending));
+        let first = self.vfabric.with_data().find(|instance| !self.rear.keeps_after_drain(&instance.allocation));
         first.map(|instance| instance.workload)
     }
 

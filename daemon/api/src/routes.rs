@@ -410,8 +410,8 @@ pub(crate) async fn drain(Extract(state): Extract<State>, Json(body): Json<Drain
         let endangered = state.0.agent.read(|managers, _| managers.endangered_by_drain()).await?;
         if let Some(name) = endangered {
             let text = format!(
-                "workload '{name}' would lose the data of its volumes, since its contract keeps none, or rear.keep-data and \
-                 rear.kept-storage don't allow it: copy the data, then add --delete-data"
+                "workload '{name}' could lose the data of its volumes: its contract keeps none, the disk is nearly full, or the data \
+                 exceeds rear.kept-storage. Copy the data, then add --delete-data"
             );
             return Err(Refusal::new(Code::Unavailable, text).into());
         }

@@ -128,7 +128,7 @@ impl IntentState {
 
     /// Notes the data of replicas that an earlier version has placed, which stored nothing about it.
     pub(super) fn note_earlier_data(&mut self, context: &Context<'_>) {
-        if self.intent.within.is_some() || self.contract.is_some() || !self.has_run {
+        if self.intent.within.is_some() || self.contract.is_some() || !self.was_placed {
             return;
         }
         for (index, replica) in self.replicas.iter_mut().enumerate() {

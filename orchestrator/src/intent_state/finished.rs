@@ -68,14 +68,14 @@ impl IntentState {
                 return self.finish(context, index, status, Vec::new());
             }
             State::Deployed { .. } | State::Restarting { .. } => true,
-            State::Reclaiming { .. } => self.was_placed,
+            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed,
             State::Empty
             | State::Waiting { .. }
             | State::LookingUp { .. }
             | State::Acquiring { .. }
             | State::Held { .. }
             | State::Buying { .. }
-            | State::Placed { .. } => false,
+            | State::Placed { fresh: true, .. } => false,
         };
         let runs_once = replica.workload.restart == Restart::Never;
         // It may have started after the last contact.

@@ -135,7 +135,7 @@ impl IntentState {
     ) {
         let replica = &mut self.replicas[index];
         replica.mark_placed(context.now.since(self.arrived));
-        replica.state = State::Placed { request, place, fresh };
+        (replica.state, replica.silence) = (State::Placed { request, place, fresh }, None);
         (self.is_dirty, self.changed) = (true, true);
         self.advance(context);
         self.begin_next_portion(context);

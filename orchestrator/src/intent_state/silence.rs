@@ -8,7 +8,7 @@
 //! | server | one lease | anywhere |
 //! | job | as long as it has run, and at least one lease | anywhere, from the beginning |
 //! | with data | five leases | where its data is, by another path |
-//! | `restart: never` | until its contract ends | |
+//! | `restart: never`, or on a contract made by hand | until its contract ends | |
 //! | capacity for other intents | five leases | the intents that use it fail |
 //!
 //! Only the time in which this node was awake counts.
@@ -69,10 +69,12 @@ impl IntentState {
     fn patience(&self, context: &Context<'_>, index: usize, lasts: Span) -> Patience {
         let (replica, lease) = (&self.replicas[index], context.config.lease);
         let workload = &replica.workload;
-        let ends_with_contract = replica.needed_data().is_some_and(|data| data.kept_for == Span::ZERO);
+        // No other contract can replace one that the user named, or one whose data ends with it.
+        let needs_contract =
+            self.contract.is_some() || replica.needed_data().is_some_and(|data| data.kept_for == Span::ZERO);
         if self.buys_capacity() {
             Patience::Moves(lease.times(CAPACITY_LEASES))
-        } else if workload.restart == Restart::Never && !planted::is(Bug::RunAgain) || ends_with_contract {
+        } else if workload.restart == Restart::Never && !planted::is(Bug::RunAgain) || needs_contract {
             Patience::Stays
         } else {
             let has_data = replica.has_data_to_find();

@@ -7,7 +7,7 @@
 //! ```
 //! Only the time in which this node runs counts: it is subtracted in steps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Ticket, Time};
 use rear_proto::{Code, Refusal, Selector, Trace, local::Keep};
@@ -59,11 +59,11 @@ impl Manager {
         if shares_data { Span::ZERO } else { self.config.keep_data }
     }
 
-    /// Returns whether the data of all these allocations would stay, besides the kept data, if they ended now.
-    pub fn has_room_to_keep(&self, ending: &BTreeSet<AllocationId>) -> bool {
-        let mut allocations = ending.iter().filter_map(|id| self.capacity.allocation(id));
-        let is_kept = |it: &Allocation| it.status == Status::Kept || ending.contains(&it.id);
-        allocations.all(|it| self.keeps_data(it) && it.role.flavour().is_none_or(|of| !self.exceeds_share(of, is_kept)))
+    /// Returns whether the data of an allocation would certainly stay if all allocations ended now.
+    pub fn keeps_after_drain(&self, id: &AllocationId) -> bool {
+        let Some(allocation) = self.capacity.allocation(id) else { return true };
+        let has_room = |flavour| !self.is_disk_full && !self.exceeds_share(flavour, |it| self.keeps_data(it));
+        self.keeps_data(allocation) && allocation.role.flavour().is_none_or(has_room)
     }
 
     /// Returns when the time of the kept data is counted next.

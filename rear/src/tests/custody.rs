@@ -1,7 +1,5 @@
 //! Data that stays after its contract.
 
-use std::collections::BTreeSet;
-
 use rear_proto::local::{Keep, RemoteData};
 
 use super::*;
@@ -96,15 +94,19 @@ fn the_customer_with_the_most_data_loses_its_oldest() {
 }
 
 #[test]
-fn allocations_that_end_together_must_fit_the_share_for_kept_data() {
+fn data_survives_a_drain_only_if_there_is_room_to_keep_it() {
     let mut n = provider();
     sell(&mut n, 1, 7, "6Gi");
+    assert!(n.manager.keeps_after_drain(&allocation(1)));
+    n.handle(Input::Storage { ok: false });
+    assert!(!n.manager.keeps_after_drain(&allocation(1)), "the disk is full");
+    n.handle(Input::Storage { ok: true });
     sell(&mut n, 2, 8, "1Gi");
-    assert!(n.manager.has_room_to_keep(&BTreeSet::from([allocation(1)])));
-    assert!(!n.manager.has_room_to_keep(&BTreeSet::from([allocation(1), allocation(2)])));
-    n.config.keep_data = Span::ZERO;
-    n.restart();
-    assert!(!n.manager.has_room_to_keep(&BTreeSet::from([allocation(2)])));
+    assert!(!n.manager.keeps_after_drain(&allocation(1)), "both exceed the share");
+
+    let mut n = Node::new(Config { keep_data: Span::ZERO, ..n.config });
+    sell(&mut n, 1, 7, "1Gi");
+    assert!(!n.manager.keeps_after_drain(&allocation(1)));
 }
 
 #[test]

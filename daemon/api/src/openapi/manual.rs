@@ -8,7 +8,7 @@ use super::{document, routes};
 
 /// Between these lines of `docs/api.md` is the table of calls.
 const BORDERS: [&str; 2] = ["<!-- `just reference` writes these tables -->\n", "<!-- end of these tables -->\n"];
-/// The part of the API that `docs/terms.md` describes.
+/// The part of the API that `docs/api.md` describes by hand.
 const ELSEWHERE: &str = "Operators' interconnect";
 const OBJECTS: &str = "# Objects of the API\n\n`just reference` writes this page from the daemon's types. `?` marks optional fields: in responses, they are \
                        `null` or left out.\nThe calls are in [api.md](api.md).\n";

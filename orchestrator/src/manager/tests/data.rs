@@ -163,7 +163,6 @@ fn data_that_an_earlier_version_has_placed_is_never_replaced_by_an_empty_volume(
     harness.submit_intent(database());
     send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(1), local: None });
     harness.handle(ready(RequestId(1), 5));
-    status(&mut harness, 1, Status::Running);
     harness.restart();
     harness.handle(ready(RequestId(1), 5));
     assert_eq!(silent(&mut harness, LONG), [""; 0]);
@@ -258,4 +257,44 @@ fn an_image_that_arrives_after_the_submission_is_noticed_when_it_is_built_again(
     };
     assert_eq!(submit(1), ["respond 2"]);
     assert_eq!(submit(2), ["look up 2", "respond 2"]);
+}
+
+#[test]
+fn a_replica_that_has_found_its_data_again_is_no_longer_silent() {
+    let mut harness = running(database());
+    silent(&mut harness, LONG);
+    harness.handle(ended(RequestId(1)));
+    place(&mut harness, 2, 5);
+    status(&mut harness, 2, Status::Running);
+    assert_eq!(harness.view().workloads[0].silence, None);
+    let out = requests_in(&harness.handle(Input::DeleteData { ticket: Ticket(2), id: ID }));
+    assert!(out.len() == 1 && out[0].contains("NotFound"), "{out:?}");
+}
+
+#[test]
+fn an_intent_on_a_contract_made_by_hand_waits_for_its_provider() {
+    let mut harness = Harness::new();
+    let intent = job(Restart::Always);
+    harness.handle(Input::Submit { ticket: Ticket(1), id: ID, intent, contract: Some(contract(5)) });
+    harness.handle(ready(RequestId(1), 5));
+    status(&mut harness, 1, Status::Running);
+    assert_eq!(silent(&mut harness, LONG), [""; 0]);
+}
+
+#[test]
+fn a_job_that_may_run_once_is_not_repeated_while_it_waits_for_its_account_after_a_restart() {
+    let db = UsedService { name: "db".to_owned(), service: "postgres".to_owned(), ceiling: None };
+    let mut harness = Harness::new();
+    harness.submit_intent(Intent { uses: vec![db], ..job(Restart::Never) });
+    for request in [1, 2].map(RequestId) {
+        send(&mut harness, ToOrchestrator::LookedUp { request, local: None });
+        harness.handle(ready(request, 5));
+    }
+    status(&mut harness, 2, Status::Running);
+    harness.handle(Input::AccountOpened { request: RequestId(2), ports: vec![5432] });
+    status(&mut harness, 1, Status::Running);
+    harness.restart();
+    harness.handle(ready(RequestId(1), 5));
+    harness.handle(ended(RequestId(1)));
+    assert_eq!(harness.view().phase, Phase::Failed);
 }
