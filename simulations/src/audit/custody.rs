@@ -124,8 +124,8 @@ impl Custody {
                         return failed("data", customer, detail);
                     }
                     // The customer may not have stored it yet. Of several volumes, one can belong to a provider that has fallen
-                    // silent before the customer saw the database run there.
-                    None if sweeps > 1 && volumes.len() == 1 => {
+                    // silent before the customer saw the database run there, and it may be the only one in use.
+                    None if sweeps > 1 && self.count_volumes(world, &workload.name) == 1 => {
                         self.written.insert(workload.name, volumes[0]);
                     }
                     Some(_) | None => {}
@@ -134,6 +134,12 @@ impl Custody {
         }
         self.seen = seen;
         Ok(())
+    }
+
+    /// Returns the number of volumes that a database has used, and that still exist.
+    fn count_volumes(&self, world: &World, name: &str) -> usize {
+        let used = self.used.keys().filter(|(_, instance)| instance.workload == name);
+        used.filter(|(node, instance)| world.volume(*node, instance).is_some()).count()
     }
 
     /// Checks that no volume is left once the time for data is over.
