@@ -10,7 +10,7 @@ use rear_proto::{
     membership::{Certificate, Credentials, Descriptor, Role},
     operator::{Federator, ManagedState, PartnerLinkState, Zone},
     partner::PartnerRecord,
-    record::decode,
+    record::{decode, encode},
     wire::codec,
 };
 use serde::{Deserialize, Serialize};
@@ -154,22 +154,20 @@ impl Record for EndedFederation {
     const VERSION: u16 = 1;
 }
 
+/// Creates a row that stores the record, or deletes the key if there is none.
+fn row<R: Record>(table: Table, prefix: &[u8], name: &[u8], record: Option<&R>) -> Row {
+    Row { table, key: [prefix, name].concat(), value: record.map(encode) }
+}
+
 /// Creates or deletes a row of table `interconnect`.
 pub(crate) fn interconnect<R: Record>(kind: &[u8], name: &[u8], record: Option<&R>) -> Row {
-    let key = [kind, name].concat();
-    match record {
-        Some(record) => Row::put(Table::Interconnect, key, record),
-        None => Row::drop(Table::Interconnect, key),
-    }
+    row(Table::Interconnect, kind, name, record)
 }
 
 /// Creates or deletes the row of a governance message.
 pub(crate) fn governance_message(federation: &FederationId, id: &Digest, message: Option<&GovernanceMessage>) -> Row {
-    let key = [federation.as_bytes(), id.as_bytes()].concat();
-    match message {
-        Some(message) => Row::put(Table::Governance, key, &GovernanceRecord { minute: message.clone() }),
-        None => Row::drop(Table::Governance, key),
-    }
+    let record = message.map(|message| GovernanceRecord { minute: message.clone() });
+    row(Table::Governance, federation.as_bytes(), id.as_bytes(), record.as_ref())
 }
 
 /// This node's proof of membership.
@@ -303,11 +301,7 @@ pub(crate) fn peers(peers: Vec<Party>) -> Row {
 
 /// Creates or deletes the row of a removal.
 pub(crate) fn revoked(node: &NodeId, until: Option<Time>) -> Row {
-    let key = [REVOKED, node.as_bytes()].concat();
-    match until {
-        Some(until) => Row::put(Table::Membership, key, &RevokedRecord { until }),
-        None => Row::drop(Table::Membership, key),
-    }
+    row(Table::Membership, REVOKED, node.as_bytes(), until.map(|until| RevokedRecord { until }).as_ref())
 }
 
 /// Creates the row of a member.
@@ -328,29 +322,17 @@ pub(crate) fn secret(secret: &DomainSecret) -> Row {
 
 /// Creates or deletes the row of a partner.
 pub(crate) fn partner(domain: &DomainKey, record: Option<PartnerRecord>) -> Row {
-    let key = [PARTNER, domain.as_bytes()].concat();
-    match record {
-        Some(partner) => Row::put(Table::Partners, key, &StoredPartnerRecord { partner }),
-        None => Row::drop(Table::Partners, key),
-    }
+    row(Table::Partners, PARTNER, domain.as_bytes(), record.map(|partner| StoredPartnerRecord { partner }).as_ref())
 }
 
 /// Creates or deletes the row of an invitation.
 pub(crate) fn invitation(digest: &Digest, record: Option<&InvitationRecord>) -> Row {
-    let key = [INVITATION, digest.as_bytes()].concat();
-    match record {
-        Some(record) => Row::put(Table::Partners, key, record),
-        None => Row::drop(Table::Partners, key),
-    }
+    row(Table::Partners, INVITATION, digest.as_bytes(), record)
 }
 
 /// Creates or deletes the row of a partner's supernode.
 pub(crate) fn foreign(node: &NodeId, record: Option<&ForeignRecord>) -> Row {
-    let key = [FOREIGN, node.as_bytes()].concat();
-    match record {
-        Some(record) => Row::put(Table::Partners, key, record),
-        None => Row::drop(Table::Partners, key),
-    }
+    row(Table::Partners, FOREIGN, node.as_bytes(), record)
 }
 
 /// Converts the key of a row, or the rest of it, to 32 bytes.
@@ -366,7 +348,7 @@ pub(crate) fn damaged(table: Table, why: impl Into<String>) -> RecordError {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use rear_proto::{Signer, record::encode};
+    use rear_proto::Signer;
 
     use super::*;
     use crate::{Config, genesis};
