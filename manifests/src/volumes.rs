@@ -20,6 +20,20 @@ const TIME_ZONES: &str = "/usr/share/zoneinfo";
 /// Size of volumes in memory without a limit, as engines give to `/dev/shm`.
 const DEFAULT_MEMORY: u64 = 64 << 20;
 const KEPT: &str = "its content stays at the provider, by default for a week after the contract";
+/// The fields of a volume that `source` reads. It refuses all others, including those of later versions of Kubernetes.
+const KNOWN: &[&str] = &[
+    "configMap",
+    "downwardAPI",
+    "emptyDir",
+    "ephemeral",
+    "gitRepo",
+    "hostPath",
+    "image",
+    "name",
+    "persistentVolumeClaim",
+    "projected",
+    "secret",
+];
 
 /// Reports claims that several replicas mount: each replica has its own volumes.
 pub(crate) fn check_shared(templates: &[Template]) {
@@ -108,67 +122,14 @@ pub(crate) fn read(scope: &mut Scope<'_>) -> Vec<Volume> {
 }
 
 fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSource> {
-    let Written {
-        config_map,
-        downward_api,
-        empty_dir,
-        ephemeral,
-        persistent_volume_claim,
-        projected,
-        secret,
-        name: _,
-        aws_elastic_block_store,
-        azure_disk,
-        azure_file,
-        cephfs,
-        cinder,
-        csi,
-        fc,
-        flex_volume,
-        flocker,
-        gce_persistent_disk,
-        git_repo,
-        glusterfs,
-        host_path,
-        image,
-        iscsi,
-        nfs,
-        photon_persistent_disk,
-        portworx_volume,
-        quobyte,
-        rbd,
-        scale_io,
-        storageos,
-        vsphere_volume,
-    } = volume;
-    let foreign = [
-        (aws_elastic_block_store.is_some(), "awsElasticBlockStore"),
-        (azure_disk.is_some(), "azureDisk"),
-        (azure_file.is_some(), "azureFile"),
-        (cephfs.is_some(), "cephfs"),
-        (cinder.is_some(), "cinder"),
-        (csi.is_some(), "csi"),
-        (fc.is_some(), "fc"),
-        (flex_volume.is_some(), "flexVolume"),
-        (flocker.is_some(), "flocker"),
-        (gce_persistent_disk.is_some(), "gcePersistentDisk"),
-        (glusterfs.is_some(), "glusterfs"),
-        (iscsi.is_some(), "iscsi"),
-        (nfs.is_some(), "nfs"),
-        (photon_persistent_disk.is_some(), "photonPersistentDisk"),
-        (portworx_volume.is_some(), "portworxVolume"),
-        (quobyte.is_some(), "quobyte"),
-        (rbd.is_some(), "rbd"),
-        (scale_io.is_some(), "scaleIO"),
-        (storageos.is_some(), "storageos"),
-        (vsphere_volume.is_some(), "vsphereVolume"),
-    ];
-    if let Some((_, field)) = foreign.iter().find(|(is_set, _)| *is_set) {
+    let written = serde_json::to_value(volume).unwrap_or_default();
+    let mut fields = written.as_object().into_iter().flat_map(serde_json::Map::keys);
+    if let Some(field) = fields.find(|field| !KNOWN.contains(&field.as_str())) {
         at.field(field)
             .refuse("volumes outside of the machine are not available: use a persistentVolumeClaim or emptyDir");
         return None;
     }
-    if let Some(ImageVolumeSource { reference, pull_policy: _ }) = image {
+    if let Some(ImageVolumeSource { reference, pull_policy: _ }) = &volume.image {
         let reference = reference.clone().unwrap_or_default();
         if Reference::is_one(&reference) {
             return Some(VolumeSource::Library { reference });
@@ -177,6 +138,7 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         at.field("image.reference").refuse(text);
         return None;
     }
+    let Written { host_path, git_repo, .. } = volume;
     if host_path.is_some() || git_repo.is_some() {
         at.refuse_if(
             host_path.is_some(),
@@ -186,7 +148,7 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         at.refuse_if(git_repo.is_some(), "gitRepo", "not supported: clone the repository in an init container");
         return None;
     }
-    if let Some(PersistentVolumeClaimVolumeSource { claim_name, read_only: _ }) = persistent_volume_claim {
+    if let Some(PersistentVolumeClaimVolumeSource { claim_name, read_only: _ }) = &volume.persistent_volume_claim {
         let at = at.field("persistentVolumeClaim");
         let size = scope.claims.size(&scope.template.namespace, claim_name);
         match size {
@@ -197,22 +159,22 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         }
         return size.map(|size| VolumeSource::Kept { size });
     }
-    if let Some(EphemeralVolumeSource { volume_claim_template }) = ephemeral {
+    if let Some(EphemeralVolumeSource { volume_claim_template }) = &volume.ephemeral {
         let at = at.field("ephemeral.volumeClaimTemplate.spec");
         at.note(KEPT);
         return size(&volume_claim_template.as_ref()?.spec, &at).map(|size| VolumeSource::Kept { size });
     }
-    let files = if let Some(source) = config_map {
+    let files = if let Some(source) = &volume.config_map {
         files::config_map(source, &at.field("configMap"), scope)
-    } else if let Some(source) = secret {
+    } else if let Some(source) = &volume.secret {
         files::secret(source, &at.field("secret"), scope)
-    } else if let Some(source) = projected {
+    } else if let Some(source) = &volume.projected {
         files::projected(source, &at.field("projected"), scope)
-    } else if let Some(source) = downward_api {
+    } else if let Some(source) = &volume.downward_api {
         files::downward(source, &at.field("downwardAPI"), scope)
     } else {
         // Kubernetes, too, takes a volume without a source for an empty folder.
-        return empty(empty_dir.as_ref(), &at.field("emptyDir"));
+        return empty(volume.empty_dir.as_ref(), &at.field("emptyDir"));
     };
     Some(VolumeSource::Files { files })
 }
