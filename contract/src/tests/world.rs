@@ -95,6 +95,7 @@ struct PendingRequest {
 }
 
 /// The nodes and the network between them.
+#[derive(Default)]
 pub(super) struct World {
     pub(super) now: Time,
     pub(super) nodes: Vec<Node>,
@@ -140,27 +141,19 @@ impl World {
             effects: Vec::new(),
             crash_after_batch: false,
         };
-        Self {
-            now: NOW,
-            nodes: specs.into_iter().map(node).collect(),
-            in_transit: VecDeque::new(),
-            sent_requests: Vec::new(),
-            pending: Vec::new(),
-            tickets: BTreeMap::new(),
-            next_ticket: 0,
-            responses: BTreeMap::new(),
-            suspended: false,
-            cut: None,
-            frees_at_once: true,
-        }
+        Self { now: NOW, nodes: specs.into_iter().map(node).collect(), frees_at_once: true, ..Self::default() }
     }
 
     /// Gives a node one input, and commits the effects as one batch.
     pub(super) fn input(&mut self, node: usize, input: Input) {
-        let mut effects = Vec::new();
-        let now = self.time(node);
-        self.nodes[node].manager.handle(now, input, &mut effects);
+        let effects = self.handle(node, input);
         self.commit(node, effects);
+    }
+
+    fn handle(&mut self, node: usize, input: Input) -> Vec<Effect> {
+        let (mut effects, now) = (Vec::new(), self.time(node));
+        self.nodes[node].manager.handle(now, input, &mut effects);
+        effects
     }
 
     fn commit(&mut self, node: usize, effects: Vec<Effect>) {
@@ -211,10 +204,7 @@ impl World {
                 }
             };
             if let Some(input) = follow_up {
-                let mut more = Vec::new();
-                let now = self.time(node);
-                self.nodes[node].manager.handle(now, input, &mut more);
-                todo.extend(more);
+                todo.extend(self.handle(node, input));
             }
         }
         for row in rows {
@@ -299,16 +289,8 @@ impl World {
     /// Sends a node a request from `from`; returns the response if it came at once.
     pub(super) fn request(&mut self, to: usize, from: NodeId, request: Request) -> Option<Response> {
         let ticket = self.ticket(None);
-        self.input(
-            to,
-            Input::PeerRequest {
-                ticket,
-                from,
-                caller: self.caller(to, &from),
-                request: Box::new(request),
-                trace: Trace::None,
-            },
-        );
+        let (caller, request) = (self.caller(to, &from), Box::new(request));
+        self.input(to, Input::PeerRequest { ticket, from, caller, request, trace: Trace::None });
         self.responses.remove(&ticket)
     }
 

@@ -26,7 +26,11 @@ pub use self::{
     samples::{domain, everything, list, name_of, offer},
 };
 
+/// Decides the delivery of each message.
+type Fate<'a> = &'a mut dyn FnMut(&Packet) -> Delivery;
+
 /// The simulated network.
+#[derive(Default)]
 pub struct Net {
     pub nodes: Vec<Node>,
     pub now: Time,
@@ -69,18 +73,7 @@ pub mod three {
 
 impl Net {
     pub fn new() -> Self {
-        Self {
-            nodes: Vec::new(),
-            now: Time(1_000_000),
-            log: Vec::new(),
-            digests: Vec::new(),
-            delayed: Vec::new(),
-            held: Vec::new(),
-            off: BTreeSet::new(),
-            links: BTreeSet::new(),
-            silent: BTreeMap::new(),
-            next: 0,
-        }
+        Self { now: Time(1_000_000), ..Self::default() }
     }
 
     /// Adds a node and returns its number.
@@ -111,7 +104,7 @@ impl Net {
         let mut out = Vec::new();
         let (now, starts) = (self.now, self.nodes[n].starts);
         self.nodes[n].manager.start(now, starts, &mut out);
-        self.process_effects(n, out, |_| Delivery::Arrive);
+        self.process_effects(n, out, &mut |_| Delivery::Arrive);
         if self.nodes[n].role == Role::Supernode {
             let secret = DomainSecret(self.nodes[n].domain.0);
             self.handle(n, Input::Manager(ToDiscovery::Secret(secret)));
@@ -190,9 +183,7 @@ impl Net {
 
     /// Wakes a node and holds back the responses to its requests.
     pub fn wake_and_hold(&mut self, n: usize) {
-        let (now, mut out) = (self.now, Vec::new());
-        self.nodes[n].manager.wake(now, &mut out);
-        for effect in out {
+        for effect in self.wake(n) {
             let Effect::SendRequest { request_id, to, request, deadline, .. } = effect else { continue };
             let to = self.nodes.iter().position(|node| node.id == to.node).unwrap();
             self.log.push((n, to, request.clone()));
@@ -217,10 +208,8 @@ impl Net {
             return None;
         }
         self.now = self.now.max(at);
-        let (now, mut out) = (self.now, Vec::new());
-        self.nodes[n].manager.wake(now, &mut out);
         let mut asked = 0;
-        for effect in out {
+        for effect in self.wake(n) {
             let Effect::SendRequest { request_id, to, .. } = effect else { continue };
             asked += 1;
             let input = Input::PeerResponse { request_id, from: to.node, answer: Ok(answer.clone()), took: Span::ZERO };
@@ -253,11 +242,16 @@ impl Net {
         self.handle_over(n, input, |_| Delivery::Arrive);
     }
 
-    pub fn handle_over(&mut self, n: usize, input: Input, fate: impl FnMut(&Packet) -> Delivery) {
+    pub fn handle_over(&mut self, n: usize, input: Input, mut fate: impl FnMut(&Packet) -> Delivery) {
         let mut out = Vec::new();
-        let now = self.now;
-        self.nodes[n].manager.handle(now, input, &mut out);
-        self.process_effects(n, out, fate);
+        self.nodes[n].manager.handle(self.now, input, &mut out);
+        self.process_effects(n, out, &mut fate);
+    }
+
+    fn wake(&mut self, n: usize) -> Vec<Effect> {
+        let mut out = Vec::new();
+        self.nodes[n].manager.wake(self.now, &mut out);
+        out
     }
 
     pub fn own(&mut self, n: usize, flavour: Flavour) {
@@ -284,11 +278,10 @@ impl Net {
                 }
                 (Some((at, n)), _) if at <= end => {
                     self.now = self.now.max(at);
-                    let (now, mut out) = (self.now, Vec::new());
-                    self.nodes[n].manager.wake(now, &mut out);
+                    let out = self.wake(n);
                     let next = self.nodes[n].manager.next_wake();
                     assert!(
-                        next.is_none_or(|(next, _)| next > now) || !out.is_empty(),
+                        next.is_none_or(|(next, _)| next > self.now) || !out.is_empty(),
                         "the manager must do all work that is due: {next:?}"
                     );
                     self.process_effects(n, out, &mut fate);
@@ -299,11 +292,7 @@ impl Net {
         self.now = end;
     }
 
-    fn process_effects(&mut self, n: usize, out: Vec<Effect>, mut fate: impl FnMut(&Packet) -> Delivery) {
-        self.process_effects_with(n, out, &mut fate);
-    }
-
-    fn process_effects_with(&mut self, n: usize, out: Vec<Effect>, fate: &mut dyn FnMut(&Packet) -> Delivery) {
+    fn process_effects(&mut self, n: usize, out: Vec<Effect>, fate: Fate<'_>) {
         for effect in out {
             match effect {
                 Effect::SendRequest { request_id, to, request, deadline, .. } => {
@@ -327,9 +316,8 @@ impl Net {
         }
     }
 
-    fn send(&mut self, packet: Packet, fate: &mut dyn FnMut(&Packet) -> Delivery) {
-        let fated = fate(&packet);
-        match fated {
+    fn send(&mut self, packet: Packet, fate: Fate<'_>) {
+        match fate(&packet) {
             Delivery::Arrive => {
                 let answer = self.deliver(&packet, fate);
                 self.answered(packet.from, packet.to, packet.request_id, answer, fate);
@@ -369,16 +357,13 @@ impl Net {
         from: usize,
         request_id: OutgoingRequestId,
         answer: Result<Response, Refusal>,
-        fate: &mut dyn FnMut(&Packet) -> Delivery,
+        fate: Fate<'_>,
     ) {
-        let mut out = Vec::new();
-        let (now, from) = (self.now, self.nodes[from].id);
-        let input = Input::PeerResponse { request_id, from, answer, took: Span::millis(10) };
-        self.nodes[n].manager.handle(now, input, &mut out);
-        self.process_effects_with(n, out, fate);
+        let from = self.nodes[from].id;
+        self.handle_over(n, Input::PeerResponse { request_id, from, answer, took: Span::millis(10) }, fate);
     }
 
-    fn deliver(&mut self, packet: &Packet, fate: &mut dyn FnMut(&Packet) -> Delivery) -> Result<Response, Refusal> {
+    fn deliver(&mut self, packet: &Packet, fate: Fate<'_>) -> Result<Response, Refusal> {
         let Packet { from, to, request, .. } = packet;
         // Encodes and decodes the message, so that the receiver has to verify its signatures again.
         let bytes = rear_proto::wire::codec::encode(request);
@@ -402,23 +387,14 @@ impl Net {
         }
     }
 
-    fn request_id(
-        &mut self,
-        from: usize,
-        to: usize,
-        request: Request,
-        fate: &mut dyn FnMut(&Packet) -> Delivery,
-    ) -> Response {
+    fn request_id(&mut self, from: usize, to: usize, request: Request, fate: Fate<'_>) -> Response {
         self.next += 1;
         let (ticket, caller, id) = (Ticket(self.next), self.caller(from, to), self.nodes[from].id);
         let input =
             Input::PeerRequest { ticket, from: id, caller, request: Box::new(request), trace: Trace::Served(1) };
-        let mut out = Vec::new();
-        let now = self.now;
-        self.nodes[to].manager.handle(now, input, &mut out);
-        self.process_effects_with(to, out, fate);
+        self.handle_over(to, input, fate);
         let at = self.nodes[to].answers.iter().position(|(of, _)| *of == ticket);
-        at.map_or_else(|| Code::Timeout.into_refused(), |at| self.nodes[to].answers.swap_remove(at).1)
+        at.map_or_else(|| Response::Refused(Code::Timeout.into()), |at| self.nodes[to].answers.swap_remove(at).1)
     }
 
     /// Sends a request from one node to another and returns the response.
@@ -446,15 +422,5 @@ impl Net {
     pub fn discover(&mut self, n: usize, text: &str) {
         let selector = text.parse().unwrap();
         self.handle(n, Input::Discover { ticket: Ticket(0), selector, k: 100, explain: false });
-    }
-}
-
-trait IntoRefused {
-    fn into_refused(self) -> Response;
-}
-
-impl IntoRefused for Code {
-    fn into_refused(self) -> Response {
-        Response::Refused(self.into())
     }
 }

@@ -20,7 +20,7 @@ use federation::{
     Config, Effect, Input, Manager,
     messages::{CommandResponse, FederationRequest},
 };
-use kernel::{AllocationId, Manager as _, NodeId, OutgoingRequestId, Rng, Span, Ticket, Time};
+use kernel::{AllocationId, Manager as _, NodeId, Rng, Span, Ticket, Time};
 use rear_proto::{
     Extensions, Flavour, Refusal, Request, Response, Row, Table,
     flavour::Party,
@@ -46,6 +46,7 @@ pub struct Node {
 }
 
 /// Nodes by number, with everything that they have sent.
+#[derive(Default)]
 pub struct Net {
     pub now: Time,
     pub nodes: BTreeMap<u8, Node>,
@@ -76,42 +77,23 @@ pub struct Net {
 }
 
 pub fn net() -> Net {
-    Net {
-        now: START,
-        nodes: BTreeMap::new(),
-        connected: BTreeSet::new(),
-        cut: BTreeSet::new(),
-        mute: BTreeSet::new(),
-        lost: None,
-        requests: Vec::new(),
-        events: Vec::new(),
-        kept: Vec::new(),
-        duplicate_checks: Vec::new(),
-        hellos: 0,
-        quota_results: Vec::new(),
-        offers: Vec::new(),
-        replies: BTreeMap::new(),
-        responses: BTreeMap::new(),
-        next_ticket: 0,
-    }
+    Net { now: START, ..Net::default() }
 }
 
 impl Net {
     /// Starts a node from rows.
     pub fn add(&mut self, n: u8, rows: Vec<Row>, config: Config) {
         let manager = Manager::new(config.clone(), signer(n), Rng::from_number(n.into()));
-        self.nodes.insert(
-            n,
-            Node {
-                manager,
-                config,
-                rows: Rows::new(),
-                starts: 0,
-                partners: Vec::new(),
-                secret: None,
-                zones: Vec::new(),
-            },
-        );
+        let node = Node {
+            manager,
+            config,
+            rows: Rows::new(),
+            starts: 0,
+            partners: Vec::new(),
+            secret: None,
+            zones: Vec::new(),
+        };
+        self.nodes.insert(n, node);
         store_rows(&mut self.nodes.get_mut(&n).unwrap().rows, rows);
         self.restart(n);
     }
@@ -207,14 +189,9 @@ impl Net {
 
     pub fn connect(&mut self, a: u8, b: u8) {
         if a != b && self.connected.insert((a.min(b), a.max(b))) {
-            self.input(
-                a,
-                Input::PeerUp { party: Party { node: id(b), addresses: vec!["/ip4/1.2.3.4/tcp/5".to_owned()] } },
-            );
-            self.input(
-                b,
-                Input::PeerUp { party: Party { node: id(a), addresses: vec!["/ip4/1.2.3.4/tcp/6".to_owned()] } },
-            );
+            for (n, other, address) in [(a, b, "/ip4/1.2.3.4/tcp/5"), (b, a, "/ip4/1.2.3.4/tcp/6")] {
+                self.input(n, Input::PeerUp { party: Party { node: id(other), addresses: vec![address.to_owned()] } });
+            }
         }
     }
 
@@ -236,10 +213,17 @@ impl Net {
     }
 
     pub fn input(&mut self, n: u8, input: Input) {
-        let Some(node) = self.nodes.get_mut(&n) else { return };
+        if self.nodes.contains_key(&n) {
+            let out = self.handle(n, input);
+            self.run_effects(n, out);
+        }
+    }
+
+    /// Gives a node an input, and returns its effects.
+    fn handle(&mut self, n: u8, input: Input) -> Vec<Effect> {
         let mut out = Vec::new();
-        node.manager.handle(self.now, input, &mut out);
-        self.run_effects(n, out);
+        self.nodes.get_mut(&n).unwrap().manager.handle(self.now, input, &mut out);
+        out
     }
 
     /// Advances the time, and runs all timers in order.
@@ -274,16 +258,15 @@ impl Net {
                     self.hellos += usize::from(matches!(request, Request::Hello(_)));
                     let (answer, more) = self.deliver(n, &to, request);
                     queue.extend(more);
-                    queue.extend(self.answer(n, request_id, to.node, answer));
+                    let out = self.handle(n, Input::PeerResponse { request_id, from: to.node, answer });
+                    queue.extend(out.into_iter().map(|effect| (n, effect)));
                 }
                 Effect::MemberGone { node, removed } => {
                     let other = self.number(node);
                     self.events.push((n, format!("gone {other}{}", if removed { " removed" } else { "" })));
                     if removed && self.connected.remove(&(n.min(other), n.max(other))) {
                         for (n, node) in [(n, node), (other, id(n))] {
-                            let mut out = Vec::new();
-                            let now = self.now;
-                            self.nodes.get_mut(&n).unwrap().manager.handle(now, Input::PeerDown { node }, &mut out);
+                            let out = self.handle(n, Input::PeerDown { node });
                             queue.extend(out.into_iter().map(|effect| (n, effect)));
                         }
                     }
@@ -351,16 +334,9 @@ impl Net {
             other => panic!("{other:?}"),
         };
         let ticket = self.ticket();
-        let mut out = Vec::new();
-        let now = self.now;
-        self.nodes.get_mut(&other).unwrap().manager.handle(
-            now,
-            Input::PeerRequest { ticket, from: id(n), request },
-            &mut out,
-        );
         let mut answer = Err(rear_proto::Code::Timeout.into());
         let mut more = Vec::new();
-        for effect in out {
+        for effect in self.handle(other, Input::PeerRequest { ticket, from: id(n), request }) {
             match effect {
                 Effect::Reply { ticket: of, answer: response } if of == ticket => {
                     answer = match response {
@@ -375,19 +351,6 @@ impl Net {
             answer = Err(rear_proto::Code::Timeout.into());
         }
         (answer, more)
-    }
-
-    fn answer(
-        &mut self,
-        n: u8,
-        request_id: OutgoingRequestId,
-        from: NodeId,
-        answer: Result<Response, Refusal>,
-    ) -> Vec<(u8, Effect)> {
-        let mut out = Vec::new();
-        let now = self.now;
-        self.nodes.get_mut(&n).unwrap().manager.handle(now, Input::PeerResponse { request_id, from, answer }, &mut out);
-        out.into_iter().map(|effect| (n, effect)).collect()
     }
 
     /// Returns and removes the texts in `events` of one node.

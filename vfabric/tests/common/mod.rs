@@ -131,13 +131,7 @@ impl ManagerTest {
     /// Advances time and runs all timers that come due; returns the descriptions of the effects.
     pub fn advance(&mut self, span: Span) -> Vec<String> {
         let until = self.now + span;
-        let mut effects = Vec::new();
-        while let Some((at, _)) = self.manager.next_wake().filter(|(at, _)| *at <= until) {
-            self.now = self.now.max(at);
-            let mut out = Vec::new();
-            self.manager.wake(self.now, &mut out);
-            effects.extend(self.describe_all(&out));
-        }
+        let effects = std::iter::from_fn(|| self.wake(until)).flatten().collect();
         self.now = until;
         effects
     }
@@ -145,15 +139,16 @@ impl ManagerTest {
     /// Advances time until the manager has an effect, at most a minute.
     pub fn next_effects(&mut self) -> Vec<String> {
         let until = self.now + Span::secs(60);
-        while let Some((at, _)) = self.manager.next_wake().filter(|(at, _)| *at <= until) {
-            self.now = self.now.max(at);
-            let mut out = Vec::new();
-            self.manager.wake(self.now, &mut out);
-            if !out.is_empty() {
-                return self.describe_all(&out);
-            }
-        }
-        panic!("no effect within a minute");
+        std::iter::from_fn(|| self.wake(until)).find(|effects| !effects.is_empty()).expect("no effect within a minute")
+    }
+
+    /// Runs the next timer if it is due by `until`; returns the descriptions of the effects.
+    fn wake(&mut self, until: Time) -> Option<Vec<String>> {
+        let (at, _) = self.manager.next_wake().filter(|(at, _)| *at <= until)?;
+        self.now = self.now.max(at);
+        let mut out = Vec::new();
+        self.manager.wake(self.now, &mut out);
+        Some(self.describe_all(&out))
     }
 
     pub fn quiet_for(&mut self, span: Span) -> &mut Self {
