@@ -10,7 +10,8 @@ use serde_json::json;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{mpsc, watch};
 
-use crate::connection::{Arrival, Connection, MAX_PIECE, Piece};
+use crate::connection::Connection;
+use crate::messages::{Arrival, MAX_PIECE, Piece};
 use crate::negotiation::{Accepted, Purpose};
 
 /// How long a client may take to open its streams.

@@ -1,12 +1,11 @@
 //! A connection with several streams.
 
-use std::io;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
+use crate::messages::{Arrival, Piece, Receive};
 use crate::negotiation::{Accepted, Purpose, Transport};
 use crate::{spdy, web_socket};
 
@@ -14,49 +13,6 @@ use crate::{spdy, web_socket};
 const QUEUE: usize = 16;
 /// How long a client may take to close the connection after the last piece.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The most bytes of a piece.
-pub(crate) const MAX_PIECE: usize = 32 << 10;
-
-/// A message of the client.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Arrival {
-    /// The client has opened a stream.
-    Opened(u32, StreamKind),
-    /// Bytes of a stream.
-    Data(u32, Bytes),
-    /// The client writes no more to this stream.
-    Ended(u32),
-}
-
-/// The purpose of a stream, from its headers.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct StreamKind {
-    /// `stdin`, `stdout`, `stderr`, `error`, `resize`, or `data`.
-    pub(crate) role: String,
-    /// The port, for connections to ports.
-    pub(crate) port: Option<u16>,
-    /// The streams of one connection to a port have the same text here.
-    pub(crate) request: String,
-}
-
-/// A message of this side.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Piece {
-    /// Accepts a stream of the client.
-    Accept(u32),
-    /// Bytes of a stream.
-    Data(u32, Bytes),
-    /// This side writes no more to this stream.
-    End(u32),
-    /// Answers a sign of life.
-    Pong(u32),
-}
-
-/// The receiving side of a protocol.
-pub(crate) trait Receive: Send + 'static {
-    /// Returns the client's next message; `None` at the end of the connection.
-    fn next(&mut self) -> impl Future<Output = io::Result<Option<Arrival>>> + Send;
-}
 
 /// A connection. It closes once nobody can send any more.
 pub(crate) struct Connection {

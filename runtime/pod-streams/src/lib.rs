@@ -7,7 +7,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `negotiation.rs` | the answer to the request for an upgrade |
-//! | `connection.rs` | a connection with several streams, in either protocol |
+//! | `connection.rs`, `messages.rs` | a connection with several streams, in either protocol; its messages |
 //! | `spdy.rs`, `spdy/headers.rs` | SPDY/3.1: frames, and the compressed headers of streams |
 //! | `web_socket.rs` | the channels of a WebSocket |
 //! | `command.rs` | the streams of a command |
@@ -15,6 +15,7 @@
 
 mod command;
 mod connection;
+mod messages;
 mod negotiation;
 mod ports;
 mod spdy;

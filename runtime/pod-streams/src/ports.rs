@@ -10,7 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Du
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::connection::{Arrival, Connection, MAX_PIECE, Piece, StreamKind};
+use crate::connection::Connection;
+use crate::messages::{Arrival, MAX_PIECE, Piece, StreamKind};
 use crate::negotiation::{Accepted, Purpose, Transport};
 
 /// The most connections of a client.

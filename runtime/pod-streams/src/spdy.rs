@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Bu
 use tokio::sync::mpsc;
 
 use self::headers::{Compressor, Decompressor};
-use crate::connection::{Arrival, MAX_PIECE, Piece, Receive, StreamKind};
+use crate::messages::{Arrival, MAX_PIECE, Piece, Receive, StreamKind};
 
 /// The first two bytes of a control frame: its mark, and the version.
 const CONTROL: u16 = 0x8003;

@@ -13,7 +13,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::Role;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-use crate::connection::MAX_PIECE;
+use crate::messages::MAX_PIECE;
 use crate::spdy::headers::Compressor;
 use crate::{Accepted, Console, Purpose, Size, accept, serve_command, serve_ports};
 

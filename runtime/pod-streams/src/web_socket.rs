@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 
-use crate::connection::{Arrival, MAX_PIECE, Piece, Receive, StreamKind};
+use crate::messages::{Arrival, MAX_PIECE, Piece, Receive, StreamKind};
 
 /// The most bytes of a message.
 const MAX_MESSAGE: usize = 1 << 20;
