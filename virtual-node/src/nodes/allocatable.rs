@@ -5,7 +5,7 @@
 
 use kernel::{Quantity, Resource, Resources};
 
-use super::{plan::count, requests::PodSize};
+use super::requests::PodSize;
 
 /// Returns the resources that the scheduler may give to pods. The difference between the limits and the requests of running
 /// pods is left out, and the number of pods is that of those that fit. `waiting` has the limits of the pods that need a node, and
@@ -44,6 +44,16 @@ pub(super) fn larger(mut one: Resources, other: &Resources) -> Resources {
         *one.of_mut(resource) = one.of(resource).max(other.of(resource));
     }
     one
+}
+
+/// Returns how many more pods of the size `each` fit into `free`.
+fn count(free: &Resources, each: &Resources) -> u64 {
+    let of = |resource: Resource| {
+        let each = each.of(resource).nanos();
+        (each > 0).then(|| free.of(resource).nanos() / each)
+    };
+    let least = Resource::ALL.into_iter().filter_map(of).min().unwrap_or_default();
+    u64::try_from(least).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -108,5 +118,12 @@ mod tests {
     fn pods_that_fit_nowhere_take_no_capacity_from_others() {
         let small = Resources { memory: Quantity::bytes(1 << 20), ..size(500, 1) };
         assert_eq!(cpu_and_pods(&[], &[size(64_000, 1), small]), (1000, 2));
+    }
+
+    #[test]
+    fn number_of_further_pods_is_that_of_the_scarcest_resource() {
+        let cores =
+            |cpu, pods| Resources { cpu: Quantity::units(cpu), pods: Quantity::units(pods), ..Resources::default() };
+        assert_eq!(count(&cores(7, 10), &cores(2, 1)), 3);
     }
 }

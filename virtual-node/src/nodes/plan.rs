@@ -3,7 +3,7 @@
 //! Pods with the same conditions share a purchase. Capacity that is being bought, and new nodes that the scheduler has yet to
 //! fill, count as free.
 
-use kernel::{Resource, Resources};
+use kernel::Resources;
 use orchestrator::intent::Constraints;
 use rear_proto::price::Rate;
 
@@ -90,16 +90,6 @@ pub(crate) fn plan(
     (purchases, too_large)
 }
 
-/// Returns how many more pods of the size `each` fit into `free`.
-pub(crate) fn count(free: &Resources, each: &Resources) -> u64 {
-    let of = |resource: Resource| {
-        let each = each.of(resource).nanos();
-        (each > 0).then(|| free.of(resource).nanos() / each)
-    };
-    let least = Resource::ALL.into_iter().filter_map(of).min().unwrap_or_default();
-    u64::try_from(least).unwrap_or(u64::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use kernel::Quantity;
@@ -173,11 +163,5 @@ mod tests {
         };
         assert_eq!(purchase(&size()), (Quantity::units(5), "large small".to_owned()));
         assert_eq!(purchase(&cores(8)), (Quantity::units(4), "large".to_owned()), "a node has one pod at most");
-    }
-
-    #[test]
-    fn number_of_further_pods_is_that_of_the_scarcest_resource() {
-        let free = Resources { pods: Quantity::units(10), ..cores(7) };
-        assert_eq!(count(&free, &cores(2)), 3);
     }
 }
