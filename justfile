@@ -16,10 +16,9 @@ test *args:
 demo *args:
     cargo run -- demo {{ args }}
 
-# The references of the commands and of the API in `docs`, from the program
+# The references of commands, API, settings, metrics and steps in `docs`, from the program
 reference:
-    TOMBOLO_WRITE_DOCS=1 cargo test --package tombolo --lib cli::reference
-    TOMBOLO_WRITE_DOCS=1 cargo test --package daemon-api --lib openapi::manual
+    TOMBOLO_WRITE_DOCS=1 cargo test --workspace --tests -- reference openapi::manual
 
 # The manual as a website with a search, in target/manual-site (wants mdbook)
 manual:

@@ -89,7 +89,7 @@ impl Agent {
         let mut batch = Batch::default();
         // Federation starts first, because it provides the credentials; managers that depend on others start last.
         let started = routed(route::federation, |out| self.managers.federation.start(now, starts, out));
-        self.managers.library.start(starts);
+        self.managers.library.start(now, starts);
         self.deliver(now, started, &mut batch);
         self.announce_identity(now, Vec::new());
         let started = routed(route::rear, |out| self.managers.rear.start(now, starts, out));
@@ -198,6 +198,9 @@ impl Agent {
             }
             Event::AccountOpened { request, ports } => {
                 ManagerInput::Orchestrator(Box::new(orchestrator::Input::AccountOpened { request, ports }))
+            }
+            Event::AccountFailed { request } => {
+                ManagerInput::Orchestrator(Box::new(orchestrator::Input::AccountFailed { request }))
             }
             Event::Command { ticket, command } => match self.command_input(ticket, *command) {
                 Ok(input) => input,
@@ -313,6 +316,9 @@ impl Agent {
                 | Output::Remove { .. }
                 | Output::SendContractRequest { .. }
                 | Output::SendComponent { .. }
+                | Output::FetchAccount(_)
+                | Output::AskLibrary(..)
+                | Output::NotifyPartner(_)
                 | Output::Runtime(_)
                 | Output::Expose { .. }
                 | Output::Unexpose { .. }

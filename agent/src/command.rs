@@ -138,6 +138,13 @@ pub enum Command {
     Follow(PullCommand),
     /// Change the library.
     Library(library::Command),
+    /// Store a report of the gateway; no operator gives this command.
+    Gateway {
+        /// A partner that uses HTTP.
+        partner: kernel::DomainKey,
+        /// The report.
+        report: federation::interconnect::GatewayReport,
+    },
 }
 
 /// The response to a command.

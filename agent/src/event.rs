@@ -122,6 +122,11 @@ pub enum Event {
         /// The ports of the service.
         ports: Vec<u16>,
     },
+    /// The seller of a service that an intent uses has not sent the account.
+    AccountFailed {
+        /// The request of the service.
+        request: RequestId,
+    },
     // -- from the operator and the machine --------------------------------------------------------------
     /// A command of the operator.
     Command {
@@ -220,6 +225,13 @@ pub enum Output {
         /// The response.
         response: Box<FabricResponseMessage>,
     },
+    /// Get the account at a service, and report it by [`Event::AccountOpened`] or [`Event::AccountFailed`].
+    FetchAccount(orchestrator::messages::AccountRequest),
+    // -- to the library and the gateway -----------------------------------------------------------------
+    /// Ask the partner of a subscription for the changes of its library, and report the end by [`Command::Library`].
+    AskLibrary(library::SubscriptionId, Box<library::Subscription>),
+    /// Send news to a partner that uses HTTP, and report the end by [`Command::Gateway`].
+    NotifyPartner(Box<federation::interconnect::Notification>),
     // -- to the runtime and the local ports -------------------------------------------------------------
     /// Carry out a command for the runtime.
     Runtime(RuntimeCommand),
@@ -331,7 +343,8 @@ impl Output {
                 | FabricResponse::Done
                 | FabricResponse::Refused(_) => false,
             },
-            Self::Respond { .. } => true,
+            // A notification carries a statement.
+            Self::Respond { .. } | Self::NotifyPartner(_) => true,
             Self::Runtime(command) => !matches!(command, RuntimeCommand::ReadLogs { .. }),
             Self::KeepConnected(_)
             | Self::ProbeDuplicate(_)
@@ -341,6 +354,8 @@ impl Output {
             | Self::Join(_)
             | Self::Remove { .. }
             | Self::SendComponent { .. }
+            | Self::FetchAccount(_)
+            | Self::AskLibrary(..)
             | Self::Expose { .. }
             | Self::Unexpose { .. }
             | Self::Changed(_) => false,

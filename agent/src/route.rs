@@ -99,6 +99,7 @@ pub(crate) fn orchestrator(effect: orchestrator::Effect, out: &mut Vec<Destinati
         E::Respond { ticket, result } => {
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Intent) })
         }
+        E::FetchAccount(request) => Destination::Output(Output::FetchAccount(request)),
         E::Changed { intent } => Destination::Output(Output::Changed(Watch::Intent(intent))),
         E::Keep(row) => Destination::Row(row),
         E::StepDone(trace, action) => Destination::StepDone(trace, action),
@@ -179,6 +180,7 @@ pub(crate) fn library(effect: library::Effect, out: &mut Vec<Destination>) {
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Library) })
         }
         E::Keep(row) => Destination::Row(row),
+        E::AskPartner(id, subscription) => Destination::Output(Output::AskLibrary(id, subscription)),
         E::Changed { manifest } => Destination::Output(Output::Changed(Watch::Revision(manifest))),
     });
 }
@@ -278,6 +280,7 @@ pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>)
             ToContract::Partners(partners).into()
         }
         E::KeepConnected(party) => Destination::Output(Output::KeepConnected(party)),
+        E::NotifyPartner(news) => Destination::Output(Output::NotifyPartner(news)),
         E::CheckDuplicate(party) => Destination::Output(Output::ProbeDuplicate(party)),
         E::Respond { ticket, result } => Destination::Output(Output::Respond {
             ticket,

@@ -9,8 +9,12 @@ use daemon_channels::{
     net::Net,
     tunnel::Tunnels,
 };
-use daemon_host::host::Executor;
+use daemon_host::host::{AgentHandle, Executor};
+use daemon_http::partners::tls::GatewayIdentity;
+use daemon_library::Library;
+use futures::future::BoxFuture;
 use rear_proto::workload::Image;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::RuntimeCommand;
 
 use crate::workloads::WorkloadExecutor;
@@ -29,6 +33,20 @@ pub(crate) struct Executors {
     pub(crate) accounts: Arc<Accounts>,
     /// Local ports.
     pub(crate) expose: Expose,
+    /// The library, if the node has one.
+    pub(crate) library: Option<Library>,
+    /// The certificate for calls to partners that use HTTP.
+    pub(crate) gateway: GatewayIdentity,
+    pub(crate) agent: AgentHandle,
+    pub(crate) tasks: TaskTracker,
+    pub(crate) stop: CancellationToken,
+}
+
+impl Executors {
+    /// Runs a task until it ends or the node shuts down.
+    fn spawn(&self, task: BoxFuture<'static, ()>) {
+        self.tasks.spawn(self.stop.clone().run_until_cancelled_owned(task));
+    }
 }
 
 impl Executor for Executors {
@@ -49,6 +67,17 @@ impl Executor for Executors {
                 self.tunnels.request(id, contract, *message, deadline);
             }
             Output::SendComponent { id, contract, digest } => self.tunnels.send_module(id, contract, digest),
+            Output::FetchAccount(request) => {
+                self.spawn(Arc::clone(&self.accounts).fetch(self.tunnels.clone(), request))
+            }
+            Output::AskLibrary(id, subscription) => {
+                if let Some(library) = self.library.clone() {
+                    self.spawn(library.follow(id, *subscription));
+                }
+            }
+            Output::NotifyPartner(news) => {
+                self.spawn(daemon_gateway::notify(*news, self.gateway.clone(), self.agent.clone()));
+            }
             Output::Runtime(RuntimeCommand::Start { instance, workload, within, abroad }) => {
                 if let Image::Service { name, .. } = workload.image {
                     self.sold.open(instance, name);

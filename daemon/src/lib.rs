@@ -7,11 +7,11 @@
 //! | file | purpose |
 //! |---|---|
 //! | `daemon.rs` | a node on a real machine, with its API |
+//! | `machine.rs`, `storage.rs` | the platform of a real machine; its ledger and tables |
 //! | `node.rs` | a node without a machine: host, agent and executors on a given platform |
 //! | `executors.rs` | hands each output to its executor |
 //! | `workloads.rs` | passes workloads to their driver |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
-//! | `schedules.rs` | starts the runs of schedules |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
 //! | `audit.rs` | verifies and compares ledgers |
 
@@ -22,9 +22,10 @@ pub mod containers;
 mod daemon;
 mod executors;
 pub mod init;
+mod machine;
 pub mod node;
 pub mod recreate;
-mod schedules;
+mod storage;
 pub mod workloads;
 
 pub use daemon_api::{self as api, documents};
@@ -32,4 +33,7 @@ pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
 pub use daemon_files::{config, data_dir, measure, open_files, system, text};
 pub use daemon_host::{clock, decode, failpoint, host, recent_log};
 
-pub use self::daemon::{Daemon, ledger_options, open};
+pub use self::{
+    daemon::Daemon,
+    storage::{ledger_options, open},
+};

@@ -22,6 +22,7 @@ use daemon_host::{
     failpoint::Failpoint,
     host::{self, AgentHandle, Host, HostError, Observer},
 };
+use daemon_http::partners::tls::GatewayIdentity;
 use daemon_library::Library;
 use futures::future::BoxFuture;
 use kernel::{NodeId, Rng, Time};
@@ -38,7 +39,7 @@ use crate::{
 };
 pub use daemon_host::run::NodeRun;
 
-const MIB: u64 = 1 << 20;
+pub(crate) const MIB: u64 = 1 << 20;
 
 /// The platform of a node: everything that it uses of the machine.
 pub struct Platform {
@@ -96,8 +97,8 @@ pub struct RunningNode {
     pub tunnels: Tunnels,
     /// Its connections to other nodes.
     pub net: Net,
-    /// Its accounts at services of others.
-    pub(crate) accounts: Arc<Accounts>,
+    /// The certificate of its gateway, which starts later.
+    pub(crate) gateway: GatewayIdentity,
     /// Its library.
     pub library: Option<Library>,
     /// The addresses on which it accepts other nodes, each with its peer id.
@@ -120,19 +121,19 @@ impl RunningNode {
     /// When the stored rows can't be read, or contradict the configured role.
     pub fn start<'a>(platform: Platform, config: &'a Config) -> BoxFuture<'a, anyhow::Result<Self>> {
         Box::pin(async move {
-            let Platform { signer, run, rows: kept, commit_log, durable, transport, driver, reports, .. } = platform;
+            let Platform { signer, run, rows, commit_log, durable, transport, driver, reports, .. } = platform;
             let id = signer.id();
-            let (domain, role, promotion) = membership(config, &signer, &kept, run.clock.now())?;
+            let (domain, role, promotion) = membership(config, &signer, &rows, run.clock.now())?;
             let identity = Identity { signer, domain: domain.key, role };
             let mut agent = Agent::new(config.agent(), identity, Rng::from_seed(platform.seed));
             for table in Table::ALL {
-                for (key, value) in kept.iter(table.into()) {
+                for (key, value) in rows.iter(table.into()) {
                     let promoted = promotion.as_ref().filter(|row| row.table == table && row.key == key);
                     agent.restore(table, key, promoted.and_then(|row| row.value.as_deref()).unwrap_or(value))?;
                 }
             }
-            let (epoch, row) = epoch::next(&kept, run.number, run.clock.now())?;
-            drop(kept);
+            let (epoch, row) = epoch::next(&rows, run.number, run.clock.now())?;
+            drop(rows);
 
             let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
             let (agent_handle, inbox) = host::channel();
@@ -182,15 +183,23 @@ impl RunningNode {
             let expose =
                 Expose::new(platform.port_binder, Arc::new(tunnels.clone()), agent_handle.clone(), tasks.clone());
 
+            let gateway = GatewayIdentity::default();
+            let library = platform.library.map(|store| {
+                Library::new(store, agent_handle.clone(), handle.clone(), Arc::clone(&run.clock), gateway.clone())
+            });
             let executors = Executors {
                 net: net.clone(),
                 tunnels: tunnels.clone(),
                 workloads,
                 sold,
-                accounts: Arc::clone(&accounts),
+                accounts,
                 expose: expose.clone(),
+                library: library.clone(),
+                gateway: gateway.clone(),
+                agent: agent_handle.clone(),
+                tasks: tasks.clone(),
+                stop: stop.child_token(),
             };
-            let run_clock = Arc::clone(&run.clock);
             let host = Host {
                 agent: Box::new(agent),
                 clock: Arc::clone(&run.clock),
@@ -205,9 +214,6 @@ impl RunningNode {
                 observer: platform.observer,
                 failpoint: platform.failpoint,
             };
-            let library = platform
-                .library
-                .map(|store| Library::new(store, agent_handle.clone(), handle.clone(), Arc::clone(&run_clock)));
             let host = tokio::spawn(host.run(inbox, epoch, stop.child_token()));
             // Fails only when the node is shutting down.
             let _ = agent_handle.send_event(Event::Named(config.name.clone())).await;
@@ -220,7 +226,7 @@ impl RunningNode {
             tasks.spawn(net.clone().listen(events, tunnels.clone(), library.clone(), stop.child_token()));
             if let Some(library) = library.clone() {
                 tunnels.offer_library(library.clone());
-                tasks.spawn(stop.child_token().run_until_cancelled_owned(library.run()));
+                tasks.spawn(stop.child_token().run_until_cancelled_owned(library.clean_regularly()));
             }
 
             let addresses = addresses.into_iter().map(|address| format!("{address}/p2p/{id}")).collect();
@@ -230,7 +236,7 @@ impl RunningNode {
                 agent_handle,
                 tunnels,
                 net,
-                accounts,
+                gateway,
                 library,
                 addresses,
                 tasks,
@@ -247,6 +253,11 @@ impl RunningNode {
     /// Returns a token that is cancelled when the node shuts down; tasks that serve beside the agent end then.
     pub fn stop(&self) -> CancellationToken {
         self.stop.child_token()
+    }
+
+    /// Runs a task beside the agent until the node shuts down.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn(self.stop().run_until_cancelled_owned(task));
     }
 
     /// Waits until `shutdown` completes or the node fails.
@@ -296,12 +307,12 @@ impl RunningNode {
 fn membership(
     config: &Config,
     signer: &Signer,
-    kept: &Tables,
+    rows: &Tables,
     now: Time,
 ) -> anyhow::Result<(Domain, Role, Option<Row>)> {
     let mut membership = federation::Manager::new(config.federation.clone(), signer.clone(), Rng::from_number(0));
     for table in [Table::Membership, Table::Members, Table::Tokens] {
-        for (key, value) in kept.iter(table.into()) {
+        for (key, value) in rows.iter(table.into()) {
             membership.restore(table, key, value)?;
         }
     }

@@ -10,7 +10,7 @@ use daemon_files::{
 use ledger::{DirLock, LEDGER, Ledger, row::Tables};
 use rear_proto::{Row, Table};
 
-use crate::daemon::patient_options;
+use crate::storage::patient_options;
 
 /// Recreates the token of the local API, and the configuration if `with_config` is set.
 ///

@@ -119,7 +119,7 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
     let (events, reports) = mpsc::channel(64);
     let transport = transport_config(&config, *data.node_secret().unwrap());
     let bundles = Arc::new(Bundles::new(data.bundles()));
-    let ground = Platform {
+    let platform = Platform {
         signer: data.signer().unwrap(),
         run,
         rows: opened.rows,
@@ -141,13 +141,14 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
         observer: Box::new(()),
         failpoint: Failpoint::default(),
     };
-    let body = RunningNode::start(ground, &config).await.unwrap();
+    let body = RunningNode::start(platform, &config).await.unwrap();
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = listener.local_addr().unwrap();
     let (agent, domain) = (body.agent_handle.clone(), body.domain.key);
     let tokens = api::Tokens::open(TOKEN.to_owned(), data.api_tokens(), Arc::new(kernel::Time::default)).unwrap();
-    let state = api::State::new(agent, cache, bundles, body.id, domain, number, tokens, 0, body.stop(), None, None);
+    let bare = api::Parts::bare(agent, cache, bundles, tokens);
+    let state = api::State::new(api::Parts { id: body.id, domain, starts: number, stop: body.stop(), ..bare });
     body.tasks.spawn(api::serve(listener, state, body.stop()));
     (body, api)
 }

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use kernel::{ContractId, Digest, DomainKey, FederationId, NodeId, Resources, Span};
 use rear_proto::{
-    Epoch, Flavour,
+    Flavour,
     flavour::Party,
     governance::Change,
     operator::{Federator, Quota, Zone, ZoneId},
 };
 
-use crate::interconnect::{HttpMessage, HttpPartner, Obstacle, PartnerContact};
+use crate::interconnect::{HttpPartner, Obstacle, PartnerContact};
 
 /// An operator command for zones or partner domains. Partners are given by their local names.
 #[derive(Debug, Clone)]
@@ -49,31 +49,6 @@ pub enum OperatorCommand {
     /// Plan a partnership, with one of the two commands above, and register with the domain. If it is planned already, how
     /// to reach it is replaced.
     Add(Box<Self>),
-    /// Record whether a partner that speaks HTTP presents another certificate than the known one.
-    CertificateChecked {
-        /// The partner.
-        partner: DomainKey,
-        /// The problem, for the operator; `None` if it presents the known one.
-        problem: Option<String>,
-    },
-    /// Apply messages from a partner that speaks HTTP.
-    HttpReceived {
-        /// The partner.
-        partner: DomainKey,
-        /// Its messages.
-        spoken: Vec<HttpMessage>,
-        /// The last of this domain's statements that it has received completely, if any.
-        acknowledged: Option<Epoch>,
-    },
-    /// Record a failure with a partner that speaks HTTP: sending to it failed, or it sent an invalid message.
-    HttpFailed {
-        /// The partner.
-        partner: DomainKey,
-        /// The reason, for the operator.
-        why: String,
-        /// Whether sending failed, and is retried.
-        again: bool,
-    },
     /// Replace the API key that this domain presents to an HTTP partner.
     SetKey {
         /// Local name of the partner.

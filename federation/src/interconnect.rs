@@ -23,7 +23,7 @@ use kernel::DomainKey;
 use rear_proto::operator::{Federator, Zone, ZoneId};
 
 pub use changes::ContractLookup;
-pub use http_partner::{HttpMessage, HttpPartner};
+pub use http_partner::{GatewayReport, HttpMessage, HttpPartner, Notification};
 pub use obstacle::{CommandError, Obstacle, Side};
 pub use partner_link::{PartnerContact, PartnerLink, Phase, Role, StatementOutcome};
 

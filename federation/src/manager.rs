@@ -7,6 +7,7 @@ mod federations;
 mod foreign_nodes;
 mod guarantees;
 mod hello;
+mod http_partners;
 mod introductions;
 mod issuer_commands;
 mod issuing;
@@ -321,6 +322,10 @@ impl kernel::Manager for Manager {
             }
             Input::OperatorCommand { ticket, verb, known } => self.operate(cx, ticket, *verb, &known),
             Input::FederationAction { ticket, act } => self.govern(cx, ticket, *act),
+            Input::Gateway { ticket, partner, report } => {
+                let result = self.handle_report(cx, partner, report);
+                cx.emit(Effect::Respond { ticket, result });
+            }
             Input::ClockJumped => self.compare_clocks_anew(cx),
         }
     }
@@ -363,6 +368,7 @@ impl kernel::Manager for Manager {
                 Timer::Share => self.share(cx),
                 Timer::ShareWith(node) => self.share_with(cx, node),
                 Timer::Statement(partner) => self.send_statement(cx, partner),
+                Timer::Notify(partner) => self.notify(cx, partner),
                 Timer::Replicate(node) => self.send_update(cx, node),
                 Timer::Waiting => self.answer_waiting(cx),
                 // Validated when the operator made the request. If sending fails now, the next timer retries.

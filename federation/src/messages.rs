@@ -135,6 +135,15 @@ pub enum Input {
         /// The action.
         act: Box<FederationAction>,
     },
+    /// The gateway reports on a partner that uses HTTP.
+    Gateway {
+        /// Ticket for the response, which says that the report is stored.
+        ticket: Ticket,
+        /// The partner.
+        partner: kernel::DomainKey,
+        /// The report.
+        report: crate::interconnect::GatewayReport,
+    },
     /// The clock has jumped or was set: compare it with the peers' clocks again.
     ClockJumped,
 }
@@ -209,6 +218,8 @@ pub enum Effect {
     /// To the transport: check whether a duplicate with this node's key also runs at these addresses, although the node
     /// is connected.
     CheckDuplicate(Party),
+    /// To the gateway: send news to a partner that uses HTTP, and report the end.
+    NotifyPartner(Box<crate::interconnect::Notification>),
     /// Responds to the operator.
     Respond {
         /// Ticket of the command.

@@ -33,6 +33,8 @@ pub(crate) enum Timer {
     ShareWith(NodeId),
     /// Repeat this domain's statement to this partner.
     Statement(DomainKey),
+    /// Send news to this partner, which uses HTTP.
+    Notify(DomainKey),
     /// Send the zones and partners that this supernode manages to another one of the domain.
     Replicate(NodeId),
     /// Answer operators who have waited long enough for a partner.
@@ -63,6 +65,7 @@ impl Timer {
             | Self::Share
             | Self::ShareWith(_)
             | Self::Statement(_)
+            | Self::Notify(_)
             | Self::Replicate(_)
             | Self::Waiting
             | Self::Apply(_)
@@ -87,7 +90,7 @@ impl kernel::TimerKey for Timer {
             Self::InvitationEnds(_) => "invitation-expiry",
             Self::PartnerEnds(_) => "partner-expiry",
             Self::Share | Self::ShareWith(_) => "share-partners",
-            Self::Statement(_) => "statement",
+            Self::Statement(_) | Self::Notify(_) => "statement",
             Self::Replicate(_) => "keeping",
             Self::Waiting => "partner-silent",
             Self::Apply(_) => "partner-request",

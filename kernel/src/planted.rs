@@ -110,6 +110,8 @@ bugs! {
     BelieveHeard = "believe-heard",
     /// Domains send each other new governance messages, but never compare the messages that they have.
     MissMinutes = "miss-minutes",
+    /// A failed notification of a partner that uses HTTP is not repeated.
+    NotifyOnce = "notify-once",
 
     // -- other managers ---------------------------------------------------------------------------------
     /// A lost replica is not placed again.
@@ -126,6 +128,12 @@ bugs! {
     IgnoreRemovals = "ignore-removals",
     /// A node sends a signed contract before it is on the disk.
     SpeakEarly = "speak-early",
+    /// A schedule starts a run beside an earlier one, although it forbids that.
+    OverlapRuns = "overlap-runs",
+    /// A buyer asks only once for its account at a service.
+    FetchOnce = "fetch-once",
+    /// A subscription to a partner's library ends with its first failure.
+    StopFollowing = "stop-following",
 }
 
 /// Returns whether this bug is active: never, in shipped builds.

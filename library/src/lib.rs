@@ -7,21 +7,22 @@
 //!                                            CHANGES ──► a subscription of the partner ──► copies, named PARTNER/ITEM
 //! ```
 //! It stores no bytes of blobs: those are files of the daemon. It sends no messages, either: the daemon reads the changes for a
-//! partner here, and reports the changes that it has got from one.
+//! partner here, and asks a partner for its changes when the manager tells it to.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `catalogue.rs` | items, revisions and shares |
 //! | `changes.rs` | the changes that a partner may see |
-//! | `subscriptions.rs` | subscriptions to partners |
+//! | `subscription.rs`, `follow.rs` | subscriptions to partners, and when to ask them |
 //! | `manager.rs`, `messages.rs` | commands, and the rows that they change |
 
 mod catalogue;
 mod changes;
+mod follow;
 mod manager;
 pub mod messages;
 mod record;
-mod subscriptions;
+mod subscription;
 #[cfg(test)]
 mod tests;
 
@@ -29,4 +30,4 @@ pub use catalogue::{Item, Revision, Share, State, subject};
 pub use changes::selects;
 pub use manager::Manager;
 pub use messages::{Command, Effect, Input};
-pub use subscriptions::{Subscription, SubscriptionId};
+pub use subscription::{DEFAULT_INTERVAL, Subscription, SubscriptionId};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{ClockCorrection, Digest, DomainKey, Rebase as _, Time, Wake};
+use kernel::{ClockCorrection, Digest, DomainKey, Time, Wake};
 use rear_proto::{
     Code, RecordError, Refusal, Signed, Signer, Table,
     library::{Blob, Change, ItemName, Position, Release, RevisionName},
@@ -11,15 +11,15 @@ use rear_proto::{
 
 use crate::{
     catalogue::{Item, Revision, Share, State},
+    follow::Subscriptions,
     messages::{Command, Context, Effect, Input},
     record::{self, Stored},
-    subscriptions::{Subscription, SubscriptionId},
+    subscription::{Subscription, SubscriptionId},
 };
 
-/// The most items, revisions of an item, and subscriptions.
+/// The most items, and revisions of an item.
 const MAX_ITEMS: usize = 4096;
 const MAX_REVISIONS: usize = 1024;
-const MAX_SUBSCRIPTIONS: usize = 1024;
 
 /// The library of a node.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub struct Manager {
     signer: Signer,
     domain: DomainKey,
     items: BTreeMap<ItemName, Item>,
-    subscriptions: BTreeMap<SubscriptionId, Subscription>,
+    subscriptions: Subscriptions,
     /// The number of the latest change.
     latest: u64,
     /// The number of this run of the node.
@@ -36,8 +36,8 @@ pub struct Manager {
 
 impl Manager {
     /// Creates an empty library. `signer` has the node's key.
-    pub const fn new(signer: Signer, domain: DomainKey) -> Self {
-        Self { signer, domain, items: BTreeMap::new(), subscriptions: BTreeMap::new(), latest: 0, run: 0 }
+    pub fn new(signer: Signer, domain: DomainKey) -> Self {
+        Self { signer, domain, items: BTreeMap::new(), subscriptions: Subscriptions::default(), latest: 0, run: 0 }
     }
 
     /// Returns the items by name.
@@ -57,7 +57,7 @@ impl Manager {
 
     /// Returns the subscriptions by number.
     pub fn subscriptions(&self) -> impl Iterator<Item = (SubscriptionId, &Subscription)> {
-        self.subscriptions.iter().map(|(id, subscription)| (*id, subscription))
+        self.subscriptions.iter()
     }
 
     /// Returns the blobs that revisions need.
@@ -99,14 +99,15 @@ impl Manager {
                 self.latest = self.latest.max(share.change);
                 self.items.entry(item).or_default().shares.insert(partner, share);
             }
-            Stored::Subscription(id, subscription) => drop(self.subscriptions.insert(id, subscription)),
+            Stored::Subscription(id, subscription) => self.subscriptions.restore(id, subscription),
         }
         Ok(())
     }
 
     /// Starts the manager; `starts` is the number of this run.
-    pub const fn start(&mut self, starts: u32) {
+    pub fn start(&mut self, now: Time, starts: u32) {
         self.run = starts;
+        self.subscriptions.start(now);
     }
 
     fn carry_out(
@@ -173,29 +174,14 @@ impl Manager {
             Command::Share { item, partner, may_pass_on } => self.share(cx, &item, partner, Some(may_pass_on))?,
             Command::Unshare { item, partner } => self.share(cx, &item, partner, None)?,
             Command::Subscribe { partner, pattern, every, copies_files, keep } => {
-                if self.subscriptions.len() >= MAX_SUBSCRIPTIONS {
-                    return Err(Refusal::new(Code::Overloaded, "a library has at most 1024 subscriptions: end one"));
-                }
-                let id = SubscriptionId(self.subscriptions.keys().next_back().map_or(1, |id| id.0 + 1));
                 let (position, asked, failure) = (Position::default(), None, None);
                 let new = Subscription { partner, pattern, every, copies_files, keep, position, asked, failure };
-                self.subscriptions.insert(id, new);
-                self.keep_subscription(cx, id);
-                return Ok(Some(id));
+                return self.subscriptions.add(cx, new).map(Some);
             }
-            Command::Unsubscribe(id) => {
-                self.subscriptions.remove(&id).ok_or_else(|| unknown_subscription(id))?;
-                self.keep_subscription(cx, id);
-            }
-            Command::Ask(id) => {
-                self.subscriptions.get_mut(&id).ok_or_else(|| unknown_subscription(id))?.asked = None;
-            }
+            Command::Unsubscribe(id) => self.subscriptions.remove(cx, id)?,
+            Command::Ask(id) => self.subscriptions.ask_now(now, id)?,
             Command::Learn { subscription, name, changes, next } => {
-                let known = self.subscriptions.get_mut(&subscription);
-                let known = known.ok_or_else(|| unknown_subscription(subscription))?;
-                (known.position, known.asked, known.failure) = (next, Some(now), None);
-                let (partner, keep) = (known.partner, known.keep);
-                self.keep_subscription(cx, subscription);
+                let Subscription { partner, keep, .. } = *self.subscriptions.answered(cx, subscription, Some(next))?;
                 // The partner doesn't repeat them, so an invalid one must not hide the others.
                 let mut result = Ok(());
                 for change in changes {
@@ -204,11 +190,7 @@ impl Manager {
                 result?;
             }
             Command::Find { subscription, name, items } => {
-                let known = self.subscriptions.get_mut(&subscription);
-                let known = known.ok_or_else(|| unknown_subscription(subscription))?;
-                (known.asked, known.failure) = (Some(now), None);
-                let (partner, keep) = (known.partner, known.keep);
-                self.keep_subscription(cx, subscription);
+                let Subscription { partner, keep, .. } = *self.subscriptions.answered(cx, subscription, None)?;
                 let mut result = Ok(());
                 for (item, revisions) in items {
                     let found = copy_name(&name, &item).and_then(|item| self.find(cx, partner, keep, &item, revisions));
@@ -216,12 +198,7 @@ impl Manager {
                 }
                 result?;
             }
-            Command::Fail { subscription, reason } => {
-                let known = self.subscriptions.get_mut(&subscription);
-                let known = known.ok_or_else(|| unknown_subscription(subscription))?;
-                (known.asked, known.failure) = (Some(now), Some(reason));
-                self.keep_subscription(cx, subscription);
-            }
+            Command::Finish { subscription, failure } => self.subscriptions.finish(cx, subscription, failure)?,
         }
         Ok(None)
     }
@@ -394,19 +371,11 @@ impl Manager {
         let manifest = manifest.or_else(|| earlier?.manifest());
         cx.emit_all(manifest.map(|manifest| Effect::Changed { manifest }));
     }
-
-    fn keep_subscription(&self, cx: &mut Context<'_>, id: SubscriptionId) {
-        cx.emit(Effect::Keep(record::subscription(id, self.subscriptions.get(&id))));
-    }
 }
 
 /// Returns the name of a partner's item in this domain.
 fn copy_name(partner: &str, item: &ItemName) -> Result<ItemName, Refusal> {
     format!("{partner}/{item}").parse()
-}
-
-fn unknown_subscription(SubscriptionId(id): SubscriptionId) -> Refusal {
-    Refusal::new(Code::NotFound, format!("there is no subscription {id} to a library"))
 }
 
 impl kernel::Manager for Manager {
@@ -419,17 +388,15 @@ impl kernel::Manager for Manager {
         out.push(Effect::Respond { ticket, result });
     }
 
-    /// The daemon asks partners, and knows when.
     fn next_wake(&self) -> Option<Wake> {
-        None
+        self.subscriptions.next_wake()
     }
 
-    fn wake(&mut self, _now: Time, _out: &mut Vec<Effect>) {}
+    fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
+        self.subscriptions.ask_due(&mut Context::new(now, out));
+    }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
-        for (id, subscription) in &mut self.subscriptions {
-            subscription.rebase(set);
-            out.push(Effect::Keep(record::subscription(*id, Some(subscription))));
-        }
+        self.subscriptions.follow_clock(&mut Context::new(set.after, out), set);
     }
 }

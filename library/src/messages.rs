@@ -9,7 +9,7 @@ use rear_proto::{
     membership::Credentials,
 };
 
-use crate::subscriptions::SubscriptionId;
+use crate::subscription::{Subscription, SubscriptionId};
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
@@ -120,12 +120,12 @@ pub enum Command {
         /// The latest revisions of each item, with their blobs. The first blob is the manifest.
         items: BTreeMap<ItemName, BTreeMap<RevisionName, Vec<Blob>>>,
     },
-    /// The partner has not answered.
-    Fail {
+    /// The daemon has carried out an [`Effect::AskPartner`].
+    Finish {
         /// The subscription.
         subscription: SubscriptionId,
-        /// The reason.
-        reason: String,
+        /// Why the partner has not answered, or a file was not copied.
+        failure: Option<String>,
     },
 }
 
@@ -139,6 +139,8 @@ pub enum Effect {
         /// The response.
         result: Result<Option<SubscriptionId>, Refusal>,
     },
+    /// Asks the partner of a subscription for its changes, and copies their files. [`Command::Finish`] must follow.
+    AskPartner(SubscriptionId, Box<Subscription>),
     /// Stores or deletes a row.
     Keep(Row),
     /// Notifies watchers that the revision with this manifest is new, or has another state.

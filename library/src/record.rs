@@ -9,7 +9,7 @@ use rear_proto::{
 
 use crate::{
     catalogue::{Revision, Share},
-    subscriptions::{Subscription, SubscriptionId},
+    subscription::{Subscription, SubscriptionId},
 };
 
 /// The first bytes of keys.

@@ -38,7 +38,7 @@ impl Library {
         let credentials =
             Credentials { list: Signed::new(list, &signer), certificate: Signed::new(certificate, &signer) };
         let mut manager = Manager::new(signer, key);
-        manager.start(1);
+        manager.start(NOW, 1);
         Self { manager, credentials, rows: Vec::new() }
     }
 
@@ -55,10 +55,22 @@ impl Library {
             match effect {
                 Effect::Keep(row) => self.rows.push(row),
                 Effect::Respond { result, .. } => response = Some(result),
-                Effect::Changed { .. } => {}
+                Effect::Changed { .. } | Effect::AskPartner(..) => {}
             }
         }
         response.unwrap()
+    }
+
+    /// Returns the subscriptions whose partners the manager asks at a time.
+    fn asked(&mut self, at: Time) -> Vec<SubscriptionId> {
+        let mut out = Vec::new();
+        self.manager.wake(at, &mut out);
+        out.iter().filter_map(|effect| if let Effect::AskPartner(id, _) = effect { Some(*id) } else { None }).collect()
+    }
+
+    fn subscribe(&mut self) -> SubscriptionId {
+        let (partner, pattern, every) = (DomainKey([9; 32]), "*".to_owned(), Span::secs(3600));
+        self.run(Command::Subscribe { partner, pattern, every, copies_files: true, keep: 2 }).unwrap().unwrap()
     }
 
     /// Stores and releases a revision of `heart`.
@@ -186,7 +198,7 @@ fn subscriber_gets_copies_with_their_origin() {
     assert_eq!(copies(&beta).len(), 2, "only so many copies are kept");
     let due = |beta: &Library| beta.manager.subscriptions().next().unwrap().1.due();
     assert_eq!(due(&beta), NOW + Span::secs(3600));
-    beta.run(Command::Fail { subscription, reason: "no answer".to_owned() }).unwrap();
+    beta.run(Command::Finish { subscription, failure: Some("no answer".to_owned()) }).unwrap();
     assert_eq!(due(&beta), NOW + Span::secs(60), "a failure is repeated sooner");
     let share = Command::Share { item: "alpha/heart".parse().unwrap(), partner: gamma.key(), may_pass_on: false };
     assert_eq!(beta.run(share).unwrap_err().code(), Code::NotShared, "alpha doesn't let beta pass it on");
@@ -293,4 +305,42 @@ fn revisions_that_are_attached_to_themselves_or_each_other_can_be_removed() {
         }
     }
     assert!(library.manager.item(&item()).is_none_or(|it| it.revisions.is_empty()));
+}
+
+#[test]
+fn a_subscription_asks_at_once_and_then_at_its_interval_or_sooner_after_a_failure() {
+    let mut library = Library::new(1);
+    let subscription = library.subscribe();
+    assert_eq!(library.asked(NOW), [subscription]);
+    assert_eq!(library.manager.next_wake(), None, "one request at a time");
+    library.run(Command::Finish { subscription, failure: Some("no answer".to_owned()) }).unwrap();
+    assert_eq!(library.asked(NOW + Span::secs(59)), []);
+    assert_eq!(library.asked(NOW + Span::secs(60)), [subscription]);
+    library.run(Command::Find { subscription, name: "alpha".to_owned(), items: Default::default() }).unwrap();
+    library.run(Command::Finish { subscription, failure: None }).unwrap();
+    assert_eq!(library.manager.next_wake().unwrap().0, NOW + Span::secs(3600));
+}
+
+#[test]
+fn an_order_to_ask_during_a_request_causes_another_one() {
+    let mut library = Library::new(1);
+    let subscription = library.subscribe();
+    assert_eq!(library.asked(NOW), [subscription]);
+    library.run(Command::Ask(subscription)).unwrap();
+    assert_eq!(library.asked(NOW), []);
+    library.run(Command::Find { subscription, name: "alpha".to_owned(), items: Default::default() }).unwrap();
+    library.run(Command::Finish { subscription, failure: None }).unwrap();
+    assert_eq!(library.asked(NOW), [subscription]);
+}
+
+#[test]
+fn a_new_subscription_gets_no_answer_for_an_ended_one() {
+    let mut library = Library::new(1);
+    let ended = library.subscribe();
+    assert_eq!(library.asked(NOW), [ended]);
+    library.run(Command::Unsubscribe(ended)).unwrap();
+    let new = library.subscribe();
+    assert_eq!(library.asked(NOW), [new]);
+    let late = Command::Finish { subscription: ended, failure: Some("no answer".to_owned()) };
+    assert_eq!(library.run(late).unwrap_err().code(), Code::NotFound);
 }

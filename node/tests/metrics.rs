@@ -1,6 +1,10 @@
 //! The metrics of a real daemon, and the files that use them.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+};
 
 use serde_json::Value;
 use tokio::{
@@ -49,8 +53,28 @@ fn names(file: &Path) -> BTreeSet<String> {
     words.filter(|word| word.starts_with("tombolo_") || word.starts_with("process_")).map(str::to_owned).collect()
 }
 
+/// Returns the page with all metrics that nodes have served: their types, labels and help texts.
+fn reference(metrics: &str) -> String {
+    let described = |prefix: &str| -> BTreeMap<&str, &str> {
+        metrics.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once(' ')).collect()
+    };
+    let (kinds, helps) = (described("# TYPE "), described("# HELP "));
+    let mut page = "# All metrics\n\n`just reference` writes this page from the program. [monitoring.md](monitoring.md) says how to \
+                    read them.\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n"
+        .to_owned();
+    for (family, kind) in kinds {
+        let name = if kind == "counter" { format!("{family}_total") } else { family.to_owned() };
+        let sample = if kind == "histogram" { format!("{name}_sum{{") } else { format!("{name}{{") };
+        let pairs = metrics.lines().find_map(|line| line.strip_prefix(&sample)?.split_once('}')).unwrap_or_default().0;
+        let labels: Vec<_> =
+            pairs.split(',').filter_map(|pair| Some(format!("`{}`", pair.split_once('=')?.0))).collect();
+        page += &format!("| `{name}` | {kind} | {} | {} |\n", labels.join(", "), helps[family]);
+    }
+    page
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn alerts_and_the_dashboard_use_metrics_that_exist() {
+async fn alerts_the_dashboard_and_the_reference_use_metrics_that_exist() {
     let domains = TwoDomains::new(&offer("4", "4Gi", 8), FAST).await;
     let id = submit(&domains.c, &pages(&domains.sandbox, "page", 1)).await;
     running(&domains.c, &id).await;
@@ -61,13 +85,15 @@ async fn alerts_and_the_dashboard_use_metrics_that_exist() {
     }
     let known: BTreeSet<_> = metrics.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let described = names(&root.join("docs/monitoring.md"));
-    let is_described = |name: &str| {
-        let name = ["_bucket", "_count", "_sum"].iter().find_map(|part| name.strip_suffix(part)).unwrap_or(name);
-        described.contains(name)
-    };
-    let missing: Vec<_> = known.iter().filter(|name| !name.starts_with('#') && !is_described(name)).collect();
-    assert!(missing.is_empty(), "docs/monitoring.md lacks {missing:?}");
+    let (page, wanted) = (root.join("docs/metrics.md"), reference(&metrics));
+    if std::env::var_os("TOMBOLO_WRITE_DOCS").is_some() {
+        fs::write(&page, &wanted).unwrap();
+    }
+    assert_eq!(
+        fs::read_to_string(page).unwrap(),
+        wanted,
+        "docs/metrics.md differs from the program: run `just reference`"
+    );
     let deploy = root.join("deploy");
     for file in ["prometheus/alerts.yaml", "grafana/tombolo.json"] {
         let used = names(&deploy.join(file));

@@ -31,6 +31,8 @@ impl TimerKey for Timer {
             TimerKind::Replica(_) => "next search for a place",
             TimerKind::Stable(_) => "check whether a replica is stable",
             TimerKind::EndOfData => "end of the kept data",
+            TimerKind::Schedules => "next run of a schedule",
+            TimerKind::Accounts => "next request for an account",
         }
     }
 }
@@ -46,6 +48,10 @@ pub(crate) enum TimerKind {
     Stable(usize),
     /// A provider removes data of the deleted intent.
     EndOfData,
+    /// A run of one of its schedules may have to start, or to be deleted.
+    Schedules,
+    /// Time to ask a seller for an account again.
+    Accounts,
 }
 
 /// Requests that may still receive messages.

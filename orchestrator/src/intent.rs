@@ -7,9 +7,10 @@
 //! Rows and messages don't name their fields, so they have separate types. `intent/forms.rs` converts between the
 //! three, and `intent/check.rs` validates intents.
 
+mod calendar;
 mod check;
 mod forms;
-mod schedules;
+mod schedule;
 mod services;
 mod uses;
 
@@ -24,8 +25,9 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use calendar::Calendar;
 pub use check::InvalidIntent;
-pub use schedules::{Calendar, KEPT_RUNS, Overlap, Run, Schedule};
+pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
 pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
 pub use uses::UsedService;
 

@@ -9,6 +9,7 @@ mod persistence;
 mod placing;
 mod replica;
 mod responses;
+mod scheduled;
 mod services;
 mod silence;
 mod update;
@@ -74,6 +75,10 @@ pub(crate) struct IntentState {
     search: Search,
     /// For each schedule, the time of its latest run, or that from which on it applies.
     scheduled: BTreeMap<String, Time>,
+    /// Why a run that is due can't start.
+    schedule_trouble: Option<String>,
+    /// For each missing account, when to ask its seller again.
+    account_requests: BTreeMap<RequestId, Time>,
     /// The places of the services whose accounts the workloads have, in the order of the used services.
     known_accounts: Vec<Placement>,
     /// Whether the owner has deleted the data, too.
@@ -167,6 +172,8 @@ impl IntentState {
             unsaved_exits: Vec::new(),
             search: Search::default(),
             scheduled,
+            schedule_trouble: None,
+            account_requests: BTreeMap::new(),
             known_accounts: Vec::new(),
             deletes_data: false,
             is_dirty: true,
@@ -199,6 +206,8 @@ impl IntentState {
         self.is_dirty |= self.replicas.iter().any(|replica| replica.data.is_some_and(|data| data.until.is_some()));
         self.replicas.rebase(set);
         self.search.rebase(set);
+        self.account_requests.rebase(set);
+        self.rebase_schedules(set);
     }
 
     /// Resumes after a restart: replicas that had a place claim it, open requests start again, and releases continue.
@@ -312,7 +321,9 @@ impl IntentState {
                 self.save_exits(context);
             }
         }
+        self.request_accounts(context);
         if std::mem::take(&mut self.changed) {
+            self.check_schedules_now(context);
             context.emit(Effect::Changed { intent: self.id });
         }
     }
@@ -339,19 +350,6 @@ impl IntentState {
     }
 
     // -- views ------------------------------------------------------------------------------------------
-
-    /// Returns the time after which a schedule has to run.
-    pub(crate) fn scheduled(&self, name: &str) -> Option<Time> {
-        self.scheduled.get(name).copied()
-    }
-
-    /// Notes a run of a schedule, so that no other one takes its place.
-    pub(crate) fn note_run(&mut self, name: &str, at: Time) {
-        if let Some(latest) = self.scheduled.get_mut(name).filter(|latest| **latest < at) {
-            *latest = at;
-            self.is_dirty = true;
-        }
-    }
 
     pub(crate) const fn arrived(&self) -> Time {
         self.arrived
@@ -417,7 +415,7 @@ impl IntentState {
     pub(crate) fn reason(&self) -> Option<&str> {
         let is_live = self.target == TargetState::Live;
         let is_stopped = is_live && self.replicas.iter().all(Replica::is_service) && self.intent.schedules.is_empty();
-        let restart_reason = self.restart_reason.as_deref().filter(|_| is_live);
+        let restart_reason = self.restart_reason.as_deref().or(self.schedule_trouble.as_deref()).filter(|_| is_live);
         restart_reason.or(self.reason.as_ref().map(|why| &*why.text)).or(is_stopped.then_some(NO_REPLICAS))
     }
 

@@ -88,7 +88,7 @@ impl Manager {
     }
 
     /// Runs `act` on one intent, then writes and reports its changes.
-    fn with(
+    pub(crate) fn with(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
@@ -141,14 +141,15 @@ impl Manager {
     fn retry_sooner(&mut self, cx: &mut kernel::Context<'_, Effect>, but: Option<IntentId>) {
         // First come, first served.
         let arrived = |id: IntentId| Some((self.intents.get(&id)?.arrived(), id));
-        let timers = self.timers.iter().map(|(_, timer)| timer.intent);
+        let timers = self.timers.iter().filter(|(_, timer)| timer.due != TimerKind::Schedules);
+        let timers = timers.map(|(_, timer)| timer.intent);
         let waiting: BTreeSet<_> = timers.filter(|id| Some(*id) != but).filter_map(arrived).collect();
         for (_, id) in waiting {
             self.with(cx, id, IntentState::retry_sooner);
         }
     }
 
-    fn submit(
+    pub(crate) fn submit(
         &mut self,
         cx: &mut kernel::Context<'_, Effect>,
         id: IntentId,
@@ -194,9 +195,9 @@ impl Manager {
             contract,
         );
         self.intents.insert(id, state);
-        if let Some((_, capacity)) = capacity {
-            self.with(cx, id, |state, context| state.follow_capacity(context, &capacity));
-        }
+        self.with(cx, id, |state, context| {
+            capacity.iter().for_each(|(_, capacity)| state.follow_capacity(context, capacity));
+        });
         Ok(())
     }
 
@@ -358,7 +359,6 @@ impl kernel::Manager for Manager {
             Input::Submit { ticket, id, intent, contract } => {
                 let result = self.submit(cx, id, intent, contract);
                 respond(cx, ticket, id, result);
-                self.with(cx, id, |_, _| {});
             }
             Input::Update { ticket, id, intent } => {
                 let result = self.update(cx, id, intent);
@@ -383,6 +383,9 @@ impl kernel::Manager for Manager {
             Input::AccountOpened { request, ports } => {
                 self.with_replica(cx, request, |state, context, index| state.account_opened(context, index, ports));
             }
+            Input::AccountFailed { request } => {
+                self.with_replica(cx, request, |state, context, _| state.account_failed(context.now, request));
+            }
             Input::Recorded { trace: Trace::Own(number), step } => {
                 let request = RequestId(number);
                 let Some(owner) = self.requests.owner(request) else { return };
@@ -403,6 +406,7 @@ impl kernel::Manager for Manager {
             let waits = self.timers.has(&Timer { intent: id, due: TimerKind::EndOfWait });
             self.with(cx, id, |state, context| {
                 state.follow_clock(set);
+                state.check_schedules_now(context);
                 if waits {
                     state.set_wait_timer(context);
                 }
@@ -417,12 +421,16 @@ impl kernel::Manager for Manager {
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
         let cx = &mut kernel::Context::new(now, out);
         while let Some(Timer { intent, due }) = self.timers.due(now) {
-            self.with(cx, intent, |state, context| match due {
-                TimerKind::EndOfWait => state.wait_expired(context),
-                TimerKind::Replica(replica) => state.retry(context, replica),
-                TimerKind::Stable(replica) => state.clear_restart_reason(context, replica),
-                TimerKind::EndOfData => state.data_expired(context),
-            });
+            match due {
+                TimerKind::EndOfWait => self.with(cx, intent, IntentState::wait_expired),
+                TimerKind::Replica(replica) => self.with(cx, intent, |state, context| state.retry(context, replica)),
+                TimerKind::Stable(replica) => {
+                    self.with(cx, intent, |state, context| state.clear_restart_reason(context, replica));
+                }
+                TimerKind::EndOfData => self.with(cx, intent, IntentState::data_expired),
+                TimerKind::Schedules => self.follow_schedules(cx, intent),
+                TimerKind::Accounts => self.with(cx, intent, IntentState::request_accounts),
+            }
         }
     }
 }

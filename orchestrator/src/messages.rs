@@ -1,9 +1,9 @@
 //! Inputs and effects of the orchestrator.
 
-use kernel::{ContractId, IntentId, RequestId, Ticket};
+use kernel::{ContractId, IntentId, RequestId, Span, Ticket};
 use rear_proto::{
     Refusal, Row, Step, Trace,
-    local::{ToOrchestrator, ToRear, ToVfabric},
+    local::{Placement, ToOrchestrator, ToRear, ToVfabric},
     story::Action,
 };
 
@@ -76,6 +76,11 @@ pub enum Input {
         /// The ports of the service.
         ports: Vec<u16>,
     },
+    /// The seller of a used service has not sent the account.
+    AccountFailed {
+        /// Request of the service.
+        request: RequestId,
+    },
     /// A manager recorded a step of one of this node's stories.
     Recorded {
         /// Story of the step.
@@ -92,6 +97,8 @@ pub enum Effect {
     Rear(ToRear),
     /// Sends a message to the Virtual Fabric.
     Vfabric(ToVfabric),
+    /// Gets the account at a used service from its seller.
+    FetchAccount(AccountRequest),
     /// Responds to the user.
     Respond {
         /// Identifies the caller that waits.
@@ -108,4 +115,17 @@ pub enum Effect {
     Keep(Row),
     /// Records a step that the orchestrator has just done.
     StepDone(Trace, Action),
+}
+
+/// A request for the account at a used service.
+#[derive(Debug, Clone)]
+pub struct AccountRequest {
+    /// Request of the service.
+    pub request: RequestId,
+    /// The place of the service.
+    pub on: Placement,
+    /// The name of the service in the intent.
+    pub workload: String,
+    /// Timeout for the account.
+    pub deadline: Span,
 }

@@ -1,12 +1,22 @@
-//! Views of the schedules of intents, with their runs.
+//! Starts the runs of schedules: submits an intent for each of their times, and deletes old ones.
+//!
+//! The row of an intent has the time of each schedule's latest run, so a restart of the node repeats none.
 
-use kernel::{IntentId, Time};
+use kernel::{
+    IntentId, Key, Span, Time,
+    planted::{self, Bug},
+};
 
 use crate::{
-    intent::{Intent, Run, Schedule},
+    context::{Timer, TimerKind},
+    intent::{Calendar, Intent, Overlap, Run, Schedule},
     manager::{Manager, is_live},
+    messages::Effect,
     view::Phase,
 };
+
+/// Pause after a run could not be submitted.
+const RETRY_PAUSE: Span = Span::secs(10);
 
 /// A schedule of a live intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,20 +42,57 @@ pub struct PastRun {
     pub phase: Phase,
 }
 
+/// The actions for a schedule.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Plan {
+    /// Runs to delete.
+    delete: Vec<IntentId>,
+    /// The time of the run to start.
+    start: Option<Time>,
+    /// When to look again.
+    next: Option<Time>,
+}
+
 impl Manager {
-    /// Returns the schedules of all live intents.
-    pub fn schedules(&self) -> Vec<ScheduleView> {
-        // This is asked after each change of an intent, so the cheap test comes first.
-        let live = self.known().filter(|(_, state)| !state.intent().schedules.is_empty() && is_live(state));
-        let views = live.flat_map(|(id, state)| {
-            state.intent().schedules.iter().map(move |schedule| ScheduleView {
-                intent: id,
-                schedule: schedule.clone(),
-                since: state.scheduled(&schedule.name).unwrap_or_default(),
-                runs: self.runs_of(id, &schedule.name),
-            })
+    /// Returns the schedules of an intent, if it is live.
+    pub fn schedules(&self, id: IntentId) -> Vec<ScheduleView> {
+        let Some(state) = self.known_intent(&id).filter(|state| is_live(state)) else { return Vec::new() };
+        let view = |schedule: &Schedule| ScheduleView {
+            intent: id,
+            schedule: schedule.clone(),
+            since: state.scheduled(&schedule.name).unwrap_or_default(),
+            runs: self.runs_of(id, &schedule.name),
+        };
+        state.intent().schedules.iter().map(view).collect()
+    }
+
+    /// Starts and deletes the runs that are due, and sets the timer for the next ones.
+    pub(crate) fn follow_schedules(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
+        let (mut next, mut trouble) = (Vec::new(), None);
+        for view in self.schedules(id) {
+            let plan = plan(&view, cx.now);
+            for run in plan.delete {
+                self.with(cx, run, |state, context| state.delete(context, false));
+            }
+            if let Some(at) = plan.start
+                && let Err(refusal) = self.start_run(cx, Run { of: id, schedule: view.schedule.name.clone(), at })
+            {
+                trouble = Some(format!("schedule '{}' cannot start a run: {}", view.schedule.name, refusal.text()));
+                next.push(cx.now + RETRY_PAUSE);
+            }
+            next.extend(plan.next);
+        }
+        self.with(cx, id, |state, context| {
+            state.note_schedule_trouble(trouble);
+            if let Some(next) = next.into_iter().min() {
+                context.timers.set_earlier(Timer { intent: id, due: TimerKind::Schedules }, next);
+            }
         });
-        views.collect()
+    }
+
+    fn start_run(&mut self, cx: &mut kernel::Context<'_, Effect>, run: Run) -> Result<(), rear_proto::Refusal> {
+        let Key(id) = Key::derive("run", &[run.of.as_bytes(), run.schedule.as_bytes(), &run.at.0.to_le_bytes()]);
+        self.run(run).map_or(Ok(()), |intent| self.submit(cx, IntentId(id), intent, None))
     }
 
     /// Returns the intent for a run; `None` if its schedule is gone.
@@ -61,5 +108,117 @@ impl Manager {
             Some(PastRun { id, at: run.at, phase: state.phase() })
         });
         runs.collect()
+    }
+}
+
+/// Decides the actions for a schedule.
+fn plan(view: &ScheduleView, now: Time) -> Plan {
+    let ScheduleView { schedule, since, runs, .. } = view;
+    let mut plan = Plan { delete: old_runs(schedule, runs), ..Plan::default() };
+    let Ok(calendar) = Calendar::new(&schedule.times, schedule.time_zone.as_deref()) else { return plan };
+    if schedule.suspended {
+        return plan;
+    }
+    let is_in_time = |at: &Time| schedule.start_within.is_none_or(|limit| now.since(*at) <= limit);
+    // After a correction of the clock, a time may come again.
+    let is_new = |at: &Time| runs.iter().all(|run| run.at != *at);
+    plan.start = calendar.latest(*since, now).filter(is_in_time).filter(is_new);
+    let going: Vec<_> = runs.iter().filter(|run| !run.phase.has_ended()).map(|run| run.id).collect();
+    if plan.start.is_some() && !going.is_empty() {
+        match schedule.overlap {
+            Overlap::Allow => {}
+            Overlap::Forbid if planted::is(Bug::OverlapRuns) => {}
+            // Its end is a change, after which this is decided again.
+            Overlap::Forbid => plan.start = None,
+            Overlap::Replace => plan.delete.extend(going),
+        }
+    }
+    plan.next = calendar.next(now);
+    plan
+}
+
+/// Returns the ended runs over the limits. The latest run stays, so that its user can read its log.
+fn old_runs(schedule: &Schedule, runs: &[PastRun]) -> Vec<IntentId> {
+    let latest = runs.iter().map(|run| run.at).max();
+    let mut old = Vec::new();
+    for (phase, most) in [(Phase::Succeeded, schedule.keep_succeeded), (Phase::Failed, schedule.keep_failed)] {
+        let mut ended: Vec<_> = runs.iter().filter(|run| run.phase == phase).collect();
+        ended.sort_by_key(|run| std::cmp::Reverse(run.at));
+        old.extend(ended.into_iter().skip(most.into()).filter(|run| Some(run.at) != latest).map(|run| run.id));
+    }
+    old
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::intent::KEPT_RUNS;
+
+    const HOUR: u64 = 3_600_000;
+
+    fn view(overlap: Overlap, runs: &[(u8, u64, Phase)]) -> ScheduleView {
+        let schedule = Schedule {
+            name: "backup".to_owned(),
+            times: "@hourly".to_owned(),
+            time_zone: None,
+            workloads: Vec::new(),
+            overlap,
+            start_within: None,
+            keep_succeeded: KEPT_RUNS.0,
+            keep_failed: KEPT_RUNS.1,
+            suspended: false,
+        };
+        let runs = runs.iter().map(|(id, hour, phase)| PastRun {
+            id: IntentId([*id; 16]),
+            at: Time(hour * HOUR),
+            phase: *phase,
+        });
+        let runs: Vec<_> = runs.collect();
+        let since = runs.iter().map(|run| run.at).max().unwrap_or(Time(HOUR));
+        ScheduleView { intent: IntentId([0; 16]), schedule, since, runs }
+    }
+
+    fn planned(view: &ScheduleView, now: u64) -> (Option<u64>, Vec<u8>) {
+        let plan = plan(view, Time(now));
+        assert_eq!(plan.next, Some(Time((now / HOUR + 1) * HOUR)));
+        (plan.start.map(|at| at.0 / HOUR), plan.delete.iter().map(|id| id.0[0]).collect())
+    }
+
+    #[test]
+    fn each_time_runs_once_and_after_a_pause_only_the_latest() {
+        assert_eq!(planned(&view(Overlap::Allow, &[]), HOUR + 1), (None, vec![]));
+        assert_eq!(planned(&view(Overlap::Allow, &[]), 2 * HOUR), (Some(2), vec![]));
+        assert_eq!(planned(&view(Overlap::Allow, &[(1, 2, Phase::Running)]), 2 * HOUR + 1), (None, vec![]));
+        assert_eq!(planned(&view(Overlap::Allow, &[(1, 2, Phase::Succeeded)]), 9 * HOUR + 1), (Some(9), vec![]));
+        let mut late = view(Overlap::Allow, &[]);
+        late.schedule.start_within = Some(kernel::Span::secs(60));
+        assert_eq!(planned(&late, 2 * HOUR + 61_000), (None, vec![]));
+        late.schedule.suspended = true;
+        assert_eq!(plan(&late, Time(2 * HOUR)), Plan::default());
+    }
+
+    #[test]
+    fn overlapping_runs_wait_replace_or_run_beside_each_other() {
+        let going = |overlap| planned(&view(overlap, &[(1, 2, Phase::Running)]), 3 * HOUR);
+        assert_eq!(going(Overlap::Allow), (Some(3), vec![]));
+        assert_eq!(going(Overlap::Forbid), (None, vec![]));
+        assert_eq!(going(Overlap::Replace), (Some(3), vec![1]));
+    }
+
+    #[test]
+    fn only_the_latest_ended_runs_are_kept() {
+        use Phase::{Failed, Succeeded};
+        let runs = [
+            (1, 2, Succeeded),
+            (2, 3, Succeeded),
+            (3, 4, Failed),
+            (4, 5, Succeeded),
+            (5, 6, Failed),
+            (6, 7, Succeeded),
+        ];
+        assert_eq!(planned(&view(Overlap::Allow, &runs), 7 * HOUR + 1), (None, vec![1, 3]));
+        let mut none = view(Overlap::Allow, &runs);
+        (none.schedule.keep_succeeded, none.schedule.keep_failed) = (0, 0);
+        assert_eq!(planned(&none, 7 * HOUR + 1), (None, vec![4, 2, 1, 5, 3]));
     }
 }

@@ -5,6 +5,8 @@
 
 mod attempt;
 mod check;
+#[cfg(test)]
+mod reference;
 mod table;
 
 use std::collections::BTreeMap;

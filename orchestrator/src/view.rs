@@ -34,6 +34,11 @@ pub enum Phase {
 }
 
 impl Phase {
+    /// Returns whether an intent in this phase neither runs nor will run.
+    pub const fn has_ended(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Failed | Self::Deleted)
+    }
+
     /// Returns the phase's name in JSON.
     pub const fn name(self) -> &'static str {
         match self {

@@ -251,7 +251,7 @@ impl Manager {
                 self.look_up(cx, request, &selector, data, origin, trace);
             }
             ToRear::Acquire { request, selector, mode, term, away, data, ceiling, origin, trace } => {
-                self.acquire(cx, request, selector, mode, term, away, data, ceiling, origin, trace);
+                self.acquire(cx, request, acquire::Need { selector, mode, term, away, data, ceiling }, origin, trace);
             }
             ToRear::Use { request, contract, trace } => self.use_contract(cx, request, contract, trace),
             ToRear::Adopt { request, on: Placement::Local(allocation), origin } => {

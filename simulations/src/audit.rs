@@ -14,6 +14,7 @@
 //! | 7 all members of a federation derive the same membership | `votes.rs` | at the end |
 //! | 7 all members learn of removed nodes, and have ended all contracts with them | `removals.rs` | on the news, and each second |
 //! | no data is lost without a command; nothing runs twice that must not | `custody.rs` | on each order to a runtime |
+//! | schedules run; subscribers and partners with HTTP get all news | `recurring.rs` | each second, at the end |
 //! | 3 nothing is reserved; 4 both parties have a contract, or neither | `quiet.rs` | at the end |
 //! | an agent's state matches its disk | `memory.rs` | at the end |
 //!
@@ -31,6 +32,7 @@ mod parties;
 mod promises;
 mod quiet;
 mod recent;
+mod recurring;
 mod removals;
 mod votes;
 
@@ -87,6 +89,7 @@ pub struct Auditor {
     removals: Removals,
     operators: Operators,
     votes: Votes,
+    schedules: recurring::Schedules,
     digests: Digests,
     next_sweep: Time,
     turns: TurnTimer,
@@ -135,6 +138,7 @@ impl Auditor {
             removals: Removals::default(),
             operators: Operators::default(),
             votes: Votes::default(),
+            schedules: recurring::Schedules::default(),
             digests: Digests::new(scenario),
             next_sweep: Time::default(),
             turns: TurnTimer::default(),
@@ -192,6 +196,7 @@ impl Auditor {
                 self.removals.check_quiet(world)?;
                 self.operators.check_quiet(world)?;
                 votes::check_quiet(world)?;
+                recurring::check_quiet(world)?;
                 Custody::check_quiet(world)?;
                 return quiet::check(world, &self.parties, &self.model);
             }
@@ -211,6 +216,7 @@ impl Auditor {
             self.model.sweep(world)?;
             self.liveness.sweep(world)?;
             self.removals.sweep(world)?;
+            self.schedules.sweep(world)?;
         }
         Ok(())
     }
@@ -220,6 +226,7 @@ impl Auditor {
         self.promises.check_decisions(world, node, batch)?;
         self.liveness.check_batch(world, node, batch)?;
         self.removals.check_batch(world, node, batch)?;
+        self.schedules.record_batch(world, node, batch);
         let touched = |tables: &[Table]| batch.rows.iter().any(|row| tables.contains(&row.table));
         let Some(managers) = world.managers(node) else { return Ok(()) };
         if touched(&[Table::Allocations, Table::Flavours, Table::Interconnect])

@@ -251,6 +251,20 @@ pub enum FaultAct {
         /// The voting period.
         lasts: Span,
     },
+    /// Publishes a revision in a domain's library, and shares it with the partners, which subscribe to it.
+    Publish {
+        /// The node: the first supernode of a domain.
+        node: NodeNo,
+        /// The random number that names the revision.
+        drawn: u64,
+    },
+    /// Makes a domain's partner that uses HTTP unreachable for a while; the first such act adds the partner.
+    HttpOutage {
+        /// The node: the first supernode of a domain.
+        node: NodeNo,
+        /// Duration.
+        lasts: Span,
+    },
 }
 
 /// The parts of a scenario that a run leaves out, because a search found that they don't matter.

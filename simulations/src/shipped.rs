@@ -12,6 +12,7 @@ const TEXTS: &[(&str, &str)] = &[
     ("border-partition", include_str!("../scenarios/border-partition.toml")),
     ("flapping-node", include_str!("../scenarios/flapping-node.toml")),
     ("sleepers", include_str!("../scenarios/sleepers.toml")),
+    ("routines", include_str!("../scenarios/routines.toml")),
     ("bad-lines", include_str!("../scenarios/bad-lines.toml")),
     ("churn", include_str!("../scenarios/churn.toml")),
     ("expelled", include_str!("../scenarios/expelled.toml")),

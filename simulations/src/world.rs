@@ -15,7 +15,9 @@ mod cuts;
 mod delivery;
 mod fault_injection;
 mod genesis;
+mod http_partners;
 mod inspect;
+mod libraries;
 mod links;
 mod local_io;
 mod message;
@@ -86,6 +88,8 @@ pub struct World {
     has_liars: bool,
     /// Partner tokens for the plan's pairs of partners, by the pair's index.
     tokens: BTreeMap<usize, Box<PartnerToken>>,
+    /// The partners that use HTTP, by the supernode that has them.
+    http_partners: BTreeMap<NodeNo, http_partners::HttpPeer>,
     /// The catalogues that supernodes use.
     catalogues: Vec<CatalogueAddress>,
     /// Recent responses, which lying nodes repeat; empty if no node lies.
@@ -113,6 +117,7 @@ enum ScheduledEvent {
     Wake { node: NodeNo },
     Message(Box<Message>),
     Local { node: NodeNo, run: u32, event: Box<Event> },
+    Call { node: NodeNo, run: u32, call: Call },
     Synced { node: NodeNo, run: u32 },
     Deadline { waiter: Waiter, inside: bool },
     Refused { waiter: Waiter, inside: bool },
@@ -132,6 +137,13 @@ enum ScheduledEvent {
     End { act: u32 },
     Reconnect { one: NodeNo, other: NodeNo },
     Heal,
+}
+
+/// A call to a partner, beside the messages between agents.
+#[derive(Debug)]
+enum Call {
+    Library(library::SubscriptionId, Box<library::Subscription>),
+    Gateway(Box<federation::interconnect::Notification>),
 }
 
 impl World {
@@ -184,6 +196,7 @@ impl World {
             encodes_messages: as_bytes,
             has_liars,
             tokens: BTreeMap::new(),
+            http_partners: BTreeMap::new(),
             catalogues,
             recent_responses: VecDeque::new(),
             observers: Vec::new(),
@@ -264,6 +277,11 @@ impl World {
                     self.handle_event(node, *event);
                 }
             }
+            ScheduledEvent::Call { node, run, call } => match call {
+                _ if self.node(node).starts != run => {}
+                Call::Library(id, subscription) => self.ask_library(node, id, &subscription),
+                Call::Gateway(news) => self.notify_http_partner(node, *news),
+            },
             ScheduledEvent::Synced { node, run } => self.synced(node, run),
             ScheduledEvent::Deadline { waiter, inside } => self.fail_request(waiter, inside, Code::Timeout),
             ScheduledEvent::Refused { waiter, inside } => self.fail_unsent(waiter, inside),

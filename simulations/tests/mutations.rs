@@ -66,6 +66,10 @@ const HUNTS: &[BugSearch] = &[
     hunt(Bug::RunAgain, "sleepers", 4),
     hunt(Bug::EndlessAway, "sleepers", 4),
     hunt(Bug::OutlastAway, "sleepers", 4),
+    hunt(Bug::OverlapRuns, "routines", 4),
+    hunt(Bug::FetchOnce, "routines", 4),
+    hunt(Bug::StopFollowing, "routines", 4),
+    hunt(Bug::NotifyOnce, "routines", 4),
 ];
 
 const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> BugSearch {

@@ -64,6 +64,7 @@ scenarios! {
     all_holds_when_a_border_is_cut: "border-partition", 200 nodes, 60 min, 3 seeds;
     all_holds_when_a_node_flaps: "flapping-node", 200 nodes, 60 min, 3 seeds;
     all_holds_when_machines_sleep: "sleepers", 200 nodes, 60 min, 3 seeds;
+    all_holds_for_recurring_work: "routines", 200 nodes, 60 min, 3 seeds;
     all_holds_on_bad_lines: "bad-lines", 200 nodes, 60 min, 3 seeds;
     all_holds_when_nodes_come_and_go: "churn", 200 nodes, 60 min, 3 seeds;
     all_holds_when_members_are_removed: "expelled", 200 nodes, 60 min, 3 seeds;

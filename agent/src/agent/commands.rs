@@ -99,6 +99,9 @@ impl Agent {
                 let credentials = self.managers.federation.credentials().map(Box::new);
                 ManagerInput::Library(Box::new(library::Input::Command { ticket, command, credentials }))
             }
+            Command::Gateway { partner, report } => {
+                ManagerInput::Federation(federation::Input::Gateway { ticket, partner, report })
+            }
             Command::Govern(act) => {
                 ManagerInput::Federation(federation::Input::FederationAction { ticket, act: Box::new(act) })
             }

@@ -32,11 +32,7 @@ mod ui;
 mod watched;
 mod zones;
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use axum::{Router, middleware};
 use daemon_channels::{bundles::Bundles, net::Net};
@@ -76,65 +72,68 @@ pub struct Surroundings {
     pub program: PathBuf,
 }
 
-struct Inner {
-    agent: AgentHandle,
-    cache: Arc<Cache>,
-    bundles: Arc<Bundles>,
-    id: NodeId,
-    domain: DomainKey,
-    starts: u32,
-    tokens: Tokens,
-    max_module: usize,
-    stop: CancellationToken,
-    seen: events::ChangeLog,
-    reader: reader::Reader,
-    gateway: Option<Gateway>,
-    library: Option<Library>,
-    surroundings: OnceLock<Surroundings>,
-    /// Held while an application finds its name.
-    applying: tokio::sync::Mutex<()>,
+/// The parts of a node that the handlers use.
+pub struct Parts {
+    pub agent: AgentHandle,
+    pub cache: Arc<Cache>,
+    pub bundles: Arc<Bundles>,
+    pub id: NodeId,
+    pub domain: DomainKey,
+    /// The number of the node's run.
+    pub starts: u32,
+    /// Callers must send one of these.
+    pub tokens: Tokens,
+    /// The maximum size of a component in bytes.
+    pub max_module: usize,
+    pub stop: CancellationToken,
+    pub gateway: Option<Gateway>,
+    pub library: Option<Library>,
+    pub surroundings: Option<Surroundings>,
 }
 
-impl State {
-    /// Creates the state, and starts the task that reads tables. Callers must send one of `tokens`; `max_module` is the maximum
-    /// size of a component in bytes.
-    #[allow(clippy::too_many_arguments, reason = "the handlers need all of these values")]
-    pub fn new(
-        agent: AgentHandle,
-        cache: Arc<Cache>,
-        bundles: Arc<Bundles>,
-        id: NodeId,
-        domain: DomainKey,
-        starts: u32,
-        tokens: Tokens,
-        max_module: usize,
-        stop: CancellationToken,
-        gateway: Option<Gateway>,
-        library: Option<Library>,
-    ) -> Self {
-        Self(Arc::new(Inner {
-            reader: reader::Reader::start(agent.clone()),
+impl Parts {
+    /// Returns the parts of a node without a machine around it, which accepts no components.
+    pub fn bare(agent: AgentHandle, cache: Arc<Cache>, bundles: Arc<Bundles>, tokens: Tokens) -> Self {
+        let (id, domain, stop) = (NodeId([1; 32]), DomainKey([2; 32]), CancellationToken::new());
+        let (gateway, library, surroundings) = (None, None, None);
+        Self {
             agent,
             cache,
             bundles,
             id,
             domain,
-            starts,
+            starts: 1,
             tokens,
-            max_module,
+            max_module: 0,
             stop,
-            seen: events::ChangeLog::new(rand::random()),
             gateway,
             library,
-            surroundings: OnceLock::new(),
-            applying: tokio::sync::Mutex::default(),
-        }))
+            surroundings,
+        }
     }
+}
 
-    /// Shows the surroundings of the agent, too.
-    pub fn observe(&self, surroundings: Surroundings) {
-        // The daemon sets them once.
-        let _ = self.0.surroundings.set(surroundings);
+struct Inner {
+    parts: Parts,
+    seen: events::ChangeLog,
+    reader: reader::Reader,
+    /// Held while an application finds its name.
+    applying: tokio::sync::Mutex<()>,
+}
+
+impl std::ops::Deref for Inner {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        &self.parts
+    }
+}
+
+impl State {
+    /// Creates the state, and starts the task that reads tables.
+    pub fn new(parts: Parts) -> Self {
+        let (seen, reader) = (events::ChangeLog::new(rand::random()), reader::Reader::start(parts.agent.clone()));
+        Self(Arc::new(Inner { parts, seen, reader, applying: tokio::sync::Mutex::default() }))
     }
 
     /// Returns the library.
@@ -210,9 +209,8 @@ mod tests {
         let (agent, inbox) = daemon_host::host::channel();
         drop(inbox);
         let cache = Arc::new(Cache::open(folder("modules"), CacheLimits::default()).unwrap());
-        let (bundles, stop) = (Arc::new(Bundles::new(folder("bundles"))), CancellationToken::new());
-        let (id, domain) = (NodeId([1; 32]), DomainKey([2; 32]));
-        let state = State::new(agent, cache, bundles, id, domain, 1, tokens, 1, stop, None, None);
+        let bundles = Arc::new(Bundles::new(folder("bundles")));
+        let state = State::new(Parts { max_module: 1, ..Parts::bare(agent, cache, bundles, tokens) });
         let (router, listed) = (router(state), calls::guarded(1).listed);
         assert!(listed.len() > 100);
         for Route { method, path, scope, .. } in listed.into_iter().filter(|route| route.path != "/v1/events") {

@@ -196,7 +196,7 @@ pub(crate) async fn subscribe(
     Json(body): Json<FollowLibraryBody>,
 ) -> Answer<SubscriptionChanged> {
     let partner = partner(&state, &body.partner).await?;
-    let every = body.interval.as_deref().map(parsed::<Span>).transpose()?.unwrap_or(Span::secs(3600));
+    let every = body.interval.as_deref().map(parsed::<Span>).transpose()?.unwrap_or(library::DEFAULT_INTERVAL);
     if every < SHORTEST {
         return Err(Problem::malformed("the interval must be at least 1s"));
     }

@@ -16,8 +16,6 @@ use super::{access::Route, calls, list::Part, schema::ApiError};
 
 /// Where schemas with a name are.
 const SCHEMAS: &str = "/components/schemas";
-/// How a description begins that only repeats another field for older clients.
-const FORMER: &str = "Former name of ";
 
 /// `GET /openapi.json`.
 pub(super) async fn serve() -> Page<Value> {
@@ -56,7 +54,6 @@ fn document(routes: &[Route]) -> Value {
     }
     let mut schemas = responses.take_definitions(true);
     schemas.extend(requests.take_definitions(true));
-    schemas.values_mut().for_each(mark_former_names);
     let token = "The token in `api.token`, or one that `tombolo token create` has made. `security` names the scope that each call needs.";
     json!({
         "openapi": "3.1.0",
@@ -78,20 +75,6 @@ fn document(routes: &[Route]) -> Value {
             },
         },
     })
-}
-
-/// Marks fields that only repeat others.
-fn mark_former_names(schema: &mut Value) {
-    match schema {
-        Value::Object(fields) => {
-            if fields.get("description").and_then(Value::as_str).is_some_and(|text| text.starts_with(FORMER)) {
-                fields.insert("deprecated".to_owned(), json!(true));
-            }
-            fields.values_mut().for_each(mark_former_names);
-        }
-        Value::Array(items) => items.iter_mut().for_each(mark_former_names),
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
-    }
 }
 
 /// The inputs and the output of a handler.

@@ -12,7 +12,7 @@ use super::{State, answer::Answer, schema::Reachability};
 const ASKED: usize = 2;
 
 pub(super) async fn test(Extract(state): Extract<State>) -> Answer<Vec<Reachability>> {
-    let here = state.0.surroundings.get().ok_or_else(|| Problem::not_found("this node has no network"))?;
+    let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no network"))?;
     if !here.net.announces() {
         return Ok(axum::Json(Vec::new()));
     }

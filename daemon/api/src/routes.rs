@@ -61,7 +61,7 @@ pub(crate) async fn status(Extract(state): Extract<State>) -> Result<Page<[schem
 }
 
 pub(crate) async fn peers(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Peer>>, Problem> {
-    let connections = state.0.surroundings.get().map(|it| it.net.connections()).unwrap_or_default();
+    let connections = state.0.surroundings.as_ref().map(|it| it.net.connections()).unwrap_or_default();
     Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections)).await?)
 }
 
@@ -71,7 +71,7 @@ pub(crate) async fn members(Extract(state): Extract<State>) -> Result<Page<Vec<s
 
 /// Returns the metrics for Prometheus.
 pub(crate) async fn metrics(Extract(state): Extract<State>) -> Result<MetricsText, Problem> {
-    let surroundings = state.0.surroundings.get().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
+    let surroundings = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
     Ok(MetricsText(surroundings.metrics.text(&state.0.agent).await?))
 }
 
@@ -341,7 +341,7 @@ pub(crate) async fn offer(
     if offer.access.is_some() && caller.scope < Scope::Admin {
         return Err(caller.forbidden("an offer with `endpoints` or `account`", Scope::Admin));
     }
-    if let (Some(access), Some(around)) = (&offer.access, state.0.surroundings.get()) {
+    if let (Some(access), Some(around)) = (&offer.access, state.0.surroundings.as_ref()) {
         accounts::check(&access.account, &around.data).map_err(Problem::malformed)?;
     }
     let words = [library::IMAGES, library::FILES];
@@ -485,10 +485,9 @@ mod tests {
         let cache = Arc::new(Cache::open(&modules, CacheLimits::default()).unwrap());
         std::fs::remove_dir(&modules).unwrap();
         let (agent, _inbox) = daemon_host::host::channel();
-        let (id, domain, stop) = (NodeId([1; 32]), DomainKey([2; 32]), CancellationToken::new());
         let bundles = Arc::new(daemon_channels::bundles::Bundles::new(directory.path().join("bundles")));
         let tokens = Tokens::open(String::new(), directory.path().join("tokens"), Arc::new(Time::default)).unwrap();
-        let state = State::new(agent, cache, bundles, id, domain, 1, tokens, 0, stop, None, None);
+        let state = State::new(crate::Parts::bare(agent, cache, bundles, tokens));
         let component = include_bytes!("../../../examples/batch.wasm");
         for (body, status) in
             [(&component[..], StatusCode::INSUFFICIENT_STORAGE), (b"text", StatusCode::UNPROCESSABLE_ENTITY)]

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  seller            buyer                      provider of a workload
-//!  sold.rs ─account─► follow ─► own ──Deploy──► received ──► driver.rs ─► variables and files
+//!  sold.rs ─account──► fetch ─► own ──Deploy──► received ──► driver.rs ─► variables and files
 //! ```
 //! Accounts are in memory only. After a restart, the buyer gets them from the seller again, and each provider from the buyer.
 //!
@@ -17,35 +17,28 @@ mod driver;
 mod sold;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use agent::{Event, Managers, Watch};
+use agent::{Event, Managers};
 use daemon_host::host::AgentHandle;
-use futures::{StreamExt as _, stream::FuturesUnordered};
-use kernel::{AllocationId, ContractId, RequestId, Time};
+use futures::future::BoxFuture;
+use kernel::{AllocationId, ContractId, Time};
+use orchestrator::messages::AccountRequest;
 use rear_proto::{
     Code, Refusal,
     account::{ACCOUNT_PORT, Account, MAX_ACCOUNT, NamedAccount},
     local::Placement,
 };
-use tokio::{
-    io::AsyncReadExt as _,
-    sync::broadcast::{Receiver, error::RecvError},
-    time::timeout,
-};
+use tokio::{io::AsyncReadExt as _, time::timeout};
 use vfabric::messages::{Instance, Target};
 
 pub use self::{commands::check, driver::AccountDriver, sold::SoldServices};
 use crate::{expose::Opener as _, tunnel::Tunnels};
 
-/// How long a seller may take to send an account.
-const ACCOUNT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause after a seller did not send an account.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Workloads with accounts under one contract; most contracts have one workload.
 const MAX_WORKLOADS: usize = 64;
 
@@ -87,43 +80,26 @@ impl Accounts {
 
     // -- at the buyer -----------------------------------------------------------------------------------
 
-    /// Gets the accounts that intents wait for, for ever.
-    pub async fn follow(self: Arc<Self>, tunnels: Tunnels) {
-        let (mut fetches, mut pending) = (FuturesUnordered::new(), BTreeSet::new());
-        let mut changes = self.agent.watch();
-        loop {
-            let query = |managers: &Managers, _: Time| managers.orchestrator.missing_accounts().collect::<Vec<_>>();
-            let Ok(missing) = self.agent.read(query).await else { return };
-            for (request, on, name) in missing {
-                if pending.insert(request) {
-                    fetches.push(self.fetch(&tunnels, request, on, name));
+    /// Gets one account from its seller, and tells the agent the result.
+    pub fn fetch(self: Arc<Self>, tunnels: Tunnels, wanted: AccountRequest) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let AccountRequest { request, on, workload, deadline } = wanted;
+            let reading = read_account(&tunnels, on, workload.clone(), deadline.to_std());
+            let read = timeout(deadline.to_std(), reading).await;
+            let event = match read.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+                Ok(account) => {
+                    let ports = account.ports.iter().map(|(_, port)| *port).collect();
+                    self.known().own.insert(on, account);
+                    Event::AccountOpened { request, ports }
                 }
-            }
-            tokio::select! {
-                Some(request) = fetches.next() => {
-                    pending.remove(&request);
+                Err(error) => {
+                    tracing::debug!(?on, service = workload, %error, "cannot get the account at a service");
+                    Event::AccountFailed { request }
                 }
-                () = intent_change(&mut changes) => {}
-            }
-        }
-    }
-
-    /// Gets one account from its seller, and tells the agent; after a failure, it pauses instead.
-    async fn fetch(&self, tunnels: &Tunnels, request: RequestId, on: Placement, name: String) -> RequestId {
-        let reading = read_account(tunnels, on, name.clone());
-        match timeout(ACCOUNT_TIMEOUT, reading).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            Ok(account) => {
-                let ports = account.ports.iter().map(|(_, port)| *port).collect();
-                self.known().own.insert(on, account);
-                // Fails only when the node is shutting down.
-                let _ = self.agent.send_event(Event::AccountOpened { request, ports }).await;
-            }
-            Err(error) => {
-                tracing::debug!(?on, service = name, %error, "cannot get the account at a service");
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-        }
-        request
+            };
+            // Fails only when the node is shutting down.
+            let _ = self.agent.send_event(event).await;
+        })
     }
 
     /// Returns the accounts for a workload of one of this node's intents.
@@ -191,24 +167,13 @@ impl Accounts {
 }
 
 /// Reads the account at a service from its seller.
-async fn read_account(tunnels: &Tunnels, on: Placement, workload: String) -> io::Result<Account> {
+async fn read_account(tunnels: &Tunnels, on: Placement, workload: String, within: Duration) -> io::Result<Account> {
     let target = match on {
         Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
         Placement::Remote(contract) => Target::There { contract, workload },
     };
-    let stream = tunnels.open(&target, ACCOUNT_PORT, ACCOUNT_TIMEOUT).await?;
+    let stream = tunnels.open(&target, ACCOUNT_PORT, within).await?;
     let mut bytes = Vec::new();
     stream.take(MAX_ACCOUNT as u64 + 1).read_to_end(&mut bytes).await?;
     Account::decode(&bytes).map_err(|refusal| io::Error::new(io::ErrorKind::InvalidData, refusal.to_string()))
-}
-
-/// Completes when an intent has changed.
-async fn intent_change(changes: &mut Receiver<Watch>) {
-    loop {
-        match changes.recv().await {
-            Ok(Watch::Intent(_)) | Err(RecvError::Lagged(_)) => return,
-            Ok(Watch::Contract(_) | Watch::Revision(_)) => {}
-            Err(RecvError::Closed) => std::future::pending().await,
-        }
-    }
 }

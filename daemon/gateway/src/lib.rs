@@ -4,7 +4,7 @@
 //! ```text
 //!  a partner ── mutual TLS ──► served: /operator/…  ──► agent: the partner's news
 //!                              library: /library, /v2/… ──► the library's registry
-//!  agent: news for a partner ──► notifier ──► notification ──► client ── mutual TLS ──► the partner's /operator/…
+//!  agent: news for a partner ──► notification ──► client ── mutual TLS ──► the partner's /operator/…
 //!  a subscription to a partner's library ──► client ── mutual TLS ──► the partner's /library, /v2/…
 //! ```
 //! The gateway gives no access to anything else. It identifies a partner only by its certificate, accepts only the
@@ -15,11 +15,12 @@
 //! |---|---|
 //! | `served.rs` | serves the seven calls |
 //! | `library.rs` | serves the library |
-//! | `notifier.rs`, `notification.rs` | finds partners with pending news; sends the news |
+//! | `notification.rs` | sends news to a partner |
+//! | `certificates.rs` | finds partners with a new certificate |
 
+mod certificates;
 mod library;
 mod notification;
-mod notifier;
 mod served;
 
 use std::{
@@ -37,8 +38,26 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use daemon_http::partners::{
     address::Gateway,
-    tls::{self, Identity},
+    tls::{self, GatewayIdentity, Identity},
 };
+
+pub use self::notification::notify;
+
+/// The parts of a running node that the gateway uses.
+pub struct Node<'a> {
+    /// Its agent.
+    pub agent: &'a AgentHandle,
+    /// Its library.
+    pub library: Option<&'a Library>,
+    /// Gets the gateway's certificate, for the node's calls to partners.
+    pub identity: &'a GatewayIdentity,
+    /// The addresses at which other nodes reach it.
+    pub addresses: &'a [String],
+    /// Its tasks.
+    pub tasks: &'a TaskTracker,
+    /// Ends these tasks.
+    pub stop: &'a CancellationToken,
+}
 
 /// Replaces an unspecified address by one of this machine, chosen from those at which other nodes reach it.
 fn reachable(listens: SocketAddr, own: &[String]) -> SocketAddr {
@@ -63,27 +82,17 @@ fn names(listen: &[SocketAddr], own: &[String]) -> Vec<String> {
     ["tombolo".to_owned()].into_iter().chain(names).collect()
 }
 
-/// Starts the gateway, which also reads the libraries of partners for `library`; returns `None` if no address is
-/// configured.
+/// Starts the gateway; returns `None` if no address is configured.
 ///
 /// # Errors
 /// When it can't listen on one of the addresses, or its certificate can't be read or created.
-pub async fn start(
-    listen: &[SocketAddr],
-    data: &DataDir,
-    agent: &AgentHandle,
-    library: Option<&Library>,
-    own: &[String],
-    tasks: &TaskTracker,
-    stop: &CancellationToken,
-) -> anyhow::Result<Option<Gateway>> {
+pub async fn start(listen: &[SocketAddr], data: &DataDir, node: Node<'_>) -> anyhow::Result<Option<Gateway>> {
+    let Node { agent, library, addresses: own, tasks, stop, identity: _ } = node;
     let identity = match listen {
         [] => None,
         _ => Some(Arc::new(Identity::open(data, names(listen, own))?)),
     };
-    if let Some(library) = library {
-        library.identify(identity.clone());
-    }
+    node.identity.set(identity.clone());
     let Some(identity) = identity else { return Ok(None) };
     let (mut first, unknown) = (None, Arc::new(Notify::new()));
     for at in listen {
@@ -94,7 +103,7 @@ pub async fn start(
         tasks.spawn(served::serve(secured, agent.clone(), library.cloned(), stop.clone()));
     }
     let fingerprint = identity.fingerprint;
-    tasks.spawn(notifier::run(agent.clone(), identity, unknown, stop.clone()));
+    tasks.spawn(stop.clone().run_until_cancelled_owned(certificates::watch(agent.clone(), identity, unknown)));
     Ok(first.map(|address| Gateway { address: reachable(address, own), fingerprint }))
 }
 

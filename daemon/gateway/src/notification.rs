@@ -3,75 +3,66 @@
 //! The news follows from the latest statements of both sides. If the partner refuses one call, the others still go out,
 //! and the refused one is retried later, unless the refusal itself is the partner's decision.
 
-use std::sync::Arc;
-
 use agent::Command;
 use anyhow::Context as _;
 use daemon_host::host::AgentHandle;
 use daemon_http::partners::{
     calls::{Call, RegistrationResponse, ZoneDescription, ZoneRegistrationResponse},
     client::{Failure, GatewayClient, read},
-    tls::Identity,
+    tls::{GatewayIdentity, Identity},
 };
-use federation::{
-    commands::OperatorCommand,
-    interconnect::{HttpMessage, HttpPartner},
-};
+use federation::interconnect::{GatewayReport, HttpMessage, Notification};
+use futures::future::BoxFuture;
 use hyper::{Method, body::Bytes};
-use kernel::{DomainKey, NodeId};
-use rear_proto::{
-    Epoch,
-    operator::{Federator, Quota, Statement, ZoneGrant, ZoneId, ZoneRequestNumber, ZoneResponse},
-};
+use kernel::NodeId;
+use rear_proto::operator::{Quota, ZoneGrant, ZoneId, ZoneRequestNumber, ZoneResponse};
 
 /// Maximum length of a partner's reason to store, in characters.
 const MAX_WHY: usize = 200;
 
-/// A partner with pending news.
-#[derive(Clone)]
-pub(super) struct PendingNotification {
-    pub(super) partner: DomainKey,
-    /// The partner's local name.
-    pub(super) name: String,
-    pub(super) web: HttpPartner,
-    pub(super) own: Federator,
-    pub(super) ours: Statement,
-    pub(super) theirs: Option<Statement>,
+/// Sends all news, and tells the agent the result. It stores the response to each call at once, since the next call may fail.
+pub fn notify(news: Notification, identity: GatewayIdentity, agent: AgentHandle) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let partner = news.partner;
+        let result = match identity.wait().await {
+            Ok(identity) => send(&news, &identity, &agent).await.map_err(|failure| failure.to_string()),
+            Err(refusal) => Err(refusal.text()),
+        };
+        if let Err(failure) = &result {
+            tracing::warn!(%partner, %failure, "cannot notify a partner of changes");
+        }
+        let report = GatewayReport::Notified(result.map(|()| news.ours.number));
+        // Fails if the partner was removed meanwhile, which does no harm.
+        let _ = agent.command(Command::Gateway { partner, report }).await;
+    })
 }
 
-/// Sends all news, and stores the response to each call at once, since the next call may fail.
+/// Makes the calls for the news.
 ///
 /// # Errors
 /// The first refusal of the partner, or the reason why it could not be reached.
-pub(super) async fn notify(
-    pending: Arc<PendingNotification>,
-    identity: Arc<Identity>,
-    agent: AgentHandle,
-) -> Result<(), Failure> {
-    let client = GatewayClient::new(&pending.name, &pending.web, &identity)?;
-    let mut notification = Notification { pending: &pending, client, agent: &agent, refused: None };
-    let gives_back = notification.give_back_zones().await?;
-    let is_admitted = notification.register(gives_back).await?;
-    notification.unshare().await?;
+async fn send(pending: &Notification, identity: &Identity, agent: &AgentHandle) -> Result<(), Failure> {
+    let client = GatewayClient::new(&pending.name, &pending.web, identity)?;
+    let mut calls = Calls { pending, client, agent, refused: None };
+    let gives_back = calls.give_back_zones().await?;
+    let is_admitted = calls.register(gives_back).await?;
+    calls.unshare().await?;
     if is_admitted {
-        notification.register_zones().await?;
+        calls.register_zones().await?;
     }
-    notification.describe().await?;
-    match notification.refused.take() {
-        Some(refused) => Err(refused),
-        None => notification.store_messages(Vec::new(), Some(pending.ours.number)).await,
-    }
+    calls.describe().await?;
+    calls.refused.map_or(Ok(()), Err)
 }
 
-struct Notification<'a> {
-    pending: &'a PendingNotification,
+struct Calls<'a> {
+    pending: &'a Notification,
     client: GatewayClient<'a>,
     agent: &'a AgentHandle,
     /// The first call that was refused, or that got an unreadable response.
     refused: Option<Failure>,
 }
 
-impl Notification<'_> {
+impl Calls<'_> {
     /// Deregisters zones of the partner that are no longer wanted; returns whether none of them remains.
     async fn give_back_zones(&mut self) -> Result<bool, Failure> {
         let (ours, mut all) = (&self.pending.ours, true);
@@ -80,7 +71,7 @@ impl Notification<'_> {
                 continue;
             }
             if self.withdraw("/operator/zone", |call| call.zones = vec![zone.to_string()]).await? {
-                self.store_messages(vec![HttpMessage::ZoneReleased(zone.clone())], None).await?;
+                self.store_messages(vec![HttpMessage::ZoneReleased(zone.clone())]).await?;
             } else {
                 all = false;
             }
@@ -94,7 +85,7 @@ impl Notification<'_> {
         let admitted = self.pending.theirs.as_ref().and_then(|theirs| theirs.admits);
         let Some(request) = self.pending.ours.registers else {
             if admitted.is_some() && all_given_back && self.withdraw("/operator/partner", |_| {}).await? {
-                self.store_messages(vec![HttpMessage::AccessGrant(None)], None).await?;
+                self.store_messages(vec![HttpMessage::AccessGrant(None)]).await?;
             }
             return Ok(false);
         };
@@ -119,11 +110,11 @@ impl Notification<'_> {
             Ok(description) => messages.push(HttpMessage::Description(description)),
             Err(refusal) => unusable.push(refusal.text()),
         }
-        self.store_messages(messages, None).await?;
+        self.store_messages(messages).await?;
         if !unusable.is_empty() {
             let why = format!("cannot use part of the partner's response: {}", unusable.join("; "));
             tracing::warn!(partner = %self.pending.partner, why);
-            self.operate(OperatorCommand::HttpFailed { partner: self.pending.partner, why, again: false }).await?;
+            self.report(GatewayReport::Invalid(why)).await?;
         }
         Ok(true)
     }
@@ -142,7 +133,7 @@ impl Notification<'_> {
             let response = self.pending.theirs.as_ref().and_then(|theirs| theirs.grants.get(zone));
             let is_answered = matches!(response, Some(ZoneResponse::Granted { request: known, .. } | ZoneResponse::Refused { request: known, .. }) if known == request);
             if !is_answered && let Some(response) = self.register_zone(zone, *request).await? {
-                self.store_messages(vec![HttpMessage::ZoneResponse(zone.clone(), response)], None).await?;
+                self.store_messages(vec![HttpMessage::ZoneResponse(zone.clone(), response)]).await?;
             }
         }
         Ok(())
@@ -174,7 +165,7 @@ impl Notification<'_> {
     /// the partner has registered here. Everything is sent each time; repeating known data changes nothing at the
     /// partner.
     async fn describe(&mut self) -> Result<(), Failure> {
-        let PendingNotification { own, ours, theirs, .. } = self.pending;
+        let Notification { own, ours, theirs, .. } = self.pending;
         let is_user = theirs.as_ref().is_some_and(|theirs| theirs.registers.is_some());
         if !is_user && ours.registers.is_none() {
             return Ok(());
@@ -238,7 +229,7 @@ impl Notification<'_> {
     }
 
     fn call(&self, fill: impl FnOnce(&mut Call)) -> Call {
-        let PendingNotification { web, own, ours, .. } = self.pending;
+        let Notification { web, own, ours, .. } = self.pending;
         let mut call = Call {
             request_id: ours.number.to_string(),
             operator: own.operator.clone(),
@@ -251,19 +242,13 @@ impl Notification<'_> {
         call
     }
 
-    /// Passes the partner's statements to the agent, and the number of this domain's statement if the partner has
-    /// received all of it.
-    async fn store_messages(&self, messages: Vec<HttpMessage>, delivered: Option<Epoch>) -> Result<(), Failure> {
-        self.operate(OperatorCommand::HttpReceived {
-            partner: self.pending.partner,
-            spoken: messages,
-            acknowledged: delivered,
-        })
-        .await
+    /// Passes the messages of a response to the agent.
+    async fn store_messages(&self, messages: Vec<HttpMessage>) -> Result<(), Failure> {
+        self.report(GatewayReport::Responded(messages)).await
     }
 
-    async fn operate(&self, command: OperatorCommand) -> Result<(), Failure> {
-        let done = self.agent.command(Command::Operate(command)).await;
+    async fn report(&self, report: GatewayReport) -> Result<(), Failure> {
+        let done = self.agent.command(Command::Gateway { partner: self.pending.partner, report }).await;
         done.map(drop).map_err(|_| anyhow::anyhow!("cannot store the partner's response").into())
     }
 }

@@ -90,10 +90,7 @@ async fn read_link<T: Send + 'static>(
 }
 
 async fn store_messages(agent: &AgentHandle, partner: DomainKey, messages: Vec<HttpMessage>) -> Result<(), Problem> {
-    match agent
-        .command(Command::Operate(OperatorCommand::HttpReceived { partner, spoken: messages, acknowledged: None }))
-        .await?
-    {
+    match agent.command(Command::Gateway { partner, report: GatewayReport::Called(messages) }).await? {
         CommandResponse::Operated(_) => Ok(()),
         other => Err(unexpected(&other)),
     }

@@ -5,15 +5,11 @@
 mod http;
 mod registry;
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, PoisonError},
-};
+use std::sync::PoisonError;
 
 use agent::Managers;
-use daemon_http::partners::tls::Identity;
 use federation::interconnect::HttpPartner;
-use futures::stream::{FuturesUnordered, StreamExt as _};
+use futures::future::BoxFuture;
 use kernel::{DomainKey, NodeId, Time};
 use library::{Command, State, Subscription, SubscriptionId};
 use rear_proto::{
@@ -45,58 +41,17 @@ enum Reached {
 }
 
 impl Library {
-    /// Sets the certificate with which the library reads those of partners that use HTTP; `None` for a node without a gateway.
-    pub fn identify(&self, identity: Option<Arc<Identity>>) {
-        // The gateway starts once.
-        let _ = self.0.identity.set(identity);
-    }
-
-    /// Asks the partners of all subscriptions when they are due, for ever. A long copy from one partner doesn't delay the others.
-    pub(super) async fn follow(&self) {
-        let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
-        // A copy may have ended with the last run of this node.
-        let mut is_start = true;
-        loop {
-            let known = |managers: &Managers, _: Time| {
-                let known = managers.library.subscriptions().map(|(id, subscription)| (id, subscription.clone()));
-                known.collect::<Vec<_>>()
-            };
-            let Ok(known) = self.0.agent.read(known).await else { return };
-            let (now, mut next) = (self.0.clock.read(), None);
-            for (id, subscription) in known {
-                if busy.contains(&id) {
-                    continue;
-                }
-                let due = subscription.due();
-                if is_start || due <= now {
-                    busy.insert(id);
-                    running.push(self.follow_once(id, subscription));
-                } else {
-                    next = next.into_iter().chain([due]).min();
-                }
+    /// Asks the partner of a subscription, and tells the agent the result.
+    pub fn follow(self, id: SubscriptionId, subscription: Subscription) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let failure = self.ask_partner(id, subscription).await.err();
+            if let Some(refusal) = &failure {
+                tracing::info!(subscription = id.0, %refusal, "cannot follow a partner's library");
             }
-            is_start = false;
-            let until_next = async {
-                match next {
-                    Some(next) => tokio::time::sleep(now.until(next).to_std()).await,
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::select! {
-                Some(id) = running.next() => drop(busy.remove(&id)),
-                () = self.0.changed.notified() => {}
-                () = until_next => {}
-            }
-        }
-    }
-
-    /// Asks the partner of a subscription, and stores a failure.
-    async fn follow_once(&self, id: SubscriptionId, subscription: Subscription) -> SubscriptionId {
-        if let Err(refusal) = self.ask_partner(id, subscription).await {
-            tracing::info!(subscription = id.0, %refusal, "cannot follow a partner's library");
-            let _ = self.change(Command::Fail { subscription: id, reason: refusal.text() }).await;
-        }
-        id
+            // Fails if the subscription has ended meanwhile.
+            let _ =
+                self.change(Command::Finish { subscription: id, failure: failure.as_ref().map(Refusal::text) }).await;
+        })
     }
 
     /// Asks a partner for all changes, and copies the files.

@@ -5,15 +5,15 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `library/serve.rs` | answers the requests of partners |
-//! | `library/client.rs` | sends requests to partners |
-//! | `library/copy.rs`, `library/turns.rs` | copies blobs from other nodes |
-//! | `library/domain.rs` | uses the libraries of this domain's supernodes |
-//! | `library/follow.rs` | asks the partners of subscriptions |
-//! | `library/publish.rs` | stores files as a revision |
-//! | `library/pin.rs` | finds the revisions that intents name |
-//! | `library/workloads.rs` | gets images and files for the workloads on this node |
-//! | `library/registry.rs` | the library for container tools |
+//! | `serve.rs` | answers the requests of partners |
+//! | `client.rs` | sends requests to partners |
+//! | `copy.rs`, `turns.rs` | copies blobs from other nodes |
+//! | `domain.rs` | uses the libraries of this domain's supernodes |
+//! | `follow.rs` | asks the partners of subscriptions |
+//! | `publish.rs` | stores files as a revision |
+//! | `pin.rs` | finds the revisions that intents name |
+//! | `workloads.rs` | gets images and files for the workloads on this node |
+//! | `registry.rs` | the library for container tools |
 #![allow(missing_docs, reason = "only other parts of the daemon use it")]
 
 mod client;
@@ -40,6 +40,8 @@ use blob_store::{
     manifest::{MAX_BYTES, Manifest},
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
+use daemon_http::partners::tls::GatewayIdentity;
+use futures::future::BoxFuture;
 use kernel::{Digest, DomainKey, NodeId, Time};
 use library::SubscriptionId;
 use rear_proto::{
@@ -49,10 +51,7 @@ use rear_proto::{
     workload::Image,
 };
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
-    sync::Notify,
-};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use transport::Handle;
 
 use self::turns::Turns;
@@ -77,8 +76,8 @@ struct Inner {
     agent: AgentHandle,
     transport: Handle,
     clock: Arc<Clock>,
-    /// Signals each change of the library's tables.
-    changed: Notify,
+    /// For partners that use HTTP.
+    identity: GatewayIdentity,
     login: OnceLock<Login>,
     turns: Turns,
     /// Blobs that a task copies because a workload needs them.
@@ -87,32 +86,29 @@ struct Inner {
     positions: Mutex<BTreeMap<(SubscriptionId, NodeId), Position>>,
     /// The blobs that partners have, although this library has them from elsewhere, too.
     proven: Mutex<BTreeSet<(DomainKey, Digest)>>,
-    /// For partners that use HTTP; `None` without a gateway.
-    identity: tokio::sync::SetOnce<Option<Arc<daemon_http::partners::tls::Identity>>>,
 }
 
 impl Library {
     /// Creates the library on a running transport.
-    pub fn new(store: Store, agent: AgentHandle, transport: Handle, clock: Arc<Clock>) -> Self {
-        let (changed, login, turns, coming, positions, proven, identity) = Default::default();
+    pub fn new(
+        store: Store,
+        agent: AgentHandle,
+        transport: Handle,
+        clock: Arc<Clock>,
+        identity: GatewayIdentity,
+    ) -> Self {
         Self(Arc::new(Inner {
             store,
             agent,
             transport,
             clock,
-            changed,
-            login,
-            turns,
-            coming,
-            positions,
-            proven,
             identity,
+            login: OnceLock::new(),
+            turns: Turns::default(),
+            coming: Mutex::default(),
+            positions: Mutex::default(),
+            proven: Mutex::default(),
         }))
-    }
-
-    /// Follows the libraries of partners, and removes blobs that nothing needs, for ever.
-    pub async fn run(self) {
-        tokio::join!(self.follow(), self.clean());
     }
 
     /// Returns the store.
@@ -126,11 +122,14 @@ impl Library {
         tokio::task::spawn_blocking(move || read_manifest(&store, digest)).await.ok().flatten()
     }
 
-    async fn clean(&self) {
-        loop {
-            tokio::time::sleep(CLEAN_INTERVAL).await;
-            self.remove_unused(Store::clean).await;
-        }
+    /// Removes blobs that nothing needs, for ever.
+    pub fn clean_regularly(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                tokio::time::sleep(CLEAN_INTERVAL).await;
+                self.remove_unused(Store::clean).await;
+            }
+        })
     }
 
     /// Removes replaced files early if the library is nearly full, before a blob of this size arrives.
@@ -186,7 +185,6 @@ impl Library {
         {
             self.0.store.note_replaced(before.difference(&after));
         }
-        self.0.changed.notify_one();
         match response? {
             CommandResponse::Library(subscription) => Ok(subscription),
             _ => Err(Refusal::from(Code::Unavailable)),
@@ -197,7 +195,7 @@ impl Library {
 /// Returns whether a command can replace or remove a revision.
 fn may_replace(command: &library::Command) -> bool {
     use library::Command::{
-        Ask, Fail, Find, Learn, Release, Remove, Share, Store, Subscribe, Unshare, Unsubscribe, Withdraw,
+        Ask, Find, Finish, Learn, Release, Remove, Share, Store, Subscribe, Unshare, Unsubscribe, Withdraw,
     };
     match command {
         Store { .. } | Remove { .. } | Find { .. } => true,
@@ -209,7 +207,7 @@ fn may_replace(command: &library::Command) -> bool {
         | Subscribe { .. }
         | Unsubscribe(_)
         | Ask(_)
-        | Fail { .. } => false,
+        | Finish { .. } => false,
     }
 }
 

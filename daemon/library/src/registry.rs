@@ -117,11 +117,13 @@ impl Library {
         let file = folder.join(TOKEN);
         let token = match fs::read_to_string(&file) {
             Ok(token) => token.trim().to_owned(),
-            Err(_) => {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let token = hex::encode(rand::random::<[u8; 16]>());
                 write_private_file(&file, token.as_bytes()).map_err(io::Error::other)?;
                 token
             }
+            // A new password would lock out the clients that have logged in.
+            Err(error) => return Err(io::Error::new(error.kind(), format!("cannot read {}: {error}", file.display()))),
         };
         Ok((listener, Login { address, user: USER, token }))
     }

@@ -74,7 +74,7 @@ impl Library {
         let asked = (reader.clone(), request.clone());
         let decide = move |managers: &Managers, now: Time| decide(managers, now, &asked.0, &asked.1);
         let decision = self.0.agent.read(decide).await.unwrap_or_else(|_| Decision::Answer(Code::Unavailable.into()));
-        let (blob, is_own) = match decision {
+        let (item, blob, is_own) = match decision {
             Decision::Answer(answer) => return send(stream, &answer).await,
             Decision::Federations(federations) => {
                 let json = serde_json::to_vec(&federations)?;
@@ -85,16 +85,27 @@ impl Library {
                 };
                 return timeout(IDLE_TIMEOUT, writing).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             }
-            Decision::Blob { item, blob } => ((item, blob), true),
+            Decision::Blob { item, blob } => (item, blob, true),
             Decision::Needed { item, digest, manifests, is_own } => {
                 match self.needed_blob(&item, digest, manifests).await {
-                    Some(size) => ((item, Blob { digest, size }), is_own),
+                    Some(size) => (item, Blob { digest, size }, is_own),
                     None => return send(stream, &LibraryAnswer::from(Code::NotFound)).await,
                 }
             }
         };
-        let (item, Blob { digest, size }) = blob;
-        let blob = Blob { digest, size };
+        self.send_blob(request, item, blob, is_own, stream).await
+    }
+
+    /// Answers a request for a blob that the reader may have. Unless `is_own`, the request for a missing one is forwarded.
+    async fn send_blob(
+        &self,
+        request: LibraryRequest,
+        item: ItemName,
+        blob: Blob,
+        is_own: bool,
+        stream: &mut (impl AsyncWrite + Unpin),
+    ) -> io::Result<()> {
+        let Blob { digest, size } = blob;
         let mut file = self.0.store.open_blob(digest);
         if file.is_err() {
             if !is_own {

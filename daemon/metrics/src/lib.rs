@@ -124,7 +124,12 @@ impl Metrics {
         let to = &mut registry;
         add(to, "agent_queue_length", "Events that wait for the agent", whole(agent.queued() as u64));
         add(to, "agent_events", "Events that the agent has handled", counted.events.clone());
-        add(to, "requests", "Requests of other nodes, by kind and outcome", counted.requests.clone());
+        add(
+            to,
+            "requests",
+            "Requests of other nodes; the outcome is `ok` or the name of a refusal",
+            counted.requests.clone(),
+        );
         let text = "Time for the answer to another node, by kind";
         add(to, "request_duration_seconds", text, counted.request_duration.clone());
         add(to, "peer_round_trip_seconds", "Round trips to other nodes", counted.round_trip.clone());

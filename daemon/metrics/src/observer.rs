@@ -28,8 +28,15 @@ pub(super) struct Counting {
 
 impl Counting {
     pub(super) fn new(counted: Counted, next: Box<dyn Observer>) -> Self {
-        let (open, round_trip, live, starting, lost) = Default::default();
-        Self { counted, next, open, round_trip, live, starting, lost }
+        Self {
+            counted,
+            next,
+            open: BTreeMap::new(),
+            round_trip: None,
+            live: BTreeSet::new(),
+            starting: BTreeSet::new(),
+            lost: BTreeMap::new(),
+        }
     }
 
     fn answered(&mut self, ticket: Ticket, response: &Response) {

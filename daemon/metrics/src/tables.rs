@@ -102,7 +102,12 @@ impl Sums {
             family(rows.collect())
         };
         let cores = capacity(|it| it.cpu.to_millis() as f64 / 1000.0);
-        add(to, "capacity_cpu_cores", "Offered processor cores, by their use", cores);
+        add(
+            to,
+            "capacity_cpu_cores",
+            "Offered processor cores: `free`, `held` for contracts that are not in use yet, or `allocated`",
+            cores,
+        );
         add(to, "capacity_memory_bytes", "Offered memory, by its use", capacity(|it| it.memory.to_units() as f64));
         let rows = self.contracts.iter().map(|((role, state), count)| {
             (vec![("role", (*role).to_owned()), ("state", (*state).to_owned())], *count as f64)
@@ -110,7 +115,12 @@ impl Sums {
         add(to, "contracts", "Contracts, by role and state", family(rows.collect()));
         let rows = self.intents.iter().map(|(phase, count)| (vec![("phase", (*phase).to_owned())], *count as f64));
         add(to, "intents", "Intents, by phase", family(rows.collect()));
-        add(to, "intent_waiting_seconds", "The longest time that an intent has waited", float(self.waiting));
+        add(
+            to,
+            "intent_waiting_seconds",
+            "The longest time that an intent has waited to run, at first or again",
+            float(self.waiting),
+        );
         let rows = self.peers.iter().map(|((realm, is_connected), count)| {
             (vec![("realm", (*realm).to_owned()), ("connected", is_connected.to_string())], *count as f64)
         });
@@ -121,6 +131,11 @@ impl Sums {
         add(to, "virtual_nodes", "Virtual nodes of this node's cluster", family(rows.into()));
         let rows =
             self.partners.into_iter().map(|(name, is_up)| (vec![("partner", name)], if is_up { 1.0 } else { 0.0 }));
-        add(to, "partner_connected", "Whether a supernode of the partner is connected", family(rows.collect()));
+        add(
+            to,
+            "partner_connected",
+            "Whether a supernode of the partner is connected; only at supernodes",
+            family(rows.collect()),
+        );
     }
 }

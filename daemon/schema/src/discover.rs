@@ -83,6 +83,7 @@ pub struct ExcludedOffer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected: Option<String>,
     /// Former name of `rejected`.
+    #[schemars(extend("deprecated" = true))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disbelieved: Option<String>,
 }

@@ -30,6 +30,7 @@ pub struct Federation {
     #[serde(default)]
     pub former_members: Vec<FormerMember>,
     /// Former name of `formerMembers`.
+    #[schemars(extend("deprecated" = true))]
     pub parted: Vec<FormerMember>,
     /// The open proposals.
     pub proposals: Vec<Proposal>,

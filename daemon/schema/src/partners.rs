@@ -75,6 +75,7 @@ pub struct ListedPartner {
     #[serde(default)]
     pub failed_notifications: Option<u32>,
     /// Former name of `failedNotifications`.
+    #[schemars(extend("deprecated" = true))]
     pub told_in_vain: Option<u32>,
     /// Why it has not received the last changes, or which part of its response is unusable.
     pub trouble: Option<String>,

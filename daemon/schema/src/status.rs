@@ -36,6 +36,7 @@ pub struct Status {
     #[serde(default)]
     pub duplicate: Option<DuplicateNode>,
     /// Former name of `duplicate`.
+    #[schemars(extend("deprecated" = true))]
     pub twin: Option<DuplicateNode>,
     /// Number of members of the domain, including this node.
     pub members: usize,
@@ -64,6 +65,7 @@ pub struct Status {
     #[serde(default)]
     pub refused_requests: u64,
     /// Former name of `refusedRequests`.
+    #[schemars(extend("deprecated" = true))]
     pub turned_away: u64,
     /// The version of the program.
     pub version: EnumValue,
@@ -107,6 +109,7 @@ pub struct DuplicateNode {
     /// The member that has reported it, or this node itself.
     pub reported_by: NodeId,
     /// Former name of `reportedBy`.
+    #[schemars(extend("deprecated" = true))]
     pub said_by: NodeId,
 }
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use kernel::DomainKey;
 use rear_proto::{
-    Code,
+    Code, Epoch,
     door::MAX_ZONES,
-    operator::{Description, Statement, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse},
+    operator::{Description, Federator, Statement, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse},
     wire::codec,
 };
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,38 @@ impl std::fmt::Debug for HttpPartner {
         let Self { address, fingerprint: _, id, key: _, unshared: _ } = self;
         f.debug_struct("Web").field("address", address).field("id", id).finish_non_exhaustive()
     }
+}
+
+/// The news for an HTTP partner: the gateway derives its calls from the statements of both sides.
+#[derive(Debug, Clone)]
+pub struct Notification {
+    /// The partner.
+    pub partner: DomainKey,
+    /// The partner's local name.
+    pub name: String,
+    /// How to reach it.
+    pub web: HttpPartner,
+    /// This domain's description.
+    pub own: Federator,
+    /// This domain's statement.
+    pub ours: Statement,
+    /// The partner's statement, as far as it is known.
+    pub theirs: Option<Statement>,
+}
+
+/// A report of the gateway about an HTTP partner.
+#[derive(Debug, Clone)]
+pub enum GatewayReport {
+    /// The partner has made a call with these messages.
+    Called(Vec<HttpMessage>),
+    /// The partner has responded to a call with these messages.
+    Responded(Vec<HttpMessage>),
+    /// A part of the partner's response is invalid, for this reason.
+    Invalid(String),
+    /// A [`Notification`] has ended: with the number of the statement that the partner has received, or with the failure.
+    Notified(Result<Epoch, String>),
+    /// The partner presents another certificate than the known one, or `None` if it presents the known one.
+    Certificate(Option<String>),
 }
 
 /// One message of an HTTP partner.

@@ -171,6 +171,11 @@ impl PartnerLink {
         (self.acknowledged != Some(self.ours.number)).then_some(&self.ours)
     }
 
+    /// Returns whether either domain has registered with the other: partners that are only planned must not be contacted.
+    pub const fn has_begun(&self) -> bool {
+        self.ours.registers.is_some() || self.theirs.is_some()
+    }
+
     /// Returns the number of the partner's last statement.
     pub fn partner_epoch(&self) -> Option<Epoch> {
         self.theirs.as_ref().map(|theirs| theirs.number)

@@ -43,11 +43,13 @@ kernel::rebase!(LinkState: quota_uses, waiting);
 #[derive(Debug, Default)]
 pub(super) struct StatementDelivery {
     pending: Option<OutgoingRequestId>,
-    failures: u32,
+    /// For an HTTP partner: the latest notification.
+    pub(super) notification: Option<super::http_partners::Attempt>,
+    pub(super) failures: u32,
     /// Why the last attempt failed.
     pub(super) failure: Option<String>,
     /// The error in an invalid message from the partner.
-    invalid_message: Option<String>,
+    pub(super) invalid_message: Option<String>,
     /// Another certificate than the known one, which the partner presents.
     other_certificate: Option<String>,
 }
@@ -60,32 +62,10 @@ impl LinkState {
         }
     }
 
-    /// Forgets an earlier error in a partner's zones, since the partner sends all of them again.
-    pub(super) fn clear_error(&mut self, partner: &DomainKey) {
-        if let Some(delivery) = self.deliveries.get_mut(partner) {
-            delivery.invalid_message = None;
-        }
-    }
-
     /// Records whether a partner presents another certificate.
     pub(super) fn record_certificate(&mut self, partner: DomainKey, problem: Option<String>) {
         if problem.is_some() || self.deliveries.contains_key(&partner) {
             self.deliveries.entry(partner).or_default().other_certificate = problem;
-        }
-    }
-
-    /// Records an invalid message from a partner, or a failed delivery to it, which is reported to waiting operators at
-    /// once.
-    pub(super) fn record_failure(&mut self, now: Time, partner: DomainKey, why: String, again: bool) {
-        let delivery = self.deliveries.entry(partner).or_default();
-        if !again {
-            delivery.invalid_message = Some(why);
-            return;
-        }
-        delivery.failures = delivery.failures.saturating_add(1);
-        delivery.failure = Some(why);
-        for waiting in self.waiting.iter_mut().filter(|waiting| waiting.partner == partner) {
-            waiting.until = waiting.until.min(now);
         }
     }
 }
@@ -145,6 +125,7 @@ impl Manager {
         }
         self.update_visible_zones(cx);
         self.send_statement(cx, partner);
+        self.plan_notification(cx.now, partner);
         self.answer_waiting(cx);
         self.schedule_update(cx.now, Some(partner));
     }
@@ -154,6 +135,7 @@ impl Manager {
         self.links.deliveries.remove(partner);
         self.replication.oversized.remove(partner);
         self.timers.cancel(&Timer::Statement(*partner));
+        self.timers.cancel(&Timer::Notify(*partner));
         cx.emit(Effect::Keep(record::interconnect::<PartnerLinkRecord>(
             record::PARTNER_LINK,
             partner.as_bytes(),
@@ -330,6 +312,8 @@ impl Manager {
         for (domain, name) in unknown {
             self.create_link(cx, domain, &name, true);
         }
+        let partners: Vec<DomainKey> = self.links.interconnect.links().map(|(partner, _)| *partner).collect();
+        partners.into_iter().for_each(|partner| self.plan_notification(cx.now, partner));
         self.update_visible_zones(cx);
     }
 }

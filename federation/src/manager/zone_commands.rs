@@ -5,7 +5,7 @@ use rear_proto::{
     Code, Refusal,
     door::MAX_ZONES,
     flavour::Domain,
-    operator::{Federator, ZoneId},
+    operator::{Federator, Zone, ZoneId, ZoneRequestNumber},
 };
 
 use super::{
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     commands::{CommandContext, CommandResult, OperatorCommand, UsedContract},
-    interconnect::{ContractLookup, HttpMessage, HttpPartner, PartnerContact, Phase, Role, Side, local_name},
+    interconnect::{ContractLookup, HttpPartner, PartnerContact, Phase, Role, Side, local_name},
     messages::{CommandResponse, Context, Effect},
     quota_use::QuotaTable,
     record::{self, FederatorRecord, ZoneRecord},
@@ -54,6 +54,9 @@ enum NextStep {
     Meet,
 }
 
+/// The command is finished, and has no result.
+const DONE: NextStep = NextStep::Done(CommandResult::Done);
+
 impl Manager {
     /// Executes an operator command, or refuses it with a list of everything that blocks it.
     pub(super) fn operate(
@@ -79,196 +82,51 @@ impl Manager {
         command: OperatorCommand,
         context: &CommandContext,
     ) -> Result<NextStep, Refusal> {
-        let now = cx.now;
         let own = self.acting_domain()?;
         let request = self.new_request_number();
         let ours = self.uses(&context.uses);
         match command {
             OperatorCommand::Describe(federator) => self.describe_self(cx, &own, federator),
-            OperatorCommand::MakeSecret => {
-                if self.links.interconnect.federator().is_none() {
-                    return Err(Refusal::new(Code::NotFound, "this domain has no description yet: set one first"));
-                }
-                let secret: [u8; 16] = self.rng.bytes();
-                self.links.secret = Some(Digest::of(&secret));
-                self.keep_federator(cx);
-                Ok(NextStep::Done(CommandResult::Secret(secret)))
-            }
+            OperatorCommand::MakeSecret => self.make_secret(cx),
             OperatorCommand::DeleteDescription => {
                 self.links.interconnect.undescribe()?;
                 self.links.secret = None;
                 self.keep_federator(cx);
-                Ok(NextStep::Done(CommandResult::Done))
+                Ok(DONE)
             }
             OperatorCommand::TakeOver(supernode) => {
                 self.take_over(cx, supernode)?;
-                Ok(NextStep::Done(CommandResult::Done))
+                Ok(DONE)
             }
-            OperatorCommand::CreateZone(zone) => {
-                zone.info.validate()?;
-                if let Some(supernode) = self.supernode_of_zone(&zone.info.id) {
-                    let text = format!("zone {} already exists at supernode {supernode}", zone.info.id);
-                    return Err(Refusal::new(Code::Malformed, text));
-                }
-                if self.links.interconnect.zones().count() >= MAX_ZONES {
-                    return Err(Refusal::new(Code::TooLarge, format!("too many zones: the limit is {MAX_ZONES}")));
-                }
-                self.links.interconnect.create_zone(zone.clone())?;
-                let record = ZoneRecord { zone: zone.clone() };
-                let name = zone.info.id.as_str().as_bytes();
-                cx.emit(Effect::Keep(record::interconnect(record::ZONE, name, Some(&record))));
-                self.schedule_update(now, None);
-                self.share_new_zones(cx, &[zone.info.id]);
-                Ok(NextStep::Done(CommandResult::Done))
-            }
-            OperatorCommand::DeleteZone(zone) => {
-                self.links.interconnect.delete_zone(&zone)?;
-                let name = zone.as_str().as_bytes();
-                cx.emit(Effect::Keep(record::interconnect::<ZoneRecord>(record::ZONE, name, None)));
-                self.schedule_update(now, None);
-                Ok(NextStep::Done(CommandResult::Done))
-            }
-            OperatorCommand::Plan { name, domain, dial } => {
-                if domain == own.key {
-                    return Err(Refusal::new(Code::Malformed, "a domain cannot be its own partner"));
-                }
-                self.check_name(&local_name(&name), Some(&domain))?;
-                self.check_home(&domain)?;
-                self.links.interconnect.plan(domain, &name, run_number(now))?;
-                self.links.interconnect.dial(&domain, Some(dial))?;
-                self.link_changed(cx, domain);
-                Ok(NextStep::Done(CommandResult::Done))
-            }
-            OperatorCommand::PlanHttp { name, domain, web } => {
-                self.check_name(&local_name(&name), Some(&domain))?;
-                let is_new = self.interconnect().link(&domain).is_none();
-                self.links.interconnect.plan(domain, &name, run_number(now))?;
-                if let Err(error) = self.links.interconnect.web(&domain, web) {
-                    if is_new {
-                        self.links.interconnect.drop_link(&domain);
-                    }
-                    return Err(error.into());
-                }
-                self.link_changed(cx, domain);
-                Ok(NextStep::Done(CommandResult::Done))
-            }
-            OperatorCommand::Add(plan) => {
-                let name = match &*plan {
-                    OperatorCommand::Plan { name, .. } | OperatorCommand::PlanHttp { name, .. } => local_name(name),
-                    _ => return Err(Refusal::new(Code::Malformed, "only a planned partner can be added")),
-                };
-                if !self.replan(&name, &plan)? {
-                    self.execute(cx, ticket, *plan, context)?;
-                }
-                self.execute(cx, ticket, OperatorCommand::Register(name), context)
-            }
-            OperatorCommand::HttpReceived { partner, spoken: messages, acknowledged: received } => {
-                // Responses to this domain's own requests do not count towards the limit.
-                if received.is_none()
-                    && !messages.is_empty()
-                    && let Some(refusal) = self.check_message_rate(now, &partner)
-                {
-                    return Err(refusal);
-                }
-                let link = self.links.interconnect.link_mut(&partner)?;
-                if link.web().is_none() {
-                    return Err(Code::NotAMember.into());
-                }
-                if let Some(number) = received {
-                    link.acknowledged(number);
-                    self.links.reset_failures(&partner);
-                }
-                let link = self.links.interconnect.link_mut(&partner)?;
-                let is_admitted_anew = messages.iter().any(|message| matches!(message, HttpMessage::AccessGrant(_)));
-                let applied = messages.into_iter().try_for_each(|message| link.apply_http_message(message));
-                if is_admitted_anew {
-                    self.links.clear_error(&partner);
-                }
-                self.link_changed(cx, partner);
-                applied?;
-                Ok(NextStep::Done(CommandResult::Done))
-            }
-            OperatorCommand::CertificateChecked { partner, problem } => {
-                self.links.interconnect.link_mut(&partner)?;
-                self.links.record_certificate(partner, problem);
-                Ok(NextStep::Done(CommandResult::Done))
-            }
-            OperatorCommand::HttpFailed { partner, why, again } => {
-                self.links.interconnect.link_mut(&partner)?;
-                self.links.record_failure(now, partner, why, again);
-                self.answer_waiting(cx);
-                Ok(NextStep::Done(CommandResult::Done))
-            }
+            OperatorCommand::CreateZone(zone) => self.create_zone(cx, zone),
+            OperatorCommand::DeleteZone(zone) => self.delete_zone(cx, &zone),
+            OperatorCommand::Plan { name, domain, dial } => self.plan_partner(cx, &name, domain, dial),
+            OperatorCommand::PlanHttp { name, domain, web } => self.plan_http_partner(cx, &name, domain, web),
+            OperatorCommand::Add(plan) => self.add_partner(cx, ticket, *plan, request),
             OperatorCommand::SetKey { partner, key } => {
                 self.change_http_partner(cx, &partner, "API key", |web| HttpPartner { key, ..web })
             }
             OperatorCommand::SetCertificate { partner, fingerprint } => {
                 self.change_http_partner(cx, &partner, "certificate", |web| HttpPartner { fingerprint, ..web })
             }
-            OperatorCommand::SetSecret { partner, secret } => {
-                let partner = self.managed_partner(&partner)?;
-                // Once the domains are partners, the secret is no longer needed.
-                if let Some(dial) = self.interconnect().link(&partner).and_then(|link| link.dial().cloned()) {
-                    self.links.interconnect.dial(&partner, Some(PartnerContact { secret, ..dial }))?;
-                    self.link_changed(cx, partner);
-                    self.contact_planned(cx, None, partner)?;
-                }
-                Ok(NextStep::Done(CommandResult::Done))
-            }
+            OperatorCommand::SetSecret { partner, secret } => self.set_secret(cx, &partner, secret),
             OperatorCommand::Request { name, domain, at, message } => {
-                let dial = PartnerContact { at, secret: NO_SECRET, message };
-                let requested = self.interconnect().link(&domain).filter(|link| link.name() == name);
-                if requested.and_then(|link| link.dial()).is_some_and(|dial| dial.secret == NO_SECRET) {
-                    // An earlier request may have been rejected; this one repeats it.
-                    self.links.interconnect.dial(&domain, Some(dial))?;
-                    self.link_changed(cx, domain);
-                } else {
-                    self.execute(cx, ticket, OperatorCommand::Plan { name, domain, dial }, context)?;
-                }
-                self.contact_planned(cx, Some(ticket), domain)?;
-                Ok(NextStep::Meet)
+                self.request_partnership(cx, ticket, &name, domain, PartnerContact { at, secret: NO_SECRET, message })
             }
             OperatorCommand::Approve { domain, name } => {
                 self.approve(cx, &domain, name)?;
-                Ok(NextStep::Done(CommandResult::Done))
+                Ok(DONE)
             }
             OperatorCommand::Reject(domain) => {
                 self.reject(&domain)?;
-                Ok(NextStep::Done(CommandResult::Done))
+                Ok(DONE)
             }
             OperatorCommand::Ping(name) => {
                 let partner = self.connected_partner(&name)?;
                 self.ping(cx, ticket, partner)?;
                 Ok(NextStep::Meet)
             }
-            OperatorCommand::Register(name) => {
-                let partner = self.managed_partner(&name)?;
-                let is_met = self.partners.get_live(&partner).is_some();
-                let dial = self.links.interconnect.link(&partner).and_then(|link| link.dial().cloned());
-                if dial.as_ref().is_some_and(|dial| dial.secret == NO_SECRET) {
-                    let text = format!("{name} has not approved the partnership request yet");
-                    return Err(Refusal::new(Code::Unavailable, text));
-                }
-                let uses_http = self.interconnect().uses_http(&partner);
-                if dial.is_none() && !is_met && !uses_http {
-                    // Addresses and secrets of partners are not replicated between supernodes.
-                    let text = format!(
-                        "this supernode has taken over partner {name} without its address: remove it with 'tombolo \
-                         partner remove {name} --force-local', and plan it again"
-                    );
-                    return Err(Refusal::new(Code::Unavailable, text));
-                }
-                // If the partner has not confirmed an earlier request yet, the operator waits for that one.
-                if self.edge_phase(&partner, None) != Phase::Registering {
-                    self.links.interconnect.register(&partner, request)?;
-                    self.link_changed(cx, partner);
-                }
-                if dial.is_some() && !is_met {
-                    self.contact_planned(cx, Some(ticket), partner)?;
-                    return Ok(NextStep::Meet);
-                }
-                Ok(NextStep::Wait(partner, AwaitedEvent::Registered))
-            }
+            OperatorCommand::Register(name) => self.register(cx, ticket, &name, request),
             OperatorCommand::Deregister(name) => {
                 let partner = self.managed_partner(&name)?;
                 if self.edge_phase(&partner, None) != Phase::Deregistering {
@@ -286,7 +144,7 @@ impl Manager {
                 if self.partners.get_live(&partner).is_some() {
                     self.end_partnership(cx, &partner.to_string())?;
                 }
-                Ok(NextStep::Done(CommandResult::Done))
+                Ok(DONE)
             }
             OperatorCommand::ListBlockers(name) => {
                 let partner = self.managed_partner(&name)?;
@@ -338,21 +196,177 @@ impl Manager {
         }
     }
 
-    /// Changes how to reach a domain that is planned under this name already; returns whether there is one.
-    fn replan(&mut self, name: &str, plan: &OperatorCommand) -> Result<bool, Refusal> {
-        let (OperatorCommand::Plan { domain, .. } | OperatorCommand::PlanHttp { domain, .. }) = plan else {
-            return Ok(false);
-        };
-        let Some(link) = self.interconnect().link(domain).filter(|link| link.name() == name) else { return Ok(false) };
-        let (is_planned, uses_http) = (link.dial().is_some(), link.web().is_some());
-        match plan {
-            OperatorCommand::Plan { dial, .. } if is_planned => {
-                self.links.interconnect.dial(domain, Some(dial.clone()))?;
-            }
-            OperatorCommand::PlanHttp { web, .. } if uses_http => self.links.interconnect.web(domain, web.clone())?,
-            _ => return Ok(false),
+    /// Creates the secret with which planned domains connect to this one.
+    fn make_secret(&mut self, cx: &mut Context<'_>) -> Result<NextStep, Refusal> {
+        if self.links.interconnect.federator().is_none() {
+            return Err(Refusal::new(Code::NotFound, "this domain has no description yet: set one first"));
         }
-        Ok(true)
+        let secret: [u8; 16] = self.rng.bytes();
+        self.links.secret = Some(Digest::of(&secret));
+        self.keep_federator(cx);
+        Ok(NextStep::Done(CommandResult::Secret(secret)))
+    }
+
+    /// Creates a zone, and shares it with the partners that get all zones.
+    fn create_zone(&mut self, cx: &mut Context<'_>, zone: Zone) -> Result<NextStep, Refusal> {
+        zone.info.validate()?;
+        if let Some(supernode) = self.supernode_of_zone(&zone.info.id) {
+            let text = format!("zone {} already exists at supernode {supernode}", zone.info.id);
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        if self.links.interconnect.zones().count() >= MAX_ZONES {
+            return Err(Refusal::new(Code::TooLarge, format!("too many zones: the limit is {MAX_ZONES}")));
+        }
+        self.links.interconnect.create_zone(zone.clone())?;
+        let record = ZoneRecord { zone: zone.clone() };
+        let name = zone.info.id.as_str().as_bytes();
+        cx.emit(Effect::Keep(record::interconnect(record::ZONE, name, Some(&record))));
+        self.schedule_update(cx.now, None);
+        self.share_new_zones(cx, &[zone.info.id]);
+        Ok(DONE)
+    }
+
+    /// Deletes a zone that nobody uses.
+    fn delete_zone(&mut self, cx: &mut Context<'_>, zone: &ZoneId) -> Result<NextStep, Refusal> {
+        self.links.interconnect.delete_zone(zone)?;
+        let name = zone.as_str().as_bytes();
+        cx.emit(Effect::Keep(record::interconnect::<ZoneRecord>(record::ZONE, name, None)));
+        self.schedule_update(cx.now, None);
+        Ok(DONE)
+    }
+
+    /// Plans a partnership, without contacting the domain.
+    fn plan_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &str,
+        domain: DomainKey,
+        dial: PartnerContact,
+    ) -> Result<NextStep, Refusal> {
+        if domain == self.acting_domain()?.key {
+            return Err(Refusal::new(Code::Malformed, "a domain cannot be its own partner"));
+        }
+        self.check_name(&local_name(name), Some(&domain))?;
+        self.check_home(&domain)?;
+        self.links.interconnect.plan(domain, name, run_number(cx.now))?;
+        self.links.interconnect.dial(&domain, Some(dial))?;
+        self.link_changed(cx, domain);
+        Ok(DONE)
+    }
+
+    /// Plans a partnership with a domain that uses HTTP.
+    fn plan_http_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &str,
+        domain: DomainKey,
+        web: HttpPartner,
+    ) -> Result<NextStep, Refusal> {
+        self.check_name(&local_name(name), Some(&domain))?;
+        let is_new = self.interconnect().link(&domain).is_none();
+        self.links.interconnect.plan(domain, name, run_number(cx.now))?;
+        if let Err(error) = self.links.interconnect.web(&domain, web) {
+            if is_new {
+                self.links.interconnect.drop_link(&domain);
+            }
+            return Err(error.into());
+        }
+        self.link_changed(cx, domain);
+        Ok(DONE)
+    }
+
+    /// Plans a partnership, or changes how to reach a domain that is planned under this name already, and registers there.
+    fn add_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        plan: OperatorCommand,
+        request: ZoneRequestNumber,
+    ) -> Result<NextStep, Refusal> {
+        let (OperatorCommand::Plan { name, domain, .. } | OperatorCommand::PlanHttp { name, domain, .. }) = &plan
+        else {
+            return Err(Refusal::new(Code::Malformed, "only a planned partner can be added"));
+        };
+        let (local, domain) = (local_name(name), *domain);
+        let known = self.interconnect().link(&domain).filter(|link| link.name() == local);
+        let (is_planned, uses_http) =
+            known.map_or((false, false), |link| (link.dial().is_some(), link.web().is_some()));
+        match plan {
+            OperatorCommand::Plan { dial, .. } if is_planned => self.links.interconnect.dial(&domain, Some(dial))?,
+            OperatorCommand::PlanHttp { web, .. } if uses_http => self.links.interconnect.web(&domain, web)?,
+            plan => drop(self.execute(cx, ticket, plan, &CommandContext::default())?),
+        }
+        self.link_changed(cx, domain);
+        self.register(cx, ticket, &local, request)
+    }
+
+    /// Replaces the secret of a planned domain, and tries it.
+    fn set_secret(&mut self, cx: &mut Context<'_>, partner: &str, secret: [u8; 16]) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(partner)?;
+        // Once the domains are partners, the secret is no longer needed.
+        if let Some(dial) = self.interconnect().link(&partner).and_then(|link| link.dial().cloned()) {
+            self.links.interconnect.dial(&partner, Some(PartnerContact { secret, ..dial }))?;
+            self.link_changed(cx, partner);
+            self.contact_planned(cx, None, partner)?;
+        }
+        Ok(DONE)
+    }
+
+    /// Asks a domain to become a partner.
+    fn request_partnership(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        name: &str,
+        domain: DomainKey,
+        dial: PartnerContact,
+    ) -> Result<NextStep, Refusal> {
+        let requested = self.interconnect().link(&domain).filter(|link| link.name() == name);
+        if requested.and_then(|link| link.dial()).is_some_and(|dial| dial.secret == NO_SECRET) {
+            // An earlier request may have been rejected; this one repeats it.
+            self.links.interconnect.dial(&domain, Some(dial))?;
+            self.link_changed(cx, domain);
+        } else {
+            self.plan_partner(cx, name, domain, dial)?;
+        }
+        self.contact_planned(cx, Some(ticket), domain)?;
+        Ok(NextStep::Meet)
+    }
+
+    /// Requests access to a partner's zones.
+    fn register(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        name: &str,
+        request: ZoneRequestNumber,
+    ) -> Result<NextStep, Refusal> {
+        let partner = self.managed_partner(name)?;
+        let is_met = self.partners.get_live(&partner).is_some();
+        let dial = self.links.interconnect.link(&partner).and_then(|link| link.dial().cloned());
+        if dial.as_ref().is_some_and(|dial| dial.secret == NO_SECRET) {
+            let text = format!("{name} has not approved the partnership request yet");
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
+        let uses_http = self.interconnect().uses_http(&partner);
+        if dial.is_none() && !is_met && !uses_http {
+            // Addresses and secrets of partners are not replicated between supernodes.
+            let text = format!(
+                "this supernode has taken over partner {name} without its address: remove it with 'tombolo \
+                         partner remove {name} --force-local', and plan it again"
+            );
+            return Err(Refusal::new(Code::Unavailable, text));
+        }
+        // If the partner has not confirmed an earlier request yet, the operator waits for that one.
+        if self.edge_phase(&partner, None) != Phase::Registering {
+            self.links.interconnect.register(&partner, request)?;
+            self.link_changed(cx, partner);
+        }
+        if dial.is_some() && !is_met {
+            self.contact_planned(cx, Some(ticket), partner)?;
+            return Ok(NextStep::Meet);
+        }
+        Ok(NextStep::Wait(partner, AwaitedEvent::Registered))
     }
 
     /// Changes how to reach an HTTP partner. `what` names the changed part, for the refusal if it uses no HTTP.
@@ -372,7 +386,7 @@ impl Manager {
         self.links.reset_failures(&partner);
         self.links.record_certificate(partner, None);
         self.link_changed(cx, partner);
-        Ok(NextStep::Done(CommandResult::Done))
+        Ok(DONE)
     }
 
     fn describe_self(&mut self, cx: &mut Context<'_>, own: &Domain, federator: Federator) -> Result<NextStep, Refusal> {
@@ -386,7 +400,7 @@ impl Manager {
         for partner in partners {
             self.link_changed(cx, partner);
         }
-        Ok(NextStep::Done(CommandResult::Done))
+        Ok(DONE)
     }
 
     pub(super) fn keep_federator(&self, cx: &mut Context<'_>) {
@@ -401,11 +415,7 @@ impl Manager {
         self.link_changed(cx, partner);
         let uses_http = self.interconnect().uses_http(&partner);
         let is_met = self.partners.get_live(&partner).is_some() || uses_http;
-        Ok(if is_met {
-            NextStep::Wait(partner, AwaitedEvent::Acknowledged)
-        } else {
-            NextStep::Done(CommandResult::Done)
-        })
+        Ok(if is_met { NextStep::Wait(partner, AwaitedEvent::Acknowledged) } else { DONE })
     }
 
     /// Returns the phase of this domain's access to a partner, or to one of its zones.

@@ -293,6 +293,7 @@ impl Net {
                     self.events.push((n, format!("keep {}", self.number(party.node))));
                     self.kept.push((n, party));
                 }
+                Effect::NotifyPartner(_) => {}
                 Effect::CheckDuplicate(party) => self.duplicate_checks.push((n, party)),
                 Effect::Partners(partners) => self.nodes.get_mut(&n).unwrap().partners = partners.to_vec(),
                 Effect::Discovery(ToDiscovery::Secret(secret)) => self.nodes.get_mut(&n).unwrap().secret = Some(secret),

@@ -7,7 +7,10 @@
 //!  a service is replaced ─► another account ─► the workloads are restarted in their places
 //! ```
 
-use kernel::RequestId;
+use kernel::{
+    RequestId, Span, Time,
+    planted::{self, Bug},
+};
 use rear_proto::{
     local::{Keep, Placement, ToVfabric},
     workload::{Image, Restart, Status},
@@ -19,10 +22,15 @@ use super::{
     replica::{Replica, Run, State},
 };
 use crate::{
-    context::Context,
-    messages::Effect,
+    context::{Context, TimerKind},
+    messages::{AccountRequest, Effect},
     services::{Backend, PortView, ServiceView},
 };
+
+/// How long a seller may take to send an account.
+const ACCOUNT_TIMEOUT: Span = Span::secs(10);
+/// Pause after a seller did not send an account.
+const ACCOUNT_RETRY_PAUSE: Span = Span::secs(1);
 
 impl Replica {
     /// Returns whether it is an offered service that the workloads use.
@@ -58,12 +66,40 @@ impl IntentState {
     }
 
     /// Returns the services whose accounts this node lacks: the request, the place and the name of each.
-    pub(crate) fn missing_accounts(&self) -> impl Iterator<Item = (RequestId, Placement, String)> {
+    fn missing_accounts(&self) -> impl Iterator<Item = (RequestId, Placement, String)> {
         self.used_services().filter_map(|replica| {
             let (on, run) = replica.sold()?;
             let is_missing = run.status == Status::Running && run.ports.is_none();
             is_missing.then_some((replica.request()?, on, replica.workload.name.clone()))
         })
+    }
+
+    /// Asks the sellers for the missing accounts, unless an earlier request is still open or has just failed.
+    pub(crate) fn request_accounts(&mut self, context: &mut Context<'_>) {
+        if self.intent.uses.is_empty() && self.account_requests.is_empty() {
+            return;
+        }
+        let mut open = std::collections::BTreeMap::new();
+        for (request, on, workload) in self.missing_accounts() {
+            let earlier = self.account_requests.get(&request).copied().filter(|again| *again > context.now);
+            let again = earlier.unwrap_or_else(|| {
+                context.emit(Effect::FetchAccount(AccountRequest { request, on, workload, deadline: ACCOUNT_TIMEOUT }));
+                context.now + ACCOUNT_TIMEOUT + ACCOUNT_RETRY_PAUSE
+            });
+            open.insert(request, again);
+        }
+        match open.values().min() {
+            Some(again) => context.timers.set(self.timer(TimerKind::Accounts), *again),
+            None => context.timers.cancel(&self.timer(TimerKind::Accounts)),
+        }
+        self.account_requests = open;
+    }
+
+    /// Notes that a seller has not sent an account.
+    pub(crate) fn account_failed(&mut self, now: Time, request: RequestId) {
+        if let Some(again) = self.account_requests.get_mut(&request) {
+            *again = now + if planted::is(Bug::FetchOnce) { Span::secs(86_400) } else { ACCOUNT_RETRY_PAUSE };
+        }
     }
 
     /// Returns the names and the places of the services that a replica uses; `None` if an account is missing.

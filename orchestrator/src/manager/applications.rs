@@ -8,7 +8,6 @@ use super::Manager;
 use crate::{
     intent::{Image, Intent},
     intent_state::IntentState,
-    view::Phase,
 };
 
 /// The most characters of a name that gets a number, so that both fit into the longest name.
@@ -74,7 +73,7 @@ impl Manager {
 
 /// Returns whether an intent runs or will run.
 pub(crate) fn is_live(state: &IntentState) -> bool {
-    !matches!(state.phase(), Phase::Deleted | Phase::Failed | Phase::Succeeded)
+    !state.phase().has_ended()
 }
 
 /// Returns whether two applications have a workload in common.

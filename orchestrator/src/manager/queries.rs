@@ -151,11 +151,6 @@ impl Manager {
         state.intent().within.is_none().then(|| application.unwrap_or(state).services())
     }
 
-    /// Returns the used services whose accounts this node lacks: the request, the place and the name of each.
-    pub fn missing_accounts(&self) -> impl Iterator<Item = (RequestId, Placement, String)> {
-        self.intents.values().flat_map(IntentState::missing_accounts)
-    }
-
     /// Returns the services that the workload of a request uses, each with its name and its place; `None` if this node lacks the
     /// account of one.
     pub fn accounts_for(&self, request: RequestId) -> Option<Vec<(String, Placement)>> {

@@ -190,6 +190,7 @@ fn short(effect: &Effect) -> Option<String> {
     };
     Some(match effect {
         Effect::Rear(ToRear::LookUp { request, .. }) => format!("look up {}", request.0),
+        Effect::FetchAccount(wanted) => format!("fetch account {}", wanted.request.0),
         Effect::Rear(ToRear::Acquire { request, mode, .. }) => format!("acquire {} {mode:?}", request.0),
         Effect::Rear(ToRear::Use { request, contract, .. }) => format!("use {} contract {}", request.0, contract.0[0]),
         Effect::Rear(ToRear::Adopt { request, on, .. }) => format!("adopt {} {}", request.0, place(on)),

@@ -31,6 +31,16 @@ const MAX_REMOVED: usize = 1024;
 /// Number of replicas for which offers are avoided.
 const MAX_AVOIDED: usize = 1024;
 
+/// The capacity that a request needs from another node, and its terms.
+pub(super) struct Need {
+    pub(super) selector: Selector,
+    pub(super) mode: Mode,
+    pub(super) term: Span,
+    pub(super) away: Span,
+    pub(super) data: Option<RemoteData>,
+    pub(super) ceiling: Option<Rate>,
+}
+
 impl Manager {
     // -- own capacity -----------------------------------------------------------------------------------
 
@@ -99,20 +109,8 @@ impl Manager {
 
     // -- other nodes ------------------------------------------------------------------------------------
 
-    #[allow(clippy::too_many_arguments, reason = "they are the fields of one input")]
-    pub(crate) fn acquire(
-        &mut self,
-        cx: &mut Context<'_>,
-        id: RequestId,
-        mut selector: Selector,
-        mode: Mode,
-        term: Span,
-        away: Span,
-        data: Option<RemoteData>,
-        ceiling: Option<Rate>,
-        origin: Key,
-        trace: Trace,
-    ) {
+    pub(super) fn acquire(&mut self, cx: &mut Context<'_>, id: RequestId, need: Need, origin: Key, trace: Trace) {
+        let Need { mut selector, mode, term, away, data, ceiling } = need;
         let ending = match self.requests.get_mut(&id) {
             None => Default::default(),
             // The request tries again, while its former contracts are still ending.

@@ -7,7 +7,10 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use tokio_rustls::rustls::{
+    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    client::WantsClientCert,
+};
 
 use crate::Stream;
 
@@ -31,14 +34,20 @@ impl TlsClient {
 /// # Errors
 /// If the workload doesn't speak TLS.
 pub async fn start_unverified(stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()
-        .map_err(io::Error::other)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
-        .with_no_client_auth();
+    let config = accepting(|_| true).map_err(io::Error::other)?.with_no_client_auth();
     handshake(&TlsConnector::from(Arc::new(config)), "localhost", stream).await
+}
+
+/// Begins the settings of a client that lets `accepts` decide about the server's certificate, without certificate authorities.
+///
+/// # Errors
+/// If the library for cryptography supports no safe version of TLS.
+pub fn accepting(
+    accepts: impl Fn(&CertificateDer<'_>) -> bool + Send + Sync + 'static,
+) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Error> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions()?;
+    Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(Verifier(provider, accepts))))
 }
 
 async fn handshake(connector: &TlsConnector, host: &str, stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream>> {
@@ -58,20 +67,27 @@ fn verifying() -> Result<TlsConnector, Error> {
     Ok(TlsConnector::from(Arc::new(config)))
 }
 
-/// Accepts every certificate, and checks only that the server has its key.
-#[derive(Debug)]
-struct AnyCertificate(Arc<CryptoProvider>);
+/// Asks a function about the certificate, and checks that the server has its key.
+struct Verifier<F>(Arc<CryptoProvider>, F);
 
-impl ServerCertVerifier for AnyCertificate {
+impl<F> std::fmt::Debug for Verifier<F> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Verifier")
+    }
+}
+
+impl<F: Fn(&CertificateDer<'_>) -> bool + Send + Sync> ServerCertVerifier for Verifier<F> {
     fn verify_server_cert(
         &self,
-        _end_entity: &CertificateDer<'_>,
+        certificate: &CertificateDer<'_>,
         _intermediates: &[CertificateDer<'_>],
         _server_name: &ServerName<'_>,
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
+        self.1(certificate)
+            .then(ServerCertVerified::assertion)
+            .ok_or(CertificateError::ApplicationVerificationFailure.into())
     }
 
     fn verify_tls12_signature(

@@ -39,7 +39,7 @@ pub(super) struct Custody {
 
 impl Custody {
     pub(super) fn new(scenario: &Scenario) -> Self {
-        let is_needed = scenario.load.iter().any(|load| load.program != Program::Page);
+        let is_needed = scenario.load.iter().any(|load| matches!(load.program, Program::Database | Program::Job));
         Self { is_needed, ..Self::default() }
     }
 

@@ -65,7 +65,9 @@ pub(super) fn can_target(scenario: &Scenario, fault: &Fault, domain: &DomainName
     let is_issuer = scenario.domains[domain.kind].is_issuer(node.role, node.number);
     let can_be = match fault.trouble {
         FaultKind::Remove => !is_issuer,
-        FaultKind::Deal | FaultKind::Propose => is_issuer && node.role == Role::Supernode,
+        FaultKind::Deal | FaultKind::Propose | FaultKind::Publish | FaultKind::HttpOutage => {
+            is_issuer && node.role == Role::Supernode
+        }
         _ => true,
     };
     can_be && fault.who.has(scenario, domain, node.role, node.number)
@@ -120,7 +122,9 @@ fn make(fault: &Fault, targets: &[&[NodeNo]], rng: &mut Rng) -> Vec<FaultAct> {
         | FaultKind::Withdraw
         | FaultKind::Remove
         | FaultKind::Deal
-        | FaultKind::Propose => {}
+        | FaultKind::Propose
+        | FaultKind::Publish
+        | FaultKind::HttpOutage => {}
     }
     targets.iter().flat_map(|nodes| nodes.iter()).filter_map(|node| act_on_node(fault, *node, rng)).collect()
 }
@@ -152,6 +156,8 @@ fn act_on_node(fault: &Fault, node: NodeNo, rng: &mut Rng) -> Option<FaultAct> {
         FaultKind::Remove => FaultAct::Remove { node },
         FaultKind::Deal => FaultAct::Deal { node, drawn: rng.number() },
         FaultKind::Propose => FaultAct::Propose { node, drawn: rng.number(), lasts },
+        FaultKind::Publish => FaultAct::Publish { node, drawn: rng.number() },
+        FaultKind::HttpOutage => FaultAct::HttpOutage { node, lasts },
     })
 }
 
@@ -178,6 +184,8 @@ impl FaultAct {
             Self::Remove { .. } => "remove",
             Self::Deal { .. } => "deal",
             Self::Propose { .. } => "propose",
+            Self::Publish { .. } => "publish",
+            Self::HttpOutage { .. } => "http-outage",
         }
     }
 
@@ -200,7 +208,9 @@ impl FaultAct {
             | Self::Withdraw { node, .. }
             | Self::Remove { node }
             | Self::Deal { node, .. }
-            | Self::Propose { node, .. } => std::slice::from_ref(node),
+            | Self::Propose { node, .. }
+            | Self::Publish { node, .. }
+            | Self::HttpOutage { node, .. } => std::slice::from_ref(node),
         }
     }
 
@@ -218,14 +228,16 @@ impl FaultAct {
             | Self::SlowDisk { lasts, .. }
             | Self::LostDisk { back_after: lasts, .. }
             | Self::Lie { lasts, .. }
-            | Self::Withdraw { lasts, .. } => *lasts,
+            | Self::Withdraw { lasts, .. }
+            | Self::HttpOutage { lasts, .. } => *lasts,
             Self::Bounce { .. }
             | Self::Return { .. }
             | Self::Upgrade { .. }
             | Self::Reprice { .. }
             | Self::Remove { .. }
             | Self::Deal { .. }
-            | Self::Propose { .. } => Span::ZERO,
+            | Self::Propose { .. }
+            | Self::Publish { .. } => Span::ZERO,
         }
     }
 
@@ -250,7 +262,9 @@ impl FaultAct {
             | Self::Withdraw { node, .. }
             | Self::Remove { node }
             | Self::Deal { node, .. }
-            | Self::Propose { node, .. } => *node = others.first().copied().unwrap_or(*node),
+            | Self::Propose { node, .. }
+            | Self::Publish { node, .. }
+            | Self::HttpOutage { node, .. } => *node = others.first().copied().unwrap_or(*node),
         }
     }
 }

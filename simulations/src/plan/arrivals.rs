@@ -1,7 +1,9 @@
 //! Draws the intents: their times, nodes and sizes.
 
 use kernel::{Digest, Quantity, Resources, Rng, Span};
-use orchestrator::intent::{Component, Constraints, Image, Intent, Port, Workload};
+use orchestrator::intent::{
+    Component, Constraints, Image, Intent, KEPT_RUNS, Overlap, Port, Schedule, UsedService, Workload,
+};
 use rear_proto::{
     Currency, Money, Period,
     membership::Role,
@@ -15,6 +17,9 @@ use crate::scenario::{Load, Pattern, Placement, Program, Range, Scenario};
 
 /// The component of all intents; its bytes are never run by the simulator.
 pub const COMPONENT: &[u8] = b"web";
+
+/// The name of the service that clients use.
+pub(super) const SERVICE: &str = "store";
 
 /// The size of a database's volume.
 const DATABASE_BYTES: u64 = 16 << 20;
@@ -184,18 +189,22 @@ impl Arrival {
             Placement::Abroad => (Vec::new(), home()),
         };
         let image = match self.program {
-            Program::Page | Program::Job => Image::Wasm { digest, size, mounts: Default::default() },
+            Program::Page | Program::Job | Program::Schedule | Program::Client => {
+                Image::Wasm { digest, size, mounts: Default::default() }
+            }
             Program::Database => Image::Pod(Box::new(database())),
         };
         let mut workload = Workload::new(name, image, self.need);
-        if self.program == Program::Job {
-            workload.restart = Restart::Never;
-        } else {
-            workload.ports = vec![Port { name: "http".to_owned(), port: 80 }];
+        match self.program {
+            Program::Job => workload.restart = Restart::Never,
+            Program::Schedule => workload.restart = Restart::OnFailure,
+            Program::Page | Program::Database | Program::Client => {
+                workload.ports = vec![Port { name: "http".to_owned(), port: 80 }];
+            }
         }
         let ceiling = |micros| Rate { amount: Money(micros), currency: Currency::EUR, period: Period::Hour };
         let replicas = u16::try_from(self.replicas).unwrap_or(u16::MAX);
-        Intent {
+        let mut intent = Intent {
             name: name.to_owned(),
             workloads: vec![Component { workload, replicas, local: Default::default() }],
             place: Constraints { domains, not_domains, ..Constraints::default() },
@@ -210,6 +219,29 @@ impl Arrival {
             schedules: Vec::new(),
             run: None,
             uses: Vec::new(),
+        };
+        match self.program {
+            Program::Schedule => intent.schedules = vec![each_minute(name, std::mem::take(&mut intent.workloads))],
+            Program::Client => {
+                intent.uses =
+                    vec![UsedService { name: SERVICE.to_owned(), service: SERVICE.to_owned(), ceiling: None }];
+            }
+            Program::Page | Program::Database | Program::Job => {}
         }
+        intent
+    }
+}
+
+fn each_minute(name: &str, workloads: Vec<Component>) -> Schedule {
+    Schedule {
+        name: name.to_owned(),
+        times: "* * * * *".to_owned(),
+        time_zone: None,
+        workloads,
+        overlap: Overlap::Forbid,
+        start_within: None,
+        keep_succeeded: KEPT_RUNS.0,
+        keep_failed: KEPT_RUNS.1,
+        suspended: false,
     }
 }

@@ -12,6 +12,7 @@ use rear_proto::{
 
 use super::{
     DomainNo, DomainPlan, NodePlan,
+    arrivals::SERVICE,
     full_plan::{FullPlan, distinct},
     trim::KeptParts,
 };
@@ -58,10 +59,27 @@ pub(super) fn make(scenario: &Scenario, mut rng: Rng, whole: &FullPlan, kept: &K
             domain: kept.domain(node.domain).unwrap_or(0),
             role: node.role,
             dials_only: node.dials_only,
-            offers: node.offers.then(|| offer(scenario, of, &mut node_rng)).into_iter().collect(),
+            offers: if node.offers { offers(scenario, of, &mut node_rng) } else { Vec::new() },
         });
     }
     nodes
+}
+
+/// Draws a node's offers: its machine, and a service in a world with clients.
+fn offers(scenario: &Scenario, of: &DomainSpec, rng: &mut Rng) -> Vec<Offer> {
+    let has_clients = scenario.load.iter().any(|load| load.program == Program::Client);
+    [offer(scenario, of, rng)].into_iter().chain(has_clients.then(service).flatten()).collect()
+}
+
+fn service() -> Option<Offer> {
+    let text = format!(
+        r#"name = "{SERVICE}"
+kind = "Service"
+characteristics = {{ name = "{SERVICE}", seats = {PODS} }}
+price = {{ amount = 0.01, currency = "EUR" }}
+endpoints = [{{ name = "main", port = 5432, to = "127.0.0.1:9" }}]"#
+    );
+    toml::from_str(&text).ok()
 }
 
 /// Draws a node's offer, divisible into small parts.

@@ -212,7 +212,7 @@ impl Scenario {
             | FaultKind::LostDisk
             | FaultKind::Upgrade
             | FaultKind::Withdraw => (false, false),
-            FaultKind::Deal | FaultKind::Propose => {
+            FaultKind::Deal | FaultKind::Propose | FaultKind::Publish | FaultKind::HttpOutage => {
                 ensure(self.has_operator(&fault.who), "who", || {
                     "none of these domains has a supernode as its first node, which this fault needs".to_owned()
                 })?;

@@ -70,6 +70,8 @@ enum Kind {
     Remove,
     Deal,
     Propose,
+    Publish,
+    HttpOutage,
 }
 
 /// Whether a kind of fault needs, allows or refuses a key.
@@ -106,6 +108,8 @@ impl Kind {
             Self::Remove => "remove",
             Self::Deal => "deal",
             Self::Propose => "propose",
+            Self::Publish => "publish",
+            Self::HttpOutage => "http-outage",
         }
     }
 
@@ -134,7 +138,9 @@ impl Kind {
             | Self::Withdraw
             | Self::Remove
             | Self::Deal
-            | Self::Propose => None,
+            | Self::Propose
+            | Self::Publish
+            | Self::HttpOutage => None,
         }
     }
 
@@ -142,9 +148,13 @@ impl Kind {
         let needed = |is: bool| if is { KeyUse::Needed } else { KeyUse::Refused };
         match key {
             "lasts" => match self {
-                Self::Bounce | Self::Return | Self::Upgrade | Self::Reprice | Self::Remove | Self::Deal => {
-                    KeyUse::Refused
-                }
+                Self::Bounce
+                | Self::Return
+                | Self::Upgrade
+                | Self::Reprice
+                | Self::Remove
+                | Self::Deal
+                | Self::Publish => KeyUse::Refused,
                 Self::Churn => KeyUse::Allowed,
                 Self::Partition
                 | Self::Hold
@@ -161,7 +171,8 @@ impl Kind {
                 | Self::LostDisk
                 | Self::Liar
                 | Self::Withdraw
-                | Self::Propose => KeyUse::Needed,
+                | Self::Propose
+                | Self::HttpOutage => KeyUse::Needed,
             },
             "by" => needed(self == Self::SkewedClock),
             "sync" => needed(self == Self::SlowDisk),
@@ -220,6 +231,8 @@ impl FaultTable {
             Kind::Remove => FaultKind::Remove,
             Kind::Deal => FaultKind::Deal,
             Kind::Propose => FaultKind::Propose,
+            Kind::Publish => FaultKind::Publish,
+            Kind::HttpOutage => FaultKind::HttpOutage,
         };
         let default = if kind == Kind::Churn { FOR_GOOD } else { Span::ZERO };
         let count = match self.count {

@@ -90,4 +90,8 @@ pub enum FaultKind {
     Deal,
     /// Lets the operators of the targets' domains make a proposal; the duration is the voting period.
     Propose,
+    /// Lets the operators of the targets' domains publish a revision for their partners, which subscribe to it.
+    Publish,
+    /// Gives the targets' domains a partner that uses HTTP, and makes it unreachable for the duration.
+    HttpOutage,
 }

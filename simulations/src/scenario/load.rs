@@ -99,6 +99,10 @@ pub enum Program {
     Database,
     /// A job that may run only once.
     Job,
+    /// A job for each minute, whose runs must not overlap.
+    Schedule,
+    /// A server that needs an account at an offered service.
+    Client,
 }
 
 /// Where intents may run.

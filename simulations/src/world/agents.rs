@@ -216,6 +216,7 @@ const fn name(event: &Event) -> &'static str {
         Event::Exposed { .. } => "exposed",
         Event::NotExposed { .. } => "not exposed",
         Event::AccountOpened { .. } => "account opened",
+        Event::AccountFailed { .. } => "account failed",
         Event::Command { .. } => "command",
         Event::Storage { .. } => "storage",
         Event::ClockJumped => "clock jumped",

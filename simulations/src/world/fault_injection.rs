@@ -89,6 +89,8 @@ impl World {
             FaultAct::Remove { node } => self.remove(node, 1),
             FaultAct::Deal { node, drawn } => self.act_on_zones(node, drawn),
             FaultAct::Propose { node, drawn, lasts } => self.propose(node, drawn, lasts),
+            FaultAct::Publish { node, drawn } => self.publish(node, drawn),
+            FaultAct::HttpOutage { node, lasts } => self.start_http_outage(node, lasts),
         }
     }
 
@@ -128,7 +130,9 @@ impl World {
             | FaultAct::Reprice { .. }
             | FaultAct::Remove { .. }
             | FaultAct::Deal { .. }
-            | FaultAct::Propose { .. } => {}
+            | FaultAct::Propose { .. }
+            | FaultAct::Publish { .. }
+            | FaultAct::HttpOutage { .. } => {}
         }
     }
 

@@ -2,17 +2,20 @@
 
 use agent::{Event, Output};
 use kernel::Span;
+use orchestrator::messages::AccountRequest;
 use rear_proto::{
     ResponseMessage,
-    workload::{Image, Status},
+    workload::{Image, Restart, Status},
 };
 use vfabric::messages::{RuntimeCommand, RuntimeEvent};
 
-use super::{ScheduledEvent, World, message::ChannelRequest, observe::WorldEvent, trace::MAX_EVENT_TEXT};
+use super::{Call, ScheduledEvent, World, message::ChannelRequest, observe::WorldEvent, trace::MAX_EVENT_TEXT};
 use crate::plan::NodeNo;
 
 /// The time within which a component must reach the provider.
 const TRANSFER_TIMEOUT: Span = Span::secs(30);
+/// The shortest and the longest time of a job that ends by itself.
+const JOB_TIME: (Span, Span) = (Span::secs(5), Span::secs(100));
 /// The number of recent responses that lying nodes can choose from.
 const MAX_RESPONSES: usize = 64;
 
@@ -86,6 +89,7 @@ impl World {
                         let number = self.volumes;
                         self.node_mut(node).volumes.entry(instance.clone()).or_insert(number);
                     }
+                    Image::Service { .. } => {}
                     _ => return,
                 }
                 if !self.node_mut(node).running.instances.insert(instance.clone()) {
@@ -94,6 +98,10 @@ impl World {
                         node,
                         format!("{instance} was started although it is running"),
                     );
+                }
+                if workload.restart == Restart::OnFailure {
+                    let ended = RuntimeEvent::Status { instance: instance.clone(), status: Status::Succeeded };
+                    self.send_local(node, JOB_TIME.0.0, JOB_TIME.1.0, Event::Runtime(ended));
                 }
                 self.send_local(
                     node,
@@ -122,6 +130,16 @@ impl World {
                     Event::Runtime(RuntimeEvent::LogsRead { inquiry, lines: Vec::new(), next: from }),
                 );
             }
+            // A seller fails to send one account of three.
+            Output::FetchAccount(AccountRequest { request, .. }) => {
+                let event = match self.rng.below(3) {
+                    0 => Event::AccountFailed { request },
+                    _ => Event::AccountOpened { request, ports: vec![5432] },
+                };
+                self.send_local(node, 1, 500, event);
+            }
+            Output::AskLibrary(id, subscription) => self.schedule_call(node, Call::Library(id, subscription)),
+            Output::NotifyPartner(news) => self.schedule_call(node, Call::Gateway(news)),
             Output::Block(other) => self.block(node, &other),
             Output::Runtime(RuntimeCommand::Sweep { keep }) => {
                 self.node_mut(node).running.instances.retain(|instance| keep.contains(instance))
@@ -155,6 +173,12 @@ impl World {
                 self.node_mut(node).volumes.remove(instance);
             }
         }
+    }
+
+    /// Carries out a call to a partner after a random delay.
+    fn schedule_call(&mut self, node: NodeNo, call: Call) {
+        let (run, delay) = (self.node(node).starts, Span::millis(5 + self.rng.below(2000)));
+        self.schedule_after(delay, ScheduledEvent::Call { node, run, call });
     }
 
     /// Passes a local event to a node's agent after a random delay.

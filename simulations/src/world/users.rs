@@ -59,7 +59,8 @@ impl World {
 
 /// Returns the components that an intent needs.
 pub(super) fn components(intent: &Intent) -> impl Iterator<Item = Digest> {
-    intent.workloads.iter().filter_map(|it| match it.workload.image {
+    let scheduled = intent.schedules.iter().flat_map(|schedule| &schedule.workloads);
+    intent.workloads.iter().chain(scheduled).filter_map(|it| match it.workload.image {
         Image::Wasm { digest, .. } => Some(digest),
         Image::Oci(_) | Image::Pod(_) => None,
     })

@@ -197,6 +197,10 @@ fn describe_fault(plan: &Plan, act: &simulations::plan::FaultAct) -> String {
         FaultAct::Remove { node } => format!("{} is removed from its domain", one(node)),
         FaultAct::Deal { node, .. } => format!("the operator at {} changes zones or partners", one(node)),
         FaultAct::Propose { node, .. } => format!("the operator at {} makes a proposal", one(node)),
+        FaultAct::Publish { node, .. } => format!("the operator at {} publishes a revision", one(node)),
+        FaultAct::HttpOutage { node, lasts } => {
+            format!("the HTTP partner of {} is down for {}", one(node), short(*lasts))
+        }
     }
 }
 

@@ -5,6 +5,8 @@
 
 mod containers;
 mod offers;
+#[cfg(test)]
+mod reference;
 
 use std::fmt::Write as _;
 

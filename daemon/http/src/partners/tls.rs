@@ -57,6 +57,28 @@ pub struct Identity {
     pub fingerprint: [u8; 32],
 }
 
+/// The identity of the node's gateway, for calls to partners; cheap to clone. It is known once the daemon has read its settings.
+#[derive(Clone, Default)]
+pub struct GatewayIdentity(Arc<tokio::sync::SetOnce<Option<Arc<Identity>>>>);
+
+impl GatewayIdentity {
+    /// Sets the identity; `None` for a node without a gateway.
+    pub fn set(&self, identity: Option<Arc<Identity>>) {
+        // The gateway starts once.
+        let _ = self.0.set(identity);
+    }
+
+    /// Waits for the identity.
+    ///
+    /// # Errors
+    /// If the node has no gateway.
+    pub async fn wait(&self) -> Result<Arc<Identity>, rear_proto::Refusal> {
+        let text =
+            "partners that speak HTTP need this node's gateway: set 'gateway' in its configuration, and restart it";
+        self.0.wait().await.clone().ok_or_else(|| rear_proto::Refusal::new(rear_proto::Code::Unavailable, text))
+    }
+}
+
 impl Identity {
     /// Reads the certificate from the data directory, or creates one for these host names and IP addresses. Partners
     /// pin its fingerprint, so an existing certificate stays unchanged even if the addresses change.
@@ -221,15 +243,8 @@ pub async fn connect(
     identity: &Identity,
 ) -> anyhow::Result<ClientStream<TcpStream>> {
     let presented = Arc::new(OnceLock::new());
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
-        .with_safe_default_protocol_versions()?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(PinnedCertificate {
-            provider,
-            expected,
-            presented: Arc::clone(&presented),
-        }))
+    let seen = Arc::clone(&presented);
+    let config = driver::tls::accepting(move |certificate| *seen.get_or_init(|| fingerprint(certificate)) == expected)?
         .with_client_auth_cert(vec![identity.certificate.clone()], identity.key.clone_key())?;
     let at = &address.authority;
     let connecting = async {
@@ -287,52 +302,5 @@ impl ClientCertVerifier for AnyClientCertificate {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.0.signature_verification_algorithms.supported_schemes()
-    }
-}
-
-/// Accepts only the server certificate with the expected fingerprint.
-#[derive(Debug)]
-struct PinnedCertificate {
-    provider: Arc<CryptoProvider>,
-    expected: [u8; 32],
-    /// The fingerprint of the certificate that the server has presented.
-    presented: Arc<OnceLock<[u8; 32]>>,
-}
-
-impl ServerCertVerifier for PinnedCertificate {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        if *self.presented.get_or_init(|| fingerprint(certificate)) == self.expected {
-            return Ok(ServerCertVerified::assertion());
-        }
-        Err(CertificateError::ApplicationVerificationFailure.into())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signed, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
     }
 }

@@ -67,10 +67,7 @@ impl Library {
     }
 
     async fn gateway(&self, name: &str, web: HttpPartner) -> Result<Gateway, Refusal> {
-        let text =
-            "partners that speak HTTP need this node's gateway: set 'gateway' in its configuration, and restart it";
-        let identity = self.0.identity.wait().await.clone();
-        let identity = identity.ok_or_else(|| Refusal::new(Code::Unavailable, text))?;
+        let identity = self.0.identity.wait().await?;
         Ok(Gateway { name: name.to_owned(), web, identity })
     }
 

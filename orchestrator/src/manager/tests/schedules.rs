@@ -42,12 +42,12 @@ fn a_run_uses_the_services_of_its_application_and_is_deleted_with_it() {
     let services = harness.manager.services(request.unwrap()).unwrap();
     assert_eq!((services.intent, services.services[0].name.as_str()), (ID, "web"));
     assert_eq!(services.services[0].ports[0].backends.len(), 1);
-    let view = &harness.manager.schedules()[0];
+    let view = &harness.manager.schedules(ID)[0];
     assert_eq!((view.intent, view.runs[0].id, view.runs[0].at), (ID, id, run.at));
-    assert_eq!(harness.manager.schedules().len(), 1, "a run has no schedules");
+    assert!(harness.manager.schedules(id).is_empty(), "a run has no schedules");
 
     harness.handle(Input::Delete { ticket: Ticket(1), id: ID, deletes_data: false });
-    assert!(harness.manager.schedules().is_empty());
+    assert!(harness.manager.schedules(ID).is_empty());
     assert!(harness.manager.run(run).is_none());
     assert!(harness.manager.known().next().is_none(), "the run must be deleted, too");
 }
@@ -59,7 +59,7 @@ fn an_intent_of_schedules_alone_runs_until_it_is_deleted() {
     assert_eq!(harness.view().phase, Phase::Running);
     assert_eq!(harness.manager.waiting(harness.now + Span::secs(600)).count(), 0);
     harness.restart();
-    assert_eq!((harness.view().phase, harness.manager.schedules().len()), (Phase::Running, 1));
+    assert_eq!((harness.view().phase, harness.manager.schedules(ID).len()), (Phase::Running, 1));
     harness.handle(Input::Delete { ticket: Ticket(1), id: ID, deletes_data: false });
     assert_eq!(harness.view().phase, Phase::Deleted);
 }
@@ -89,14 +89,14 @@ fn a_schedule_goes_on_when_the_jobs_beside_it_have_ended() {
     harness.handle(ready(request, 1));
     harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Succeeded }));
     harness.handle(Input::Manager(ToOrchestrator::LastLines { request, lines: Vec::new() }));
-    assert_eq!((harness.view().phase, harness.manager.schedules().len()), (Phase::Running, 1));
+    assert_eq!((harness.view().phase, harness.manager.schedules(ID).len()), (Phase::Running, 1));
 }
 
 #[test]
 fn a_changed_schedule_applies_from_then_on_and_the_runs_of_a_removed_one_end() {
     let mut harness = Harness::new();
     harness.submit_intent(site());
-    let since = |harness: &Harness| harness.manager.schedules()[0].since;
+    let since = |harness: &Harness| harness.manager.schedules(ID)[0].since;
     let submitted = harness.now;
     harness.now = harness.now + Span::secs(60);
     let update = |harness: &mut Harness, intent| harness.handle(Input::Update { ticket: Ticket(1), id: ID, intent });
@@ -144,4 +144,67 @@ fn a_failed_run_counts_until_a_later_one_succeeds() {
     assert_eq!(run(1, Status::Succeeded), [""; 0]);
     assert_eq!(run(2, Status::Failed { reason: "the disk is full".into() }), ["night-2"]);
     assert_eq!(run(3, Status::Succeeded), [""; 0]);
+}
+
+const NIGHT: Time = Time(9_000_000);
+const DAY: Span = Span::secs(86_400);
+
+/// Lets the time pass, and returns the times of all runs.
+fn runs_until(harness: &mut Harness, until: Time) -> Vec<Time> {
+    while harness.manager.next_wake().is_some_and(|(at, _)| at <= until) {
+        harness.wake();
+    }
+    harness.now = until;
+    let mut times: Vec<_> = harness.manager.schedules(ID)[0].runs.iter().map(|run| run.at).collect();
+    times.sort();
+    times
+}
+
+/// Submits an intent with a schedule alone, whose runs wait for a place for long.
+fn nightly(overlap: Overlap) -> Harness {
+    let (mut harness, mut intent) = (Harness::new(), Intent { workloads: Vec::new(), ..site() });
+    intent.schedules[0].overlap = overlap;
+    harness.submit_intent(intent);
+    harness
+}
+
+#[test]
+fn the_manager_starts_each_run_at_its_time_and_once_across_a_restart() {
+    let mut harness = nightly(Overlap::Allow);
+    assert_eq!(runs_until(&mut harness, NIGHT - Span::millis(1)), []);
+    assert_eq!(runs_until(&mut harness, NIGHT), [NIGHT]);
+    harness.restart();
+    assert_eq!(runs_until(&mut harness, NIGHT + DAY), [NIGHT, NIGHT + DAY]);
+}
+
+#[test]
+fn a_run_that_waits_for_an_earlier_one_starts_when_that_ends() {
+    let mut harness = nightly(Overlap::Forbid);
+    let late = NIGHT + DAY + Span::secs(60);
+    assert_eq!(runs_until(&mut harness, late), [NIGHT]);
+    let id = harness.manager.schedules(ID)[0].runs[0].id;
+    harness.handle(Input::Delete { ticket: Ticket(1), id, deletes_data: false });
+    assert_eq!(runs_until(&mut harness, late), [NIGHT + DAY]);
+}
+
+#[test]
+fn a_schedule_that_cannot_start_a_run_says_so_and_tries_again() {
+    let mut harness = nightly(Overlap::Allow);
+    harness.manager.config.intents = 1;
+    assert_eq!(runs_until(&mut harness, NIGHT), []);
+    assert!(harness.view().reason.unwrap().contains("'night' cannot start a run: this node has reached its limit"));
+    harness.manager.config.intents = 2;
+    assert_eq!(runs_until(&mut harness, NIGHT + Span::secs(10)), [NIGHT]);
+    assert_eq!(harness.view().reason, None);
+}
+
+#[test]
+fn a_schedule_goes_on_after_a_clock_that_was_far_ahead() {
+    let mut harness = nightly(Overlap::Allow);
+    let (right, wrong) = (harness.now, NIGHT + DAY.times(365));
+    harness.now = wrong;
+    assert_eq!(runs_until(&mut harness, wrong), [wrong]);
+    harness.now = right;
+    harness.manager.clock_set(&ClockCorrection { before: wrong, after: right, since: wrong }, &mut Vec::new());
+    assert_eq!(runs_until(&mut harness, NIGHT), [NIGHT, wrong]);
 }

@@ -24,8 +24,7 @@ fn status(harness: &mut Harness, request: RequestId, status: Status) -> Vec<Stri
 
 /// The seller has the account, and this node gets it.
 fn account(harness: &mut Harness, request: RequestId) -> Vec<String> {
-    assert!(status(harness, request, Status::Running).is_empty());
-    assert_eq!(harness.manager.missing_accounts().map(|(request, ..)| request).collect::<Vec<_>>(), [request]);
+    assert_eq!(status(harness, request, Status::Running), [format!("fetch account {}", request.0)]);
     requests_in(&harness.handle(Input::AccountOpened { request, ports: vec![5432] }))
 }
 
@@ -47,7 +46,6 @@ fn running() -> Harness {
     assert_eq!(requests_in(&harness.handle(ready(DB, 5))), ["deploy 2 db contract 5"]);
     assert_eq!((harness.manager.accounts_for(WEB), harness.manager.accounts_for(DB)), (None, Some(Vec::new())));
     assert_eq!(account(&mut harness, DB), ["deploy 1 web here"]);
-    assert!(harness.manager.missing_accounts().next().is_none());
     assert!(status(&mut harness, WEB, Status::Running).is_empty());
     assert_eq!(harness.view().phase, Phase::Running);
     harness
@@ -122,4 +120,22 @@ fn a_stopped_workload_keeps_the_account_though_a_job_has_succeeded() {
     status(&mut harness, WEB, Status::Succeeded);
     let read = harness.handle(Input::Manager(ToOrchestrator::LastLines { request: WEB, lines: Vec::new() }));
     assert_eq!(requests_in(&read), ["undeploy 1 web here"]);
+}
+
+#[test]
+fn the_manager_asks_again_for_an_account_until_it_has_it() {
+    let mut harness = submitted();
+    looked_up(&mut harness, DB, false);
+    harness.handle(Input::Manager(ToOrchestrator::Held { request: DB }));
+    harness.handle(ready(DB, 5));
+    assert_eq!(status(&mut harness, DB, Status::Running), ["fetch account 2"]);
+    let began = harness.now;
+    assert!(requests_in(&harness.handle(Input::AccountFailed { request: DB })).is_empty());
+    assert_eq!(requests_in(&harness.wake()), ["fetch account 2"]);
+    assert_eq!(harness.now, began + Span::secs(1));
+    // No report at all.
+    assert_eq!(requests_in(&harness.wake()), ["fetch account 2"]);
+    assert_eq!(harness.now, began + Span::secs(12));
+    harness.handle(Input::AccountOpened { request: DB, ports: vec![5432] });
+    assert!(!harness.manager.timers.has(&Timer { intent: ID, due: TimerKind::Accounts }));
 }

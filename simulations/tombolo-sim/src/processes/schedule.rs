@@ -156,7 +156,7 @@ fn orders_for(
         FaultAct::SlowDisk { .. } => Some(("slow disk", "left out: the disk is as fast as it is")),
         FaultAct::LostDisk { .. } => Some(("lost disk", "left out: a membership can't be kept without the rest")),
         FaultAct::Lie { .. } => Some(("lie", "left out: the program does not lie")),
-        FaultAct::Deal { .. } | FaultAct::Propose { .. } => {
+        FaultAct::Deal { .. } | FaultAct::Propose { .. } | FaultAct::Publish { .. } | FaultAct::HttpOutage { .. } => {
             Some(("operator", "left out: here operators become partners, and do no more"))
         }
         FaultAct::Remove { .. } => Some(("remove", "left out: removed nodes are not audited here")),

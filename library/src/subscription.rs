@@ -1,4 +1,4 @@
-//! Subscriptions to the libraries of partners. A partner keeps no record of them.
+//! A subscription to the library of a partner. The partner keeps no record of it.
 
 use kernel::{DomainKey, Span, Time};
 use rear_proto::library::Position;
@@ -29,13 +29,15 @@ pub struct Subscription {
     pub failure: Option<String>,
 }
 
+/// The time between two requests, unless the operator names another.
+pub const DEFAULT_INTERVAL: Span = Span::secs(3600);
 /// The longest time until the next request after a failure.
-const RETRY: Span = Span::secs(60);
+const RETRY_PAUSE: Span = Span::secs(60);
 
 impl Subscription {
     /// Returns when to ask the partner again; the start of time if it was never asked.
     pub fn due(&self) -> Time {
-        let wait = if self.failure.is_some() { self.every.min(RETRY) } else { self.every };
+        let wait = if self.failure.is_some() { self.every.min(RETRY_PAUSE) } else { self.every };
         self.asked.map_or(Time::default(), |asked| asked + wait)
     }
 }

@@ -1,0 +1,139 @@
+//! The platform of a real machine: opens the data directory, the drivers and the network.
+
+use std::sync::Arc;
+
+use agent::invariants::Grants;
+use anyhow::Context as _;
+use daemon_channels::{bundles::Bundles, expose::HostPorts, net::listening, services::WorkloadNetwork};
+use daemon_files::{config::Config, data_dir::DataDir, measure};
+use daemon_host::{
+    clock::{Clock, SystemClocks},
+    decode::DecodePool,
+    failpoint::Failpoint,
+    host::Observer,
+    run::NodeRun,
+};
+use daemon_library::WorkloadLibrary;
+use daemon_metrics::Metrics;
+use ledger::commit::{Committer, Settings};
+use runtime::{Cache, CacheLimits, Wasm};
+use tokio::sync::mpsc;
+
+use crate::{
+    cluster::{self, Provider},
+    containers::{self, Environment},
+    node::{MIB, Platform, transport_config},
+    storage,
+};
+
+/// Reports from the driver that may wait for the agent.
+const DRIVER_QUEUE: usize = 1024;
+
+/// The parts of a platform that the daemon uses, too.
+pub(crate) struct Machine {
+    pub(crate) clock: Arc<Clock>,
+    pub(crate) cache: Arc<Cache>,
+    pub(crate) bundles: Arc<Bundles>,
+    pub(crate) workload_library: WorkloadLibrary,
+    pub(crate) metrics: Metrics,
+}
+
+/// Opens the platform, and completes the configuration with facts of the machine.
+pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<(Platform, Machine)> {
+    let signer = data.signer()?;
+    let (ledger, store, opened) = storage::open(data.path())?;
+    let run = NodeRun::next(&opened.rows, Arc::new(SystemClocks::new()))?;
+    let floor = config.storage.floor_mib.saturating_mul(MIB);
+    let library_limits = blob_store::Limits { bytes: config.library.size.to_units(), floor };
+    let library = blob_store::Store::open(data.library(), library_limits).context("cannot open the library")?;
+
+    let (events, reports) = mpsc::channel(DRIVER_QUEUE);
+    let (network, workload_library) = (WorkloadNetwork::default(), WorkloadLibrary::default());
+    let (cache, components) = open_components(data, config, &run.clock, events.clone())?;
+    let components = components.with_network(Arc::new(network.clone()));
+    let components = Arc::new(components.with_library(Arc::new(workload_library.clone())));
+    let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
+    let (driver, cluster) =
+        containers::add_driver(components, config, data, &signer, &run.clock, events, environment).await?;
+    containers::announce_libraries(config, cluster.as_deref());
+    if config.name.is_empty() {
+        config.name = measure::host_name();
+    }
+
+    let transport = start_transport(data, config, &run.clock).await?;
+    let external = cluster::external_addresses(config, cluster.as_deref()).await;
+    let cluster = cluster.map(|cluster| Provider::new(cluster, config, data.isolation()));
+
+    let (committer, durable) = Committer::start(ledger, store, Settings { floor, ..Settings::default() }, data.path())?;
+    let started = run.clock.read().0 as f64 / 1000.0;
+    let metrics = Metrics::new(started, data.path().to_owned(), committer.metrics_reader());
+    committer.time_syncs(metrics.sync_timer());
+    // Debug builds panic when the agent breaks an invariant.
+    let observer: Box<dyn Observer> = if cfg!(debug_assertions) { Box::new(Grants::default()) } else { Box::new(()) };
+
+    let bundles = Arc::new(Bundles::new(data.bundles()));
+    let machine = Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, metrics };
+    let platform = Platform {
+        signer,
+        run,
+        rows: opened.rows,
+        commit_log: Box::new(committer),
+        durable,
+        external,
+        transport,
+        driver,
+        cluster,
+        reports,
+        modules: Arc::new(Arc::clone(&machine.cache)),
+        bundles: Arc::clone(&machine.bundles),
+        accounts: data.accounts(),
+        library: Some(library),
+        network,
+        port_binder: Arc::new(HostPorts(config.expose)),
+        decode_pool: DecodePool::default(),
+        seed: rand::random(),
+        observer: machine.metrics.observe(observer),
+        failpoint: Failpoint::from_env(),
+    };
+    Ok((platform, machine))
+}
+
+/// Opens the cache of components, and their driver.
+fn open_components(
+    data: &DataDir,
+    config: &Config,
+    clock: &Arc<Clock>,
+    events: mpsc::Sender<runtime::Event>,
+) -> anyhow::Result<(Arc<Cache>, Wasm)> {
+    let limits = CacheLimits {
+        module_bytes: config.runtime.max_module_mib.saturating_mul(MIB),
+        total_bytes: config.runtime.modules_mib.saturating_mul(MIB),
+    };
+    let cache = Arc::new(Cache::open(data.modules(), limits)?);
+    let clock = Arc::clone(clock);
+    let settings = runtime::Config {
+        scratch: config.runtime.scratch.then(|| data.scratch()),
+        clock: Some(Arc::new(move || clock.read().0)),
+        ..runtime::Config::default()
+    };
+    let driver = Wasm::new(settings, Arc::clone(&cache), events)?;
+    Ok((cache, driver))
+}
+
+/// Starts to listen for other nodes, at the ports of the last run if none is configured.
+async fn start_transport(
+    data: &DataDir,
+    config: &Config,
+    clock: &Clock,
+) -> anyhow::Result<(transport::Handle, transport::Events)> {
+    let mut settings = transport_config(config, *data.node_secret()?);
+    settings.instance = transport::NodeInstance { started: clock.now().0, nonce: rand::random() };
+    settings.listened = listening::last(&data.listened());
+    let (handle, events) = transport::start(settings).await?;
+    let addresses = handle.listening().await;
+    listening::remember(&data.listened(), &addresses);
+    if let Some(advice) = listening::unreachable_advice(&config.listen, &addresses) {
+        tracing::warn!("{advice}");
+    }
+    Ok((handle, events))
+}

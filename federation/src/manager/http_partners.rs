@@ -1,0 +1,147 @@
+//! Partners that use HTTP: decides when the gateway sends them news, and stores its reports.
+//!
+//! The news follows from the latest statements of both sides, so no queue is stored. Each partner has at most one notification
+//! under way.
+
+use kernel::{
+    Backoff, DomainKey, Span, Time,
+    planted::{self, Bug},
+};
+use rear_proto::{Code, Epoch, Refusal};
+
+use super::Manager;
+use crate::{
+    commands::CommandResult,
+    interconnect::{GatewayReport, HttpMessage, HttpPartner, Notification},
+    messages::{CommandResponse, Context, Effect},
+    timers::Timer,
+};
+
+/// Wait before a notification. If the partner's own call caused the news, the partner needs the response to that call first.
+const DELAY: Span = Span::millis(250);
+/// Pauses after failed notifications.
+const BACKOFF: Backoff = Backoff { first: Span::secs(1), longest: Span::secs(60) };
+
+/// A notification that the gateway has been asked for.
+#[derive(Debug)]
+pub(super) struct Attempt {
+    number: Epoch,
+    web: HttpPartner,
+    is_running: bool,
+}
+
+impl Manager {
+    /// Returns the news for a partner, if it uses HTTP and there is any.
+    fn news_for(&self, partner: DomainKey) -> Option<Notification> {
+        let link = self.interconnect().link(&partner).filter(|link| link.has_begun())?;
+        Some(Notification {
+            partner,
+            web: link.web()?.clone(),
+            ours: link.pending_statement()?.clone(),
+            own: self.interconnect().federator()?.clone(),
+            name: link.name().to_owned(),
+            theirs: link.theirs().cloned(),
+        })
+    }
+
+    /// Sets the timer for a partner's news. After a failure, the same news to the same address waits longer each time.
+    pub(super) fn plan_notification(&mut self, now: Time, partner: DomainKey) {
+        let Some(news) = self.news_for(partner) else { return };
+        let delivery = self.links.deliveries.entry(partner).or_default();
+        let pause = match &delivery.notification {
+            Some(last) if last.is_running => return,
+            Some(last) if last.number == news.ours.number && last.web == news.web && delivery.failures > 0 => {
+                if planted::is(Bug::NotifyOnce) {
+                    return;
+                }
+                BACKOFF.wait(delivery.failures - 1)
+            }
+            Some(_) | None => DELAY,
+        };
+        self.timers.set_earlier(Timer::Notify(partner), now + pause);
+    }
+
+    /// Tells the gateway to send a partner its news.
+    pub(super) fn notify(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
+        let Some(news) = self.news_for(partner) else { return };
+        let attempt = Attempt { number: news.ours.number, web: news.web.clone(), is_running: true };
+        self.links.deliveries.entry(partner).or_default().notification = Some(attempt);
+        cx.emit(Effect::NotifyPartner(Box::new(news)));
+    }
+
+    /// Handles a report of the gateway.
+    pub(super) fn handle_report(
+        &mut self,
+        cx: &mut Context<'_>,
+        partner: DomainKey,
+        report: GatewayReport,
+    ) -> Result<CommandResponse, Refusal> {
+        if self.links.interconnect.link_mut(&partner)?.web().is_none() {
+            return Err(Code::NotAMember.into());
+        }
+        match report {
+            GatewayReport::Called(messages) => {
+                if let Some(refusal) =
+                    (!messages.is_empty()).then(|| self.check_message_rate(cx.now, &partner)).flatten()
+                {
+                    return Err(refusal);
+                }
+                self.apply_messages(cx, partner, messages)?;
+            }
+            GatewayReport::Responded(messages) => self.apply_messages(cx, partner, messages)?,
+            GatewayReport::Invalid(why) => {
+                self.links.deliveries.entry(partner).or_default().invalid_message = Some(why);
+                self.answer_waiting(cx);
+            }
+            GatewayReport::Notified(result) => self.notified(cx, partner, result)?,
+            GatewayReport::Certificate(problem) => self.links.record_certificate(partner, problem),
+        }
+        Ok(CommandResponse::Operated(CommandResult::Done))
+    }
+
+    fn apply_messages(
+        &mut self,
+        cx: &mut Context<'_>,
+        partner: DomainKey,
+        messages: Vec<HttpMessage>,
+    ) -> Result<(), Refusal> {
+        self.acting_domain()?;
+        // The partner sends all of its zones again, so an earlier error in them is over.
+        if messages.iter().any(|message| matches!(message, HttpMessage::AccessGrant(_))) {
+            self.links.deliveries.entry(partner).or_default().invalid_message = None;
+        }
+        let link = self.links.interconnect.link_mut(&partner)?;
+        let applied = messages.into_iter().try_for_each(|message| link.apply_http_message(message));
+        self.link_changed(cx, partner);
+        Ok(applied?)
+    }
+
+    /// Handles the end of a notification. Operators who wait for the partner learn of a failure at once.
+    fn notified(
+        &mut self,
+        cx: &mut Context<'_>,
+        partner: DomainKey,
+        result: Result<Epoch, String>,
+    ) -> Result<(), Refusal> {
+        let delivery = self.links.deliveries.entry(partner).or_default();
+        if let Some(attempt) = &mut delivery.notification {
+            attempt.is_running = false;
+        }
+        match result {
+            Ok(number) => {
+                self.links.reset_failures(&partner);
+                self.links.interconnect.link_mut(&partner)?.acknowledged(number);
+                self.link_changed(cx, partner);
+            }
+            Err(why) => {
+                (delivery.failures, delivery.failure) = (delivery.failures.saturating_add(1), Some(why));
+                for waiting in self.links.waiting.iter_mut().filter(|waiting| waiting.partner == partner) {
+                    waiting.until = waiting.until.min(cx.now);
+                }
+                self.answer_waiting(cx);
+                self.plan_notification(cx.now, partner);
+            }
+        }
+        Ok(())
+    }
+}
