@@ -40,7 +40,7 @@ const ROOM: usize = 1 << 20;
 /// The domain for a new node.
 #[derive(Debug)]
 pub enum Domain {
-    /// A new domain with this name, which [`rear_proto::door::domain_name`] must accept.
+    /// A new domain with this name, which [`rear_proto::limits::domain_name`] must accept.
     Found(String),
     /// The existing domain of this token.
     Join(Token),

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::{DomainKey, FlavourId, NodeId, Span, Time};
 use rear_proto::{
     Extensions, Flavour, Signed,
-    door::MAX_LIST,
+    limits::MAX_LIST,
     message::{FeedOffer, List, PublishedFlavours},
     published::Published,
 };

@@ -15,7 +15,7 @@ use kernel::{Backoff, DomainKey, NodeId, OutgoingRequestId, Span, Time, Timers};
 use rear_proto::{
     CapacityDigest, Epoch, Extensions, Selector,
     capacity::{DigestBuilder, Group},
-    door::MAX_LIFETIME,
+    limits::MAX_LIFETIME,
     flavour::{Domain, Party},
 };
 

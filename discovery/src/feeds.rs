@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::{Backoff, ClockCorrection, DomainKey, FlavourId, NodeId, OutgoingRequestId, Rebase, Span, Time, Timers};
 use rear_proto::{
     Extensions, Request, Selector,
-    door::MAX_LIST,
+    limits::MAX_LIST,
     flavour::Party,
     local::Caller,
     message::{Advertise, FeedOffer, Refresh, Withdraw, Withdrawn},

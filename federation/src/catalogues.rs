@@ -3,7 +3,7 @@
 use std::{fmt, net::IpAddr, str::FromStr};
 
 use kernel::NodeId;
-use rear_proto::door::MAX_WORD;
+use rear_proto::limits::MAX_WORD;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// A catalogue's address, written as `/ip4/192.0.2.1/udp/7401/quic-v1/p2p/12D3KooW…`.

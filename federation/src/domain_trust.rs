@@ -13,7 +13,7 @@ use kernel::{
 };
 use rear_proto::{
     Extensions, Signed, Signer,
-    door::{MAX_REVOKED, MAX_SUPERNODES},
+    limits::{MAX_REVOKED, MAX_SUPERNODES},
     flavour::{Domain, Party},
     membership::{Certificate, Credentials, CredentialsError, Descriptor, IssuerList, Member, Revocation},
 };

@@ -139,7 +139,7 @@ fn strangers_get_no_member_names() {
             panic!("refused")
         };
         assert_eq!(!answer.extensions.is_empty(), expected, "{n}");
-        assert!(answer.extensions.values().all(|bytes| bytes.len() <= rear_proto::door::MAX_EXTENSION));
+        assert!(answer.extensions.values().all(|bytes| bytes.len() <= rear_proto::limits::MAX_EXTENSION));
     }
 }
 

@@ -7,7 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::util::intstr::IntOrString,
 };
 use orchestrator::intent::Port;
-use rear_proto::door::MAX_PORTS;
+use rear_proto::limits::MAX_PORTS;
 
 use crate::report::At;
 

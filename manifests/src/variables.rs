@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{
 };
 use kernel::Quantity;
 use rear_proto::{
-    door::MAX_ARGUMENTS,
+    limits::MAX_ARGUMENTS,
     pod::{Value, Variable},
 };
 

@@ -9,7 +9,7 @@ use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    door::{self, MAX_EXTENSION, MAX_PORTS},
+    limits::{self, MAX_EXTENSION, MAX_PORTS},
     extensions::Extensions,
     refusal::{Code, Refusal},
     wire::codec,
@@ -85,11 +85,11 @@ impl Account {
             let text = format!("the account at the service has too many {what}, the limit is {most}");
             Err(Refusal::new(Code::TooLarge, text))
         };
-        door::service_name(&self.service)?;
+        limits::service_name(&self.service)?;
         if self.ports.len() > MAX_PORTS {
             return too_large("ports", MAX_PORTS);
         }
-        if self.ports.iter().any(|(name, port)| door::port_name(name).is_err() || *port == ACCOUNT_PORT) {
+        if self.ports.iter().any(|(name, port)| limits::port_name(name).is_err() || *port == ACCOUNT_PORT) {
             return malformed("has an invalid port");
         }
         if self.values.len() > MAX_VALUES {
@@ -109,7 +109,7 @@ impl Account {
 /// Returns whether a text can be a part of a variable's name.
 pub fn is_name(text: &str) -> bool {
     let is_inner = |byte: u8| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_';
-    !text.is_empty() && text.len() <= door::MAX_LABEL && text.bytes().all(is_inner)
+    !text.is_empty() && text.len() <= limits::MAX_LABEL && text.bytes().all(is_inner)
 }
 
 impl NamedAccount {
@@ -172,7 +172,7 @@ pub fn detach(extensions: &mut Extensions) -> Result<Option<Vec<NamedAccount>>, 
     let unreadable = |_| Refusal::new(Code::Malformed, "the accounts of the workload can't be read");
     let accounts: Vec<NamedAccount> = codec::decode(&parts.concat()).map_err(unreadable)?;
     for NamedAccount { name, account } in &accounts {
-        door::port_name(name)?;
+        limits::port_name(name)?;
         account.validate()?;
     }
     Ok(Some(accounts))

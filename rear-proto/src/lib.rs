@@ -9,7 +9,12 @@ pub mod away;
 pub mod capacity;
 mod cause;
 pub mod contract;
-pub mod door;
+/// Former name of [`limits`].
+#[deprecated(note = "renamed to `limits`")]
+pub mod door {
+    pub use crate::limits::*;
+}
+pub mod limits;
 mod extensions;
 pub mod fabric;
 pub mod flavour;

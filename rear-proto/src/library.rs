@@ -9,7 +9,7 @@ use kernel::{Digest, DomainKey, FederationId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    door::{MAX_TEXT, MAX_WORD},
+    limits::{MAX_TEXT, MAX_WORD},
     extensions::Extensions,
     membership::{Credentials, CredentialsError, Member},
     refusal::{Code, Refusal},

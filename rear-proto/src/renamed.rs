@@ -24,13 +24,13 @@ pub(crate) mod root {
     pub type Reply = crate::ResponseMessage;
 }
 
-pub(crate) mod door {
-    /// Former name of [`MAX_GOVERNANCE_IDS`](crate::door::MAX_GOVERNANCE_IDS).
+pub(crate) mod limits {
+    /// Former name of [`MAX_GOVERNANCE_IDS`](crate::limits::MAX_GOVERNANCE_IDS).
     #[deprecated(note = "renamed to `MAX_GOVERNANCE_IDS`")]
-    pub const MAX_HAVE: usize = crate::door::MAX_GOVERNANCE_IDS;
-    /// Former name of [`MAX_GOVERNANCE_MESSAGES`](crate::door::MAX_GOVERNANCE_MESSAGES).
+    pub const MAX_HAVE: usize = crate::limits::MAX_GOVERNANCE_IDS;
+    /// Former name of [`MAX_GOVERNANCE_MESSAGES`](crate::limits::MAX_GOVERNANCE_MESSAGES).
     #[deprecated(note = "renamed to `MAX_GOVERNANCE_MESSAGES`")]
-    pub const MAX_MINUTES: usize = crate::door::MAX_GOVERNANCE_MESSAGES;
+    pub const MAX_MINUTES: usize = crate::limits::MAX_GOVERNANCE_MESSAGES;
 }
 
 pub(crate) mod operator {

@@ -8,7 +8,7 @@ use proptest::{collection::vec, prelude::*, sample::select};
 use rear_proto::{
     CapacityDigest, Epoch, Extensions, Flavour, Kind, Location, Money, Period, Price, Properties, Rate, Selector,
     capacity::{DigestBuilder, Group, MOST_BYTES, MOST_GROUPS, PriceFloor, Words},
-    door::{MAX_DIGEST, MAX_GROUPS, MAX_MONEY, MAX_WORDS},
+    limits::{MAX_DIGEST, MAX_GROUPS, MAX_MONEY, MAX_WORDS},
     flavour::{K8Slice, Partitionable, Policies, Sensor, Vm},
     message::{Request, RequestMessage},
     refusal::Refusal,

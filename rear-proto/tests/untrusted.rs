@@ -4,7 +4,7 @@ use crate::samples::{self, messages::*, *};
 use kernel::{ContractId, Digest, FlavourId, NodeId, Quantity, Resource, Resources, Span, Time};
 use rear_proto::{
     contract::Mode,
-    door::*,
+    limits::*,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     flavour::{Aggregatable, Flavour, Party},
     membership::{Descriptor, IssuerList, Revocation, Token},

@@ -9,7 +9,7 @@ mod file;
 use std::fmt;
 
 use kernel::{FlavourId, NodeId, Resource, Resources, Span};
-use rear_proto::door::MAX_WORDS;
+use rear_proto::limits::MAX_WORDS;
 use rear_proto::flavour::{Kind, Location, Policies, Properties};
 use rear_proto::price::{Money, Price};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};

@@ -3,7 +3,7 @@
 use kernel::{Resource, Resources};
 use rear_proto::{
     Code, Refusal,
-    door::{MAX_ARGUMENTS, MAX_LABEL, MAX_PORTS},
+    limits::{MAX_ARGUMENTS, MAX_LABEL, MAX_PORTS},
     workload::{Image, Workload},
 };
 

@@ -9,7 +9,7 @@ use kernel::{
 };
 use rear_proto::{
     Extensions, Refusal, Request, Response, Trace,
-    door::MAX_KEEPALIVE,
+    limits::MAX_KEEPALIVE,
     message::{EndReason, Keepalive},
 };
 

@@ -1,7 +1,7 @@
 //! Writes the command with which an operator accepts an invitation, and warns if other machines can't reach this node.
 
 use daemon_files::config::DEFAULT_DOMAIN;
-use rear_proto::door;
+use rear_proto::limits;
 use rear_proto::flavour::Domain;
 use rear_proto::membership::Token;
 use rear_proto::partner::PartnerToken;
@@ -30,7 +30,7 @@ fn proposed_name(domain: &str) -> String {
     let words = domain.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let name: String = words.collect::<Vec<_>>().join("-").to_ascii_lowercase().chars().take(MAX_NAME).collect();
     let name = name.trim_end_matches('-');
-    if door::partner_name(name).is_ok() { name.to_owned() } else { "partner".to_owned() }
+    if limits::partner_name(name).is_ok() { name.to_owned() } else { "partner".to_owned() }
 }
 
 /// Returns a warning if the addresses in an invitation lead only to this machine.
@@ -62,7 +62,7 @@ mod tests {
             (&"ab ".repeat(50), "ab-ab-ab-ab-ab-ab-ab-ab-ab-ab-ab"),
         ] {
             assert_eq!(proposed_name(domain), name);
-            assert!(door::partner_name(name).is_ok());
+            assert!(limits::partner_name(name).is_ok());
         }
     }
 

@@ -12,7 +12,7 @@ use federation::{
     interconnect::{HttpPartner, Obstacle, PartnerContact},
 };
 use kernel::{DomainKey, Time};
-use rear_proto::{Party, door};
+use rear_proto::{Party, limits};
 
 use super::{
     State,
@@ -25,7 +25,7 @@ use super::{
 
 /// Adds a planned partner, with the details that its operator has provided, and registers with it if requested.
 pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<PlanBody>) -> Answer<Done> {
-    door::partner_name(&body.name)?;
+    limits::partner_name(&body.name)?;
     let command = planned(&body.name, &body.federation_id, &body.address, &body.secret)?;
     if !body.register {
         return done(&state, command).await;
@@ -161,8 +161,8 @@ fn supernode(address: &str) -> Result<Party, Problem> {
 /// Requests a partnership with a domain.
 pub(crate) async fn request(Extract(state): Extract<State>, Json(body): Json<RequestBody>) -> Answer<Done> {
     let RequestBody { name, federation_id, address, message } = body;
-    if message.len() > door::MAX_TEXT / 8 {
-        return Err(Problem::malformed(format!("the message exceeds the limit of {} bytes", door::MAX_TEXT / 8)));
+    if message.len() > limits::MAX_TEXT / 8 {
+        return Err(Problem::malformed(format!("the message exceeds the limit of {} bytes", limits::MAX_TEXT / 8)));
     }
     done(&state, OperatorCommand::Request { name, domain: parsed(&federation_id)?, at: supernode(&address)?, message })
         .await

@@ -13,7 +13,7 @@ use federation::{
 };
 use kernel::{DomainKey, Time};
 use rear_proto::{
-    door,
+    limits,
     membership::Role,
     partner::{PartnerState, PartnerToken},
 };
@@ -39,7 +39,7 @@ pub(crate) async fn invite(
     Extract(state): Extract<State>,
     Json(body): Json<PartnerInviteBody>,
 ) -> Answer<PartnerInvited> {
-    door::partner_name(&body.name)?;
+    limits::partner_name(&body.name)?;
     let ttl = body.ttl();
     match state.0.agent.command(Command::PartnerInvite { name: body.name.clone(), ttl }).await? {
         CommandResponse::PartnerInvited(token) => Ok(axum::Json(PartnerInvited {
@@ -57,7 +57,7 @@ pub(crate) async fn invite(
 /// Accepts an invitation; responds when the other domain has.
 pub(crate) async fn accept(Extract(state): Extract<State>, Json(body): Json<AcceptBody>) -> Answer<Partner> {
     let token: PartnerToken = body.token.parse().map_err(|error| Problem::malformed(format!("{error}")))?;
-    door::partner_name(&body.name)?;
+    limits::partner_name(&body.name)?;
     changed(&state, Command::PartnerAccept { token: Box::new(token), name: body.name }).await
 }
 

@@ -245,7 +245,7 @@ impl Config {
             offer.check().map_err(|error| format!("in [[offer]]: {error}"))?;
         }
         let name = |section: &str, name: &str, also: &str| {
-            let is_name = name == also || rear_proto::door::partner_name(name).is_ok();
+            let is_name = name == also || rear_proto::limits::partner_name(name).is_ok();
             let wrong = || format!("{section}: '{name}' is neither \"{also}\" nor a valid name of a partner");
             if is_name { Ok(()) } else { Err(wrong()) }
         };

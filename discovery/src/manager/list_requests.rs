@@ -8,7 +8,7 @@ use kernel::{
 };
 use rear_proto::{
     Action, Code, Flavour, Refusal, Response, Selector, Trace,
-    door::{MAX_DEADLINE, MAX_HOPS},
+    limits::{MAX_DEADLINE, MAX_HOPS},
     local::Caller,
     membership::Role,
     message::{List, Scope},

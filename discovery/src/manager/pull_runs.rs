@@ -4,7 +4,7 @@
 use kernel::{NodeId, OutgoingRequestId, QueryId, Ticket, Time};
 use rear_proto::{
     Code, RecordError, Refusal, Request, Response, Table, Trace,
-    door::MAX_LIST,
+    limits::MAX_LIST,
     flavour::Flavour,
     message::{Flavours, List, Scope},
 };

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use kernel::{FlavourId, NodeId, QueryId, Span, Time};
 use rear_proto::{
     Extensions, Request, Trace,
-    door::MAX_EXCLUDED,
+    limits::MAX_EXCLUDED,
     flavour::Party,
     message::{List, Scope},
 };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kernel::{FlavourId, QueryId, Span, Time};
 use rear_proto::{
     Action, Selector,
-    door::{MAX_HOPS, MAX_LIST},
+    limits::{MAX_HOPS, MAX_LIST},
     local::{Candidate, ToRear},
 };
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Digest, DomainKey, Time};
 use rear_proto::{
-    door::MAX_MEMBERS,
+    limits::MAX_MEMBERS,
     flavour::Domain,
     governance::{Ballot, Change, FederationRules, Policy, Proposal},
 };

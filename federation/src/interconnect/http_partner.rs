@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kernel::DomainKey;
 use rear_proto::{
     Code, Epoch,
-    door::MAX_ZONES,
+    limits::MAX_ZONES,
     operator::{Description, Federator, Statement, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse},
     wire::codec,
 };

@@ -14,7 +14,7 @@ use kernel::planted::{self, Bug};
 use kernel::{Digest, DomainKey, FederationId, NodeId, Span, Ticket, Time};
 use rear_proto::{
     Refusal, Request, Response, Table,
-    door::MAX_GOVERNANCE_IDS,
+    limits::MAX_GOVERNANCE_IDS,
     governance::{Change, GovernanceMessage, Outcome},
     local::ToContract,
     membership::Role,

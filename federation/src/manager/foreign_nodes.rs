@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
     Extensions, Signed,
-    door::{MAX_ADDRESSES, MAX_SUPERNODES},
+    limits::{MAX_ADDRESSES, MAX_SUPERNODES},
     flavour::Party,
     local::{Caller, Realm},
     membership::{self, Certificate, Role},

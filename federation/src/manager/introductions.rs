@@ -6,7 +6,7 @@
 use kernel::DomainKey;
 use rear_proto::{
     Extensions,
-    door::{MAX_ADDRESSES, MAX_EXTENSION},
+    limits::{MAX_ADDRESSES, MAX_EXTENSION},
     flavour::{Domain, Party},
     wire::codec,
 };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kernel::{NodeId, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Response, Row, Signed,
-    door::MAX_SUPERNODES,
+    limits::MAX_SUPERNODES,
     flavour::Party,
     membership::{Certificate, Credentials, Role},
     message::{Join, Joined},
@@ -120,7 +120,7 @@ impl Manager {
             .chain(disconnected)
             .filter(|(_, member)| !member.addresses.is_empty())
             .map(|(node, member)| Party { node: *node, addresses: member.addresses.to_vec() })
-            .take(self.config.peers.min(rear_proto::door::MAX_PEERS))
+            .take(self.config.peers.min(rear_proto::limits::MAX_PEERS))
             .collect();
         // Only supernodes receive the secret that they share.
         let is_supernode = certificate.claimed().is_some_and(|certificate| certificate.role == Role::Supernode);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kernel::{Digest, DomainKey, NodeId, Span, Time};
 use rear_proto::{
     Code, Refusal, Table,
-    door::MAX_LABEL,
+    limits::MAX_LABEL,
     flavour::Domain,
     membership::{Credentials, Role},
     partner::PartnerState,

@@ -4,7 +4,7 @@
 use kernel::{Digest, DomainKey, NodeId, OutgoingRequestId, Span, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Request, Response, Signed,
-    door::MAX_LABEL,
+    limits::MAX_LABEL,
     flavour::{Domain, Party},
     membership::{Credentials, Descriptor, Role},
     message::{Accept, Accepted},

@@ -2,7 +2,7 @@
 
 use kernel::OutgoingRequestId;
 use rear_proto::{
-    door::{MAX_ADDRESSES, MAX_WORD},
+    limits::{MAX_ADDRESSES, MAX_WORD},
     local::Realm,
     membership::Role,
 };

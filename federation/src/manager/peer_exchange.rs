@@ -8,7 +8,7 @@
 use kernel::{NodeId, Time};
 use rear_proto::{
     Extensions, Request, Signed,
-    door::{MAX_ADDRESSES, MAX_EXTENSION},
+    limits::{MAX_ADDRESSES, MAX_EXTENSION},
     flavour::Party,
     membership::Certificate,
     message::Hello,

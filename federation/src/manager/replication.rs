@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::{DomainKey, NodeId, Resources, Ticket, Time};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Request, Response, Signed,
-    door::MAX_EXTENSION,
+    limits::MAX_EXTENSION,
     flavour::Party,
     local::{OpenZone, ZoneTerms},
     membership::{Descriptor, Role},

@@ -3,7 +3,7 @@
 use kernel::{ContractId, Digest, DomainKey, Ticket};
 use rear_proto::{
     Code, Refusal,
-    door::MAX_ZONES,
+    limits::MAX_ZONES,
     flavour::Domain,
     operator::{Federator, Zone, ZoneId, ZoneRequestNumber},
 };

@@ -38,7 +38,7 @@ pub(crate) enum DomainCommand {
 
 /// Parses the name of a new domain; refuses names that `tombolo run` could not read later.
 pub(crate) fn name(text: &str) -> Result<String, String> {
-    rear_proto::door::domain_name(text).map_err(|refusal| refusal.text())?;
+    rear_proto::limits::domain_name(text).map_err(|refusal| refusal.text())?;
     Ok(text.to_owned())
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kernel::{Quantity, Resource, Resources};
-use rear_proto::door::{MAX_ARGUMENT, MAX_ARGUMENTS, MAX_ARGUMENTS_TOTAL, MAX_LABEL, MAX_MONEY, MAX_PORTS, MAX_WORD};
+use rear_proto::limits::{MAX_ARGUMENT, MAX_ARGUMENTS, MAX_ARGUMENTS_TOTAL, MAX_LABEL, MAX_MONEY, MAX_PORTS, MAX_WORD};
 use rear_proto::pod::{MAX_POD, check_mounts};
 
 use super::{

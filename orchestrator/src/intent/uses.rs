@@ -3,7 +3,7 @@
 use kernel::Resources;
 use rear_proto::{
     Extensions,
-    door::MAX_MONEY,
+    limits::MAX_MONEY,
     price::Rate,
     workload::{self as message, Restart},
 };

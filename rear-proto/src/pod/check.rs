@@ -7,7 +7,7 @@ use super::{
     VolumeSource,
 };
 use crate::{
-    door::{MAX_ARGUMENT, MAX_ARGUMENTS, MAX_LABEL, MAX_WORD},
+    limits::{MAX_ARGUMENT, MAX_ARGUMENTS, MAX_LABEL, MAX_WORD},
     library::Reference,
 };
 

@@ -6,7 +6,7 @@ use kernel::{
 };
 use rear_proto::{
     Code, Mode, Refusal, Selector, Trace,
-    door::MAX_LIST,
+    limits::MAX_LIST,
     flavour::{Flavour, Partitionable},
     local::{Candidate, OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator},
     partition,

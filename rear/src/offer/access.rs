@@ -8,7 +8,7 @@
 
 use rear_proto::{
     account::ACCOUNT_PORT,
-    door::{self, MAX_PORTS},
+    limits::{self, MAX_PORTS},
     selector::{SERVICE, SERVICE_PORTS},
 };
 use serde::{Deserialize, Serialize};
@@ -113,7 +113,7 @@ impl Access {
             return Some(format!("needs 1 to {MAX_PORTS} 'endpoints'"));
         }
         for (at, Endpoint { name, port, to }) in endpoints.iter().enumerate() {
-            if door::port_name(name).is_err() || *port == ACCOUNT_PORT {
+            if limits::port_name(name).is_err() || *port == ACCOUNT_PORT {
                 return Some(format!("has an invalid name or port in 'endpoints[{at}]'"));
             }
             if endpoints[..at].iter().any(|other| other.name == *name || other.port == *port) {

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt};
 use kernel::{Quantity, Span};
 use orchestrator::intent::{MAX_REPLICAS, MAX_TERM, MIN_TERM};
 use rear_proto::{
-    door::{MAX_LABEL, MAX_MONEY},
+    limits::{MAX_LABEL, MAX_MONEY},
     membership::Role,
 };
 

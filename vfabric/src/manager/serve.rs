@@ -6,7 +6,7 @@ use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
     account::GIVES_ACCOUNTS,
-    door::MAX_LABEL,
+    limits::MAX_LABEL,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     local::{FoundContract, Keep, Placement, ToContract},
     story::Action,

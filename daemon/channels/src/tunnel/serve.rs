@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use kernel::{Digest, NodeId, Span};
 use rear_proto::{
     Code, Refusal,
-    door::{MAX_DEADLINE, MAX_LABEL},
+    limits::{MAX_DEADLINE, MAX_LABEL},
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };

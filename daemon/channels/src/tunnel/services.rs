@@ -15,7 +15,7 @@ use std::{
 
 use kernel::{ContractId, Key};
 use orchestrator::services::{Backend, PortView, ServiceView, Services};
-use rear_proto::{Code, Extensions, Refusal, door::MAX_WORD, local::Placement, tunnel};
+use rear_proto::{Code, Extensions, Refusal, limits::MAX_WORD, local::Placement, tunnel};
 use runtime::Stream;
 use serde::{Deserialize, Serialize};
 use tokio::{

@@ -15,7 +15,7 @@ mod signed;
 
 use kernel::{Resources, Span};
 
-pub use crate::renamed::door::*;
+pub use crate::renamed::limits::*;
 use crate::{
     extensions::Extensions,
     flavour::Party,
