@@ -10,6 +10,7 @@
 //! One event goes in, the managers run until the queue is empty, and one [`Batch`] comes out: rows to store, and outputs
 //! such as messages to send. The host of an [`Agent`] (the daemon, a test or a simulation) must store the rows before
 //! it carries out the outputs that make promises ([`Output::promises`]).
+#![warn(missing_docs)]
 
 mod agent;
 mod command;

@@ -59,7 +59,6 @@ pub enum Kind {
 /// The parts of a manifest that the library uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Manifest {
-    /// The kind.
     pub kind: Kind,
     /// The configuration; `None` for an index.
     pub config: Option<Descriptor>,
@@ -82,7 +81,6 @@ pub struct Descriptor {
     pub digest: Digest,
     /// The number of bytes.
     pub size: u64,
-    /// The media type.
     pub media_type: String,
     /// The name of the file, except in images.
     pub file: Option<FileName>,

@@ -76,7 +76,6 @@ struct DecodedLedger {
 pub struct LedgerCopy<'a> {
     /// The node that wrote it, if known.
     pub owner: Option<NodeId>,
-    /// Its rows.
     pub rows: &'a [Row],
     /// The last time recorded in it. Later events can't be missing from it. Without a time, every event counts.
     pub until: Option<Time>,

@@ -34,7 +34,6 @@ pub enum Input {
         from: NodeId,
         /// The sender's role towards this domain.
         caller: Caller,
-        /// The request.
         request: Box<Request>,
         /// The story that the request belongs to.
         trace: Trace,
@@ -77,7 +76,6 @@ pub enum Effect {
         request_id: OutgoingRequestId,
         /// The recipient.
         to: Party,
-        /// The request.
         request: Request,
         /// Timeout for the response.
         deadline: Span,
@@ -92,10 +90,7 @@ pub enum Effect {
         answer: Response,
     },
     /// Tells Network and Virtual Fabric that a contract has ended.
-    Closed {
-        /// The contract.
-        contract: ContractId,
-    },
+    Closed { contract: ContractId },
     // -- to the operator, and for the record ------------------------------------------------------------
     /// Tells the operator whether a renewal succeeded.
     Respond {
@@ -105,10 +100,7 @@ pub enum Effect {
         result: Result<(), Refusal>,
     },
     /// Notifies watchers that a contract has changed.
-    Changed {
-        /// The contract.
-        contract: ContractId,
-    },
+    Changed { contract: ContractId },
     /// Stores a row.
     Keep(Row),
     /// Records a completed step of a story.

@@ -81,7 +81,6 @@ pub(crate) struct RelayLink<T> {
 /// How a contract or a hold ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct End {
-    /// The reason.
     pub(crate) reason: EndReason,
     /// The time, by this node's clock.
     pub(crate) at: Time,

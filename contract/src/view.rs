@@ -47,15 +47,11 @@ pub struct ReservationView {
     pub flavour: FlavourId,
     /// The reserved part of the flavour.
     pub partition: Resources,
-    /// The buyer.
     pub buyer: NodeId,
-    /// The seller.
     pub seller: NodeId,
-    /// The price.
     pub price: Rate,
     /// Time left to purchase it.
     pub purchase_within: Span,
-    /// Its state.
     pub state: ReservationState,
     /// This node's part in it.
     pub part: Part,
@@ -89,21 +85,17 @@ impl ReservationState {
 /// A contract, as a table row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContractView {
-    /// Its id.
     pub id: ContractId,
     /// The digest of its bytes, the same for both parties.
     pub digest: Digest,
     /// The key of its order.
     pub key: Key,
-    /// The buyer.
     pub buyer: NodeId,
-    /// The seller.
     pub seller: NodeId,
     /// The flavour sold.
     pub flavour: FlavourId,
     /// The part of the flavour sold.
     pub partition: Resources,
-    /// The price.
     pub price: Rate,
     /// Start, by the seller's clock.
     pub start: Time,
@@ -113,7 +105,6 @@ pub struct ContractView {
     pub renewals: usize,
     /// How long it lasts without contact between its parties; `None` if they agreed on nothing beyond a lease.
     pub away: Option<Span>,
-    /// Its state.
     pub state: ContractState,
     /// Why it ended, if it has.
     pub reason: Option<EndReason>,

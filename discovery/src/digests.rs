@@ -15,8 +15,8 @@ use kernel::{Backoff, DomainKey, NodeId, OutgoingRequestId, Span, Time, Timers};
 use rear_proto::{
     CapacityDigest, Epoch, Extensions, Selector,
     capacity::{DigestBuilder, Group},
-    limits::MAX_LIFETIME,
     flavour::{Domain, Party},
+    limits::MAX_LIFETIME,
 };
 
 /// A digest is valid for this many heartbeats: one may be lost, and the next be late.

@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::{Backoff, ClockCorrection, DomainKey, FlavourId, NodeId, OutgoingRequestId, Rebase, Span, Time, Timers};
 use rear_proto::{
     Extensions, Request, Selector,
-    limits::MAX_LIST,
     flavour::Party,
+    limits::MAX_LIST,
     local::Caller,
     message::{Advertise, FeedOffer, Refresh, Withdraw, Withdrawn},
     wire::frame,

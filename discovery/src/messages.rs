@@ -21,7 +21,6 @@ pub enum Input {
     Manager(ToDiscovery),
     /// This node's domain name and addresses.
     Named {
-        /// The domain.
         domain: Domain,
         /// This node's addresses.
         addresses: Vec<String>,
@@ -46,9 +45,7 @@ pub enum Input {
         from: NodeId,
         /// The sender's relation to this domain.
         caller: Caller,
-        /// The request.
         request: Box<Request>,
-        /// The trace.
         trace: Trace,
     },
     /// The response to a request of this node, or its failure.
@@ -82,11 +79,9 @@ pub enum Effect {
         request_id: OutgoingRequestId,
         /// The receiver.
         to: Party,
-        /// The request.
         request: Request,
         /// Timeout.
         deadline: Span,
-        /// The trace.
         trace: Trace,
     },
     /// Respond to another node.
@@ -117,7 +112,6 @@ pub enum Effect {
     PullCommandDone {
         /// Ticket of the request.
         ticket: Ticket,
-        /// The result.
         result: Result<PullId, Refusal>,
     },
     /// Store a row.

@@ -21,11 +21,8 @@ pub struct CandidateView<'a> {
 /// An endpoint: a node that answers LIST_FLAVOURS.
 #[derive(Debug, Clone, Copy)]
 pub struct EndpointView<'a> {
-    /// The node.
     pub node: NodeId,
-    /// Its addresses.
     pub addresses: &'a [String],
-    /// Its role.
     pub role: Role,
     /// The domain or catalogue that it belongs to.
     pub realm: Realm,

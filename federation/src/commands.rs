@@ -32,7 +32,6 @@ pub enum OperatorCommand {
     Plan {
         /// Name for the domain. The local name has small letters and hyphens instead of capitals and underscores.
         name: String,
-        /// The domain.
         domain: DomainKey,
         /// Its address and secret.
         dial: PartnerContact,
@@ -53,28 +52,24 @@ pub enum OperatorCommand {
     SetKey {
         /// Local name of the partner.
         partner: String,
-        /// The key.
         key: String,
     },
     /// Accept another certificate of an HTTP partner, by its SHA-256 fingerprint.
     SetCertificate {
         /// Local name of the partner.
         partner: String,
-        /// The fingerprint.
         fingerprint: [u8; 32],
     },
     /// Replace the secret of a planned domain, after its operator has created a new one.
     SetSecret {
         /// Local name of the domain.
         partner: String,
-        /// The secret.
         secret: [u8; 16],
     },
     /// Ask a domain to become a partner; its operator approves or rejects the request.
     Request {
         /// Local name for the domain.
         name: String,
-        /// The domain.
         domain: DomainKey,
         /// One of its supernodes.
         at: Party,
@@ -102,16 +97,13 @@ pub enum OperatorCommand {
     ListBlockers(String),
     /// Share a zone with a partner.
     Share {
-        /// The zone.
         zone: ZoneId,
-        /// The partner.
         partner: String,
         /// The partner's quota; by default the previous one, or else the whole zone.
         quota: Option<Quota>,
     },
     /// Share all zones with a partner, also those that are created later.
     ShareAll {
-        /// The partner.
         partner: String,
         /// The partner's limit in each zone; by default the previous one, or else the whole zone. Guarantees stay.
         limit: Option<Resources>,
@@ -119,26 +111,11 @@ pub enum OperatorCommand {
     /// Stop sharing all zones with a partner.
     UnshareAll(String),
     /// Stop sharing a zone with a partner.
-    Unshare {
-        /// The zone.
-        zone: ZoneId,
-        /// The partner.
-        partner: String,
-    },
+    Unshare { zone: ZoneId, partner: String },
     /// Request the use of a partner's zone.
-    RegisterZone {
-        /// The zone.
-        zone: ZoneId,
-        /// The partner.
-        partner: String,
-    },
+    RegisterZone { zone: ZoneId, partner: String },
     /// Give up the use of a partner's zone.
-    DeregisterZone {
-        /// The zone.
-        zone: ZoneId,
-        /// The partner.
-        partner: String,
-    },
+    DeregisterZone { zone: ZoneId, partner: String },
 }
 
 /// The result of an operator command.
@@ -161,11 +138,9 @@ pub enum CommandResult {
 /// A contract that this node has as a buyer, as Contract and Discovery report it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UsedContract {
-    /// The seller.
     pub seller: NodeId,
     /// The zone it runs in, if known.
     pub zone: Option<ZoneId>,
-    /// The contract.
     pub contract: ContractId,
 }
 
@@ -192,7 +167,6 @@ pub enum FederationAction {
     },
     /// Vote on a proposal.
     Vote {
-        /// The proposal.
         proposal: Digest,
         /// Yes or no.
         decision: bool,

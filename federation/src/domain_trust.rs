@@ -13,8 +13,8 @@ use kernel::{
 };
 use rear_proto::{
     Extensions, Signed, Signer,
-    limits::{MAX_REVOKED, MAX_SUPERNODES},
     flavour::{Domain, Party},
+    limits::{MAX_REVOKED, MAX_SUPERNODES},
     membership::{Certificate, Credentials, CredentialsError, Descriptor, IssuerList, Member, Revocation},
 };
 

@@ -31,7 +31,6 @@ pub enum JoinError {
     /// The issuer's response does not prove membership.
     #[error("the issuer's response does not prove membership in domain {domain}")]
     Credentials {
-        /// The domain.
         domain: String,
         /// The reason.
         #[source]

@@ -30,17 +30,13 @@ pub enum Input {
         party: Party,
     },
     /// The last connection to a node was closed.
-    PeerDown {
-        /// The node.
-        node: NodeId,
-    },
+    PeerDown { node: NodeId },
     /// A request that a node may send before its membership is verified, or that only this manager handles.
     PeerRequest {
         /// Ticket for the response.
         ticket: Ticket,
         /// The sender, authenticated by the connection.
         from: NodeId,
-        /// The request.
         request: FederationRequest,
     },
     /// The response to one of this node's requests, or the failure to get one.
@@ -78,7 +74,6 @@ pub enum Input {
     Remove {
         /// Ticket for the response.
         ticket: Ticket,
-        /// The node.
         node: NodeId,
     },
     /// The operator requests a token for another domain.
@@ -94,7 +89,6 @@ pub enum Input {
     PartnerAccept {
         /// Ticket for the response.
         ticket: Ticket,
-        /// The token.
         token: Box<PartnerToken>,
         /// Local name for that domain.
         name: String,
@@ -139,9 +133,7 @@ pub enum Input {
     Gateway {
         /// Ticket for the response, which says that the report is stored.
         ticket: Ticket,
-        /// The partner.
         partner: kernel::DomainKey,
-        /// The report.
         report: crate::interconnect::GatewayReport,
     },
     /// The clock has jumped or was set: compare it with the peers' clocks again.
@@ -180,7 +172,6 @@ pub enum Effect {
         request_id: OutgoingRequestId,
         /// The recipient.
         to: Party,
-        /// The request.
         request: Request,
         /// Timeout.
         deadline: Span,
@@ -197,7 +188,6 @@ pub enum Effect {
     MemberUp {
         /// The node and its addresses.
         party: Party,
-        /// Its role.
         role: Role,
         /// Whether it belongs to this domain, to a partner, or is a catalogue.
         realm: Realm,
@@ -206,7 +196,6 @@ pub enum Effect {
     /// transport also closes its connections and admits no new ones; a node whose certificate has expired may come back
     /// with a new one.
     MemberGone {
-        /// The node.
         node: NodeId,
         /// Whether it was removed.
         removed: bool,
@@ -224,7 +213,6 @@ pub enum Effect {
     Respond {
         /// Ticket of the command.
         ticket: Ticket,
-        /// The result.
         result: Result<CommandResponse, Refusal>,
     },
     /// Stores or deletes a row.
@@ -270,11 +258,9 @@ pub struct PartnerView {
 /// A member, for tables and the API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberView {
-    /// The node.
     pub node: NodeId,
     /// Its name, for people, if it has told one.
     pub name: Option<String>,
-    /// Its role.
     pub role: Role,
     /// Its last known addresses.
     pub addresses: Vec<String>,

@@ -2,6 +2,7 @@
 //!
 //! This crate reads no clock, opens no file or socket, and asks the system for no randomness: callers pass in the time
 //! and the seeded generator.
+#![warn(missing_docs)]
 
 mod backoff;
 mod id;

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 /// An item.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Item {
-    /// Its revisions.
     pub revisions: BTreeMap<RevisionName, Revision>,
     /// The partners that may copy its released revisions, also later ones.
     pub shares: BTreeMap<DomainKey, Share>,
@@ -23,7 +22,6 @@ pub struct Item {
 pub struct Revision {
     /// Its blobs. The first one is the manifest to which the revision leads.
     pub blobs: Vec<Blob>,
-    /// Its state.
     pub state: State,
     /// The partner that has published it; `None` for this domain's own.
     pub from: Option<DomainKey>,
@@ -41,12 +39,7 @@ pub enum State {
     /// It never changes.
     Released(Signed<Release>),
     /// New workloads should not use it.
-    Withdrawn {
-        /// The release.
-        release: Signed<Release>,
-        /// The reason.
-        reason: String,
-    },
+    Withdrawn { release: Signed<Release>, reason: String },
     /// It is removed. The entry stays, so that partners learn it.
     Removed,
 }

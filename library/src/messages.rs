@@ -21,7 +21,6 @@ pub enum Input {
     Command {
         /// Where to send the response.
         ticket: Ticket,
-        /// The command.
         command: Command,
         /// This node's proof of membership.
         credentials: Option<Box<Credentials>>,
@@ -33,18 +32,14 @@ pub enum Input {
 pub enum Command {
     /// Store a draft, in place of an earlier draft of this name.
     Store {
-        /// The item.
         item: ItemName,
-        /// The revision.
         revision: RevisionName,
         /// The blobs, which are stored already. The first one is the manifest.
         blobs: Vec<Blob>,
     },
     /// Sign a draft. It never changes again.
     Release {
-        /// The item.
         item: ItemName,
-        /// The revision.
         revision: RevisionName,
         /// The licence, as an SPDX expression.
         licence: String,
@@ -52,40 +47,20 @@ pub enum Command {
         description: String,
     },
     /// Tell subscribers that new workloads should not use a revision.
-    Withdraw {
-        /// The item.
-        item: ItemName,
-        /// The revision.
-        revision: RevisionName,
-        /// The reason.
-        reason: String,
-    },
+    Withdraw { item: ItemName, revision: RevisionName, reason: String },
     /// Remove a revision.
-    Remove {
-        /// The item.
-        item: ItemName,
-        /// The revision.
-        revision: RevisionName,
-    },
+    Remove { item: ItemName, revision: RevisionName },
     /// Let a partner copy an item.
     Share {
-        /// The item.
         item: ItemName,
-        /// The partner.
         partner: DomainKey,
         /// Whether the partner may pass it on.
         may_pass_on: bool,
     },
     /// End this right. Copies stay with the partner.
-    Unshare {
-        /// The item.
-        item: ItemName,
-        /// The partner.
-        partner: DomainKey,
-    },
+    Unshare { item: ItemName, partner: DomainKey },
     /// Follow the items of a partner.
     Subscribe {
-        /// The partner.
         partner: DomainKey,
         /// Selects items by name.
         pattern: String,
@@ -102,18 +77,15 @@ pub enum Command {
     Ask(SubscriptionId),
     /// The partner has answered.
     Learn {
-        /// The subscription.
         subscription: SubscriptionId,
         /// The partner's name in this domain, with which the names of its items begin here.
         name: String,
-        /// The changes.
         changes: Vec<Change>,
         /// The position for the next request.
         next: Position,
     },
     /// The partner has a registry, whose items nobody has signed. Their copies are drafts.
     Find {
-        /// The subscription.
         subscription: SubscriptionId,
         /// The partner's name in this domain.
         name: String,
@@ -122,7 +94,6 @@ pub enum Command {
     },
     /// The daemon has carried out an [`Effect::AskPartner`].
     Finish {
-        /// The subscription.
         subscription: SubscriptionId,
         /// Why the partner has not answered, or a file was not copied.
         failure: Option<String>,

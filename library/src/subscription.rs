@@ -11,7 +11,6 @@ pub struct SubscriptionId(pub u64);
 /// A subscription.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
-    /// The partner.
     pub partner: DomainKey,
     /// Selects items by the partner's names; `*` stands for any letters.
     pub pattern: String,

@@ -57,7 +57,6 @@ const MAX_TEXT: usize = 4 << 20;
 /// An application, converted from its manifests.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Application {
-    /// The intent.
     pub intent: Intent,
     /// The name of its first object that runs.
     pub own_name: String,

@@ -26,19 +26,16 @@ pub enum Input {
         contract: ContractId,
         /// The request.
         message: Box<FabricRequestMessage>,
-        /// The trace.
         trace: Trace,
     },
     /// From the tunnel: the remote party's response to a request, or the failure to get one.
     PeerResponse {
         /// The request's number.
         id: u64,
-        /// The response.
         response: Result<FabricResponseMessage, Refusal>,
     },
     /// From the tunnel: traffic through a contract's router since the last report.
     Metered {
-        /// The contract.
         contract: ContractId,
         /// Bytes towards the provider.
         up: u64,
@@ -61,15 +58,11 @@ pub enum Effect {
     /// To the tunnel: forward streams of either contract under the other.
     Join(RelayRoute),
     /// To the tunnel: admit no more streams of a contract, and close its open ones.
-    Remove {
-        /// The contract.
-        contract: ContractId,
-    },
+    Remove { contract: ContractId },
     /// To the tunnel: send a request to the remote party of a contract, in its encrypted channel.
     SendRequest {
         /// The request's number.
         id: u64,
-        /// The contract.
         contract: ContractId,
         /// The request.
         message: Box<FabricRequestMessage>,
@@ -80,7 +73,6 @@ pub enum Effect {
     SendComponent {
         /// The request's number.
         id: u64,
-        /// The contract.
         contract: ContractId,
         /// The component's digest.
         digest: Digest,
@@ -89,7 +81,6 @@ pub enum Effect {
     Response {
         /// The request's number.
         id: u64,
-        /// The response.
         response: Result<FabricResponseMessage, Refusal>,
     },
     /// Refuses a request from the remote party, because its contract has no router here.
@@ -121,7 +112,6 @@ pub struct RelayRoute {
 /// One contract that ends at this node, for the tunnel.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Route {
-    /// The contract.
     pub contract: ContractId,
     /// Whether this node is the consumer or the provider.
     pub side: Side,

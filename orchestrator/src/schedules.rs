@@ -21,9 +21,7 @@ const RETRY_PAUSE: Span = Span::secs(10);
 /// A schedule of a live intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScheduleView {
-    /// The intent.
     pub intent: IntentId,
-    /// The schedule.
     pub schedule: Schedule,
     /// The time of its latest run, or that from which on it applies.
     pub since: Time,

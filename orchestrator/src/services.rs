@@ -6,9 +6,7 @@ use rear_proto::local::Placement;
 /// A service as the replicas of its intent see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceView {
-    /// Its name.
     pub name: String,
-    /// Its ports.
     pub ports: Vec<PortView>,
 }
 
@@ -35,10 +33,8 @@ pub struct Backend {
 /// The services of one intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Services {
-    /// The intent.
     pub intent: IntentId,
     /// The namespace in their full names.
     pub namespace: String,
-    /// The services.
     pub services: Vec<ServiceView>,
 }

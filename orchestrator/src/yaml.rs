@@ -11,7 +11,6 @@ use serde_saphyr::{DuplicateKeyPolicy, Error, Location, Spanned, UserMessageForm
 /// A value with its position.
 #[derive(Debug, Clone)]
 pub struct Node {
-    /// The value.
     pub value: Value,
     /// Line and column, from 1, if known.
     pub at: Option<(u64, u64)>,
@@ -26,7 +25,6 @@ pub enum Value {
     Null,
     /// A boolean of YAML 1.2: `yes` and `on` are texts.
     Bool {
-        /// The value.
         value: bool,
         /// Its spelling.
         written: String,
@@ -40,7 +38,6 @@ pub enum Value {
     },
     /// A text.
     Text {
-        /// The text.
         text: String,
         /// Whether it has no quotes.
         is_plain: bool,

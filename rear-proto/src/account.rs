@@ -9,8 +9,8 @@ use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    limits::{self, MAX_EXTENSION, MAX_PORTS},
     extensions::Extensions,
+    limits::{self, MAX_EXTENSION, MAX_PORTS},
     refusal::{Code, Refusal},
     wire::codec,
 };

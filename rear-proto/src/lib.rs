@@ -3,6 +3,7 @@
 //! This crate decides nothing and has no clock, socket or disk. Rules that both parties must compute alike are plain
 //! functions here: the price of a partition, the partition that covers a need, whether a selector matches, whose
 //! signatures make a contract valid.
+#![warn(missing_docs)]
 
 pub mod account;
 pub mod away;
@@ -14,12 +15,12 @@ pub mod contract;
 pub mod door {
     pub use crate::limits::*;
 }
-pub mod limits;
 mod extensions;
 pub mod fabric;
 pub mod flavour;
 pub mod governance;
 pub mod library;
+pub mod limits;
 pub mod local;
 pub mod membership;
 pub mod message;

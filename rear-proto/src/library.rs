@@ -9,8 +9,8 @@ use kernel::{Digest, DomainKey, FederationId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    limits::{MAX_TEXT, MAX_WORD},
     extensions::Extensions,
+    limits::{MAX_TEXT, MAX_WORD},
     membership::{Credentials, CredentialsError, Member},
     refusal::{Code, Refusal},
     signed::{Signable, Signed},

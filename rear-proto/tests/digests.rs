@@ -8,8 +8,8 @@ use proptest::{collection::vec, prelude::*, sample::select};
 use rear_proto::{
     CapacityDigest, Epoch, Extensions, Flavour, Kind, Location, Money, Period, Price, Properties, Rate, Selector,
     capacity::{DigestBuilder, Group, MOST_BYTES, MOST_GROUPS, PriceFloor, Words},
-    limits::{MAX_DIGEST, MAX_GROUPS, MAX_MONEY, MAX_WORDS},
     flavour::{K8Slice, Partitionable, Policies, Sensor, Vm},
+    limits::{MAX_DIGEST, MAX_GROUPS, MAX_MONEY, MAX_WORDS},
     message::{Request, RequestMessage},
     refusal::Refusal,
     selector::{Bounds, Field, Filter, WordTest},

@@ -4,9 +4,9 @@ use crate::samples::{self, messages::*, *};
 use kernel::{ContractId, Digest, FlavourId, NodeId, Quantity, Resource, Resources, Span, Time};
 use rear_proto::{
     contract::Mode,
-    limits::*,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     flavour::{Aggregatable, Flavour, Party},
+    limits::*,
     membership::{Descriptor, IssuerList, Revocation, Token},
     message::{
         Accept, Advertise, Extensions, FeedOffer, Join, List, Partners, PublishedFlavours, Refresh, Request,

@@ -16,11 +16,9 @@ use serde::{Deserialize, Serialize};
 /// An allocation, as stored and shown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Allocation {
-    /// Its id.
     pub id: AllocationId,
     /// Its type, with the data of that type.
     pub role: Role,
-    /// Its status.
     pub status: Status,
     /// Its contract; none for a hold and for local use.
     pub contract: Option<ContractId>,
@@ -53,9 +51,7 @@ pub enum Role {
     Node {
         /// The own flavour.
         flavour: FlavourId,
-        /// The buyer.
         buyer: NodeId,
-        /// The price.
         price: Rate,
         /// The flavour's epoch after the grant.
         granted: Epoch,
@@ -64,20 +60,13 @@ pub enum Role {
     VirtualNode {
         /// Key of the order.
         key: Key,
-        /// The seller.
         seller: NodeId,
-        /// The price.
         price: Rate,
         /// The request that it was bought for; `None` if the operator bought it.
         origin: Option<Key>,
     },
     /// This node relays between a buyer and a seller.
-    Forwarding {
-        /// The buyer.
-        buyer: NodeId,
-        /// The seller.
-        seller: NodeId,
-    },
+    Forwarding { buyer: NodeId, seller: NodeId },
     /// This node uses its own capacity.
     Local {
         /// The own flavour.

@@ -132,7 +132,6 @@ pub(crate) struct Grant {
 /// The account of an own flavour.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// The flavour.
     pub flavour: FlavourId,
     /// Its latest epoch.
     pub epoch: Epoch,

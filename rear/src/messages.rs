@@ -24,14 +24,12 @@ pub enum Input {
     Offer {
         /// Ticket for the response.
         ticket: Ticket,
-        /// The offer.
         offer: Box<Offer>,
     },
     /// Withdraw a flavour; its contracts continue.
     Withdraw {
         /// Ticket for the response.
         ticket: Ticket,
-        /// The flavour.
         flavour: FlavourId,
     },
     /// Offer nothing, and end all workloads here; or offer the flavours again.
@@ -45,7 +43,6 @@ pub enum Input {
     OperatorReserve {
         /// Ticket for the response.
         ticket: Ticket,
-        /// The flavour.
         flavour: FlavourId,
         /// The seller, if several nodes offer the flavour.
         provider: Option<NodeId>,
@@ -73,7 +70,6 @@ pub enum Input {
     OperatorRelease {
         /// Ticket for the response.
         ticket: Ticket,
-        /// The id.
         id: [u8; 16],
         /// Whether data that is kept there may go.
         deletes_data: bool,
@@ -86,14 +82,12 @@ pub enum Input {
     // -- from other parties -----------------------------------------------------------------------------
     /// This node's domain and addresses, which are part of its flavours; sent at the start and after each change.
     Named {
-        /// The domain.
         domain: Domain,
         /// The node's own addresses.
         addresses: Vec<String>,
     },
     /// The round-trip time to a peer was measured.
     RoundTrip {
-        /// The peer.
         peer: NodeId,
         /// The round-trip time.
         span: Span,
@@ -143,18 +137,12 @@ pub enum CommandResponse {
     Held {
         /// Key of the reservation.
         key: Key,
-        /// Its price.
         price: Rate,
         /// Time within which to purchase it.
         purchase_within: Span,
     },
     /// The contract is signed.
-    Signed {
-        /// The contract.
-        contract: ContractId,
-        /// Its price.
-        price: Rate,
-    },
+    Signed { contract: ContractId, price: Rate },
     /// The reservation, contract or allocation has ended.
     Released,
 }

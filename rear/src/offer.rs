@@ -9,8 +9,8 @@ mod file;
 use std::fmt;
 
 use kernel::{FlavourId, NodeId, Resource, Resources, Span};
-use rear_proto::limits::MAX_WORDS;
 use rear_proto::flavour::{Kind, Location, Policies, Properties};
+use rear_proto::limits::MAX_WORDS;
 use rear_proto::price::{Money, Price};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -40,7 +40,6 @@ pub struct Offer {
     pub price: Price,
     /// Further properties.
     pub properties: Properties,
-    /// Its location.
     pub location: Option<Location>,
     /// How long it stays valid without being reported again.
     pub expires_in: Span,

@@ -36,7 +36,6 @@ const MONTH: u64 = 30 * 86_400;
 /// A candidate with its rank.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ranked {
-    /// The candidate.
     pub candidate: Candidate,
     /// The partition to order, and its price.
     pub fit: Match,
@@ -53,7 +52,6 @@ pub struct Why {
     pub waste: u32,
     /// The price, relative to the most expensive candidate.
     pub price: u32,
-    /// The latency.
     pub latency: u32,
     /// The lack of trust in the provider.
     pub doubt: u32,

@@ -8,6 +8,7 @@
 //! | `kubernetes` | [`Kubernetes`] runs pods in a cluster; all access to clusters |
 //!
 //! Callers choose the workloads, and decide when to stop them; these crates read no contracts and know no peers.
+#![warn(missing_docs)]
 
 mod drivers;
 

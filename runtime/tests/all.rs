@@ -1,5 +1,5 @@
 //! Tests of the drivers, as one program.
-#![allow(missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod commands;
 mod kubernetes;

@@ -7,7 +7,7 @@
 //! runs in its own process, started with `--world …`, so that its memory can be measured. Each runs twice, with and
 //! without intents: the difference is the cost of intents. There is no auditor, so that the figures are those of the
 //! agents.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::cast_precision_loss, missing_docs)]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::cast_precision_loss)]
 
 use std::{cell::RefCell, fmt::Write as _, fs, process::Command, rc::Rc};
 

@@ -9,6 +9,7 @@
 //! A run is a function of its scenario and seed: the same two always give the same run, to the byte. Nothing here reads
 //! a clock, opens a socket, or asks the system for randomness; only the search and the report use threads and a
 //! stopwatch.
+#![warn(missing_docs)]
 
 pub mod audit;
 pub mod measure;

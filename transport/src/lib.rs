@@ -14,6 +14,7 @@
 //!
 //! Noise or TLS has verified the key of each `peer` in this crate. The transport never retries a request; that is up to
 //! the caller.
+#![warn(missing_docs)]
 
 mod address_book;
 #[cfg(feature = "bare")]

@@ -1,5 +1,4 @@
 //! Connections: dialling, keeping, blocking, and detecting dead ones.
-#![allow(missing_docs)]
 
 use std::collections::BTreeSet;
 

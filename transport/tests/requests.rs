@@ -1,5 +1,4 @@
 //! Requests and responses between nodes on loopback.
-#![allow(missing_docs)]
 
 use crate::common::{LONG, Node, QUIC, TCP, config, soon};
 use kernel::{NodeId, Span};

@@ -1,5 +1,4 @@
 //! Requests that share a stream.
-#![allow(missing_docs)]
 
 use kernel::Span;
 use transport::{Event, Handle, Protocol, RequestError};

@@ -1,5 +1,4 @@
 //! Untrusted peers may send any bytes. Here, libp2p's own request-response sends raw bytes to a node.
-#![allow(missing_docs)]
 
 use std::{io, time::Duration};
 

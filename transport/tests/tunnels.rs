@@ -1,5 +1,4 @@
 //! Tunnels: raw streams with flow control.
-#![allow(missing_docs)]
 
 use std::time::Duration;
 

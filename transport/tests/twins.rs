@@ -1,5 +1,4 @@
 //! Two nodes with the same key, and restarted nodes: how their peers handle them.
-#![allow(missing_docs)]
 
 use crate::common::{LONG, Node, QUIC, TCP, config, soon};
 use kernel::Span;

@@ -59,7 +59,6 @@ pub enum Effect {
     Send {
         /// The number of the request.
         id: u64,
-        /// The contract.
         contract: ContractId,
         /// The request.
         message: Box<FabricRequestMessage>,
@@ -77,9 +76,7 @@ pub enum Effect {
     },
     /// Tells REAR and Contract that the peering is complete.
     Peered {
-        /// The allocation.
         allocation: AllocationId,
-        /// The contract.
         contract: ContractId,
         /// As a consumer: how the provider treats data.
         data: Option<DataTerms>,
@@ -124,22 +121,15 @@ pub enum Effect {
 #[derive(Debug, Clone)]
 pub enum RuntimeEvent {
     /// The runtime reports the status of an instance.
-    Status {
-        /// The instance.
-        instance: Instance,
-        /// Its status.
-        status: Status,
-    },
+    Status { instance: Instance, status: Status },
     /// An instance could not start, because its component is missing.
     Missing {
-        /// The instance.
         instance: Instance,
         /// The digest of the component.
         digest: Digest,
     },
     /// An instance is gone, and has released all its resources.
     Gone {
-        /// The instance.
         instance: Instance,
         /// The bytes of data that stay; `None` if there is nothing to keep.
         data: Option<u64>,
@@ -148,7 +138,6 @@ pub enum RuntimeEvent {
     LogsRead {
         /// The number of the inquiry.
         inquiry: u64,
-        /// The lines.
         lines: Vec<LogLine>,
         /// The number of the next line to request.
         next: u64,
@@ -160,7 +149,6 @@ pub enum RuntimeEvent {
 pub enum RuntimeCommand {
     /// Starts an instance; the workload names its component.
     Start {
-        /// The instance.
         instance: Instance,
         /// The workload to run.
         workload: Box<Workload>,
@@ -171,7 +159,6 @@ pub enum RuntimeCommand {
     },
     /// Stops an instance: asks it to end, and kills it after the grace period.
     Stop {
-        /// The instance.
         instance: Instance,
         /// The grace period.
         grace: Span,
@@ -182,7 +169,6 @@ pub enum RuntimeCommand {
     ReadLogs {
         /// The number of the inquiry.
         inquiry: u64,
-        /// The instance.
         instance: Instance,
         /// The number of the first line to read.
         from: u64,
@@ -199,7 +185,6 @@ pub enum RuntimeCommand {
 /// A workload that runs on this node, identified by its allocation and its name there.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Instance {
-    /// The allocation.
     pub allocation: AllocationId,
     /// The replica's name.
     pub workload: String,
@@ -218,7 +203,6 @@ pub enum Target {
     Here(Instance),
     /// A replica at the remote party of a contract.
     There {
-        /// The contract.
         contract: ContractId,
         /// The replica's name.
         workload: String,

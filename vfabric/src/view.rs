@@ -11,7 +11,6 @@ use crate::{hosted_allocation::AllocationUser, manager::Manager, messages::Insta
 /// A peering, as a table row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeeringView {
-    /// Its contract.
     pub contract: ContractId,
     /// Its allocation on this node.
     pub allocation: AllocationId,
@@ -19,7 +18,6 @@ pub struct PeeringView {
     pub peer: NodeId,
     /// Whether this node is the consumer or the provider.
     pub side: Side,
-    /// Its state.
     pub state: PeeringState,
 }
 
@@ -41,7 +39,6 @@ pub enum PeeringState {
 /// A workload that runs on this node, as a table row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WorkloadView {
-    /// The instance.
     pub instance: Instance,
     /// Its contract; `None` for this node's own workloads.
     pub contract: Option<ContractId>,

@@ -85,7 +85,6 @@ pub enum Table {
 pub struct NodeClaim {
     /// The intent.
     pub id: IntentId,
-    /// Its phase.
     pub phase: ClaimPhase,
     /// Its contract, while it has one.
     pub contract: Option<ContractId>,

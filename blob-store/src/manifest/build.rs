@@ -18,7 +18,6 @@ const NO_TIME: &str = "1970-01-01T00:00:00Z";
 /// A new manifest and its configuration. Both must be stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Built {
-    /// The manifest.
     pub manifest: Vec<u8>,
     /// The configuration: a blob that the manifest names.
     pub config: Vec<u8>,

@@ -1,8 +1,8 @@
 //! Writes the command with which an operator accepts an invitation, and warns if other machines can't reach this node.
 
 use daemon_files::config::DEFAULT_DOMAIN;
-use rear_proto::limits;
 use rear_proto::flavour::Domain;
+use rear_proto::limits;
 use rear_proto::membership::Token;
 use rear_proto::partner::PartnerToken;
 

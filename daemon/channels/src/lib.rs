@@ -8,7 +8,6 @@
 //! | `services.rs` | connects workloads to the services of their intent |
 //! | `accounts.rs` | accounts at offered services, for sellers, buyers and workloads |
 //! | `modules.rs`, `bundles.rs` | store Wasm components, and the contents of ConfigMaps and Secrets, for the tunnel |
-#![allow(missing_docs, reason = "only other parts of the daemon use it")]
 
 pub mod accounts;
 pub mod bundles;

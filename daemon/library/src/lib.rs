@@ -14,7 +14,6 @@
 //! | `pin.rs` | finds the revisions that intents name |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
 //! | `registry.rs` | the library for container tools |
-#![allow(missing_docs, reason = "only other parts of the daemon use it")]
 
 mod client;
 mod copy;

@@ -20,6 +20,7 @@
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
 //! | `rows.rs` | the key and the state of each kind of row |
 //! | `doctor.rs`, `problem.rs` | results of checks; errors |
+#![warn(missing_docs)]
 
 mod allocations;
 mod amounts;

@@ -4,8 +4,8 @@
 use kernel::{NodeId, OutgoingRequestId, QueryId, Ticket, Time};
 use rear_proto::{
     Code, RecordError, Refusal, Request, Response, Table, Trace,
-    limits::MAX_LIST,
     flavour::Flavour,
+    limits::MAX_LIST,
     message::{Flavours, List, Scope},
 };
 

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use kernel::{FlavourId, NodeId, QueryId, Span, Time};
 use rear_proto::{
     Extensions, Request, Trace,
-    limits::MAX_EXCLUDED,
     flavour::Party,
+    limits::MAX_EXCLUDED,
     message::{List, Scope},
 };
 

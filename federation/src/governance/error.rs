@@ -27,7 +27,6 @@ pub enum GovernanceError {
     /// The domain to add is a member already, or the domain to remove is not one.
     #[error("domain {domain} is {} member", if *is_member { "already a" } else { "not a" })]
     WrongMembership {
-        /// The domain.
         domain: DomainKey,
         /// Whether it is a member.
         is_member: bool,

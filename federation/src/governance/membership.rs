@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{Digest, DomainKey, Time};
 use rear_proto::{
-    limits::MAX_MEMBERS,
     flavour::Domain,
     governance::{Ballot, Change, FederationRules, Policy, Proposal},
+    limits::MAX_MEMBERS,
 };
 
 use super::GovernanceError;
@@ -55,9 +55,7 @@ pub struct Membership {
     pub standing: FederationStatus,
     /// The rules for its members.
     pub statute: FederationRules,
-    /// Its members.
     pub members: BTreeMap<DomainKey, Member>,
-    /// The former members.
     pub former_members: BTreeMap<DomainKey, FormerMember>,
     /// Number of decisions that passed.
     pub count: u64,

@@ -47,7 +47,6 @@ pub struct GovernanceState {
 /// An issuer that acts for its domain.
 #[derive(Debug, Clone, Copy)]
 pub struct ActingIssuer<'a> {
-    /// The domain.
     pub domain: DomainKey,
     /// The issuer's key.
     pub signer: &'a Signer,

@@ -43,7 +43,6 @@ impl std::fmt::Debug for HttpPartner {
 /// The news for an HTTP partner: the gateway derives its calls from the statements of both sides.
 #[derive(Debug, Clone)]
 pub struct Notification {
-    /// The partner.
     pub partner: DomainKey,
     /// The partner's local name.
     pub name: String,

@@ -25,7 +25,6 @@ pub enum Obstacle {
         partner: String,
         /// The zone, which belongs to the other side.
         zone: ZoneId,
-        /// The contract.
         contract: ContractId,
     },
     /// A zone is registered.
@@ -34,7 +33,6 @@ pub enum Obstacle {
         by: Side,
         /// Local name of the partner.
         partner: String,
-        /// The zone.
         zone: ZoneId,
         /// Whether this domain has deregistered it, and waits for the partner's confirmation.
         is_over: bool,
@@ -52,7 +50,6 @@ pub enum Obstacle {
     Share {
         /// Local name of the partner.
         partner: String,
-        /// The zone.
         zone: ZoneId,
     },
     /// A partner exists.

@@ -2,7 +2,7 @@
 //! to partners' supernodes and catalogues. Each group has its own limit, so none displaces another.
 
 use kernel::{DomainKey, NodeId};
-use rear_proto::{limits::MAX_SUPERNODES, flavour::Party, membership::Role, signed::alike};
+use rear_proto::{flavour::Party, limits::MAX_SUPERNODES, membership::Role, signed::alike};
 
 use super::{Manager, peer::limit_addresses};
 use crate::{

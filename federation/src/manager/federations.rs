@@ -14,8 +14,8 @@ use kernel::planted::{self, Bug};
 use kernel::{Digest, DomainKey, FederationId, NodeId, Span, Ticket, Time};
 use rear_proto::{
     Refusal, Request, Response, Table,
-    limits::MAX_GOVERNANCE_IDS,
     governance::{Change, GovernanceMessage, Outcome},
+    limits::MAX_GOVERNANCE_IDS,
     local::ToContract,
     membership::Role,
     message::GovernanceSync,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
     Extensions, Signed,
-    limits::{MAX_ADDRESSES, MAX_SUPERNODES},
     flavour::Party,
+    limits::{MAX_ADDRESSES, MAX_SUPERNODES},
     local::{Caller, Realm},
     membership::{self, Certificate, Role},
     message::Hello,

@@ -6,8 +6,8 @@
 use kernel::DomainKey;
 use rear_proto::{
     Extensions,
-    limits::{MAX_ADDRESSES, MAX_EXTENSION},
     flavour::{Domain, Party},
+    limits::{MAX_ADDRESSES, MAX_EXTENSION},
     wire::codec,
 };
 
@@ -22,7 +22,6 @@ const NAMED: u16 = 2;
 /// A domain that a partner has named.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IntroducedDomain {
-    /// The domain.
     pub domain: Domain,
     /// One of its supernodes.
     pub at: Party,

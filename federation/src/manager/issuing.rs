@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use kernel::{NodeId, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Response, Row, Signed,
-    limits::MAX_SUPERNODES,
     flavour::Party,
+    limits::MAX_SUPERNODES,
     membership::{Certificate, Credentials, Role},
     message::{Join, Joined},
 };

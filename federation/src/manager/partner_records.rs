@@ -6,8 +6,8 @@ use std::sync::Arc;
 use kernel::{Digest, DomainKey, NodeId, Span, Time};
 use rear_proto::{
     Code, Refusal, Table,
-    limits::MAX_LABEL,
     flavour::Domain,
+    limits::MAX_LABEL,
     membership::{Credentials, Role},
     partner::PartnerState,
     signed::alike,

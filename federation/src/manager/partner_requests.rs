@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use kernel::{DomainKey, NodeId, Span, Ticket, Time};
 use rear_proto::{
-    Code, Refusal, limits::MAX_TEXT, flavour::Domain, membership::Credentials, message::Accept, partner::PartnerToken,
+    Code, Refusal, flavour::Domain, limits::MAX_TEXT, membership::Credentials, message::Accept, partner::PartnerToken,
 };
 
 use super::{Manager, partnerships::PendingAcceptance, peer::limit_addresses};

@@ -3,7 +3,7 @@
 
 use kernel::{DomainKey, NodeId, Ticket, Time};
 use rear_proto::{
-    Extensions, Refusal, Request, Response, limits::MAX_PARTNERS, flavour::Party, membership::Role, message::Partners,
+    Extensions, Refusal, Request, Response, flavour::Party, limits::MAX_PARTNERS, membership::Role, message::Partners,
     partner::PartnerRecord, wire::codec,
 };
 

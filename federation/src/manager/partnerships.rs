@@ -4,8 +4,8 @@
 use kernel::{Digest, DomainKey, NodeId, OutgoingRequestId, Span, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Request, Response, Signed,
-    limits::MAX_LABEL,
     flavour::{Domain, Party},
+    limits::MAX_LABEL,
     membership::{Credentials, Descriptor, Role},
     message::{Accept, Accepted},
     partner::PartnerToken,

@@ -8,8 +8,8 @@
 use kernel::{NodeId, Time};
 use rear_proto::{
     Extensions, Request, Signed,
-    limits::{MAX_ADDRESSES, MAX_EXTENSION},
     flavour::Party,
+    limits::{MAX_ADDRESSES, MAX_EXTENSION},
     membership::Certificate,
     message::Hello,
     signed::alike,

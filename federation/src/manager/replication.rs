@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kernel::{DomainKey, NodeId, Resources, Ticket, Time};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Request, Response, Signed,
-    limits::MAX_EXTENSION,
     flavour::Party,
+    limits::MAX_EXTENSION,
     local::{OpenZone, ZoneTerms},
     membership::{Descriptor, Role},
     operator::{ManagedState, Nodes, PartnerLinkState, Zone, ZoneId, ZoneResponse},

@@ -18,11 +18,9 @@ use crate::{
 /// This node's status in its domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The domain.
     pub domain: Domain,
     /// This node.
     pub node: NodeId,
-    /// Its role.
     pub role: Role,
     /// Whether it may issue certificates.
     pub issuer: bool,

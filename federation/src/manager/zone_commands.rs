@@ -3,8 +3,8 @@
 use kernel::{ContractId, Digest, DomainKey, Ticket};
 use rear_proto::{
     Code, Refusal,
-    limits::MAX_ZONES,
     flavour::Domain,
+    limits::MAX_ZONES,
     operator::{Federator, Zone, ZoneId, ZoneRequestNumber},
 };
 

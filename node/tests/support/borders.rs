@@ -1,5 +1,5 @@
 //! Two partner domains: a consumer with its supernode, and a provider with its supernode.
-#![allow(dead_code, unreachable_pub, missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+#![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use serde_json::Value;
 use tombolo::sandbox::{Node, Sandbox};

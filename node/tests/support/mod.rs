@@ -1,5 +1,5 @@
 //! Shared code of the tests with real daemons: creates domains and intents, and reads tables.
-#![allow(dead_code, unreachable_pub, missing_docs, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+#![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 pub mod borders;
 pub mod https;

@@ -21,7 +21,6 @@ const MAX_SERVICES: usize = 2 * MAX_WORKLOADS;
 pub struct Service {
     /// The name; it may have several parts (`db-0.db`).
     pub name: String,
-    /// Its ports.
     pub ports: Vec<ServicePort>,
     /// Names of the workloads that serve it.
     pub workloads: Vec<String>,

@@ -7,8 +7,8 @@ use super::{
     VolumeSource,
 };
 use crate::{
-    limits::{MAX_ARGUMENT, MAX_ARGUMENTS, MAX_LABEL, MAX_WORD},
     library::Reference,
+    limits::{MAX_ARGUMENT, MAX_ARGUMENTS, MAX_LABEL, MAX_WORD},
 };
 
 /// The reason why a pod is invalid.

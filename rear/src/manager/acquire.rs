@@ -6,8 +6,8 @@ use kernel::{
 };
 use rear_proto::{
     Code, Mode, Refusal, Selector, Trace,
-    limits::MAX_LIST,
     flavour::{Flavour, Partitionable},
+    limits::MAX_LIST,
     local::{Candidate, OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator},
     partition,
     price::Rate,

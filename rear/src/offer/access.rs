@@ -31,7 +31,6 @@ pub struct Access {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Endpoint {
-    /// Its name.
     pub name: String,
     /// The number that buyers open.
     pub port: u16,

@@ -9,6 +9,7 @@
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `outside.rs`, `tls.rs` | connections to hosts outside of this node |
+#![warn(missing_docs)]
 
 pub mod clock;
 pub mod dns;

@@ -5,6 +5,7 @@
 //! from its workload's budget only (`memory`). By default, guests have no access to files, sockets or other
 //! hosts; such calls return an error and don't end the guest. `task` runs one workload, and `service` serves HTTP. `cache` stores
 //! modules by digest.
+#![warn(missing_docs)]
 
 mod cache;
 mod compiled;

@@ -1,5 +1,5 @@
 //! Nodes on loopback, and functions that wait for their events.
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
+#![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::{future::Future, time::Duration};
 

@@ -6,8 +6,8 @@ use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
     account::GIVES_ACCOUNTS,
-    limits::MAX_LABEL,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
+    limits::MAX_LABEL,
     local::{FoundContract, Keep, Placement, ToContract},
     story::Action,
     workload::{Status, Workload},

@@ -5,8 +5,8 @@ use std::{sync::Arc, time::Duration};
 use kernel::{Digest, NodeId, Span};
 use rear_proto::{
     Code, Refusal,
-    limits::{MAX_DEADLINE, MAX_LABEL},
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
+    limits::{MAX_DEADLINE, MAX_LABEL},
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };
 use runtime::Stream;
