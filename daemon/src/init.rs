@@ -29,7 +29,7 @@ use rear_proto::{
 };
 use zeroize::Zeroizing;
 
-use crate::{cluster, daemon::ledger_options};
+use crate::{cluster, ledger_options};
 pub use daemon_files::config::DEFAULT_DOMAIN;
 
 /// How long an issuer has to answer a join request.

@@ -104,7 +104,7 @@ impl Library {
         for (key, value) in latest.into_iter().filter_map(|(key, value)| Some((key, value.as_ref()?))) {
             manager.restore(Table::Library, key, value).unwrap();
         }
-        manager.start(run);
+        manager.start(NOW, run);
         self.manager = manager;
     }
 }

@@ -471,9 +471,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use axum::body::Bytes;
-    use kernel::{DomainKey, NodeId};
     use runtime::{Cache, CacheLimits};
-    use tokio_util::sync::CancellationToken;
 
     use super::*;
     use crate::Tokens;

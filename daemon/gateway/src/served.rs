@@ -19,10 +19,7 @@ use daemon_http::{
     problem::{Problem, described, unexpected},
 };
 use daemon_library::Library;
-use federation::{
-    commands::OperatorCommand,
-    interconnect::{HttpMessage, PartnerLink},
-};
+use federation::interconnect::{GatewayReport, HttpMessage, PartnerLink};
 use kernel::{DomainKey, Time};
 use rear_proto::{Code, Refusal, operator::ZoneId};
 use serde_json::{Value, json};

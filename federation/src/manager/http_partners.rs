@@ -86,9 +86,9 @@ impl Manager {
                 {
                     return Err(refusal);
                 }
-                self.apply_messages(cx, partner, messages)?;
+                self.apply_http_messages(cx, partner, messages)?;
             }
-            GatewayReport::Responded(messages) => self.apply_messages(cx, partner, messages)?,
+            GatewayReport::Responded(messages) => self.apply_http_messages(cx, partner, messages)?,
             GatewayReport::Invalid(why) => {
                 self.links.deliveries.entry(partner).or_default().invalid_message = Some(why);
                 self.answer_waiting(cx);
@@ -99,7 +99,7 @@ impl Manager {
         Ok(CommandResponse::Operated(CommandResult::Done))
     }
 
-    fn apply_messages(
+    fn apply_http_messages(
         &mut self,
         cx: &mut Context<'_>,
         partner: DomainKey,
@@ -116,7 +116,7 @@ impl Manager {
         Ok(applied?)
     }
 
-    /// Handles the end of a notification. Operators who wait for the partner learn of a failure at once.
+    /// Handles the end of a notification.
     fn notified(
         &mut self,
         cx: &mut Context<'_>,
@@ -134,10 +134,7 @@ impl Manager {
                 self.link_changed(cx, partner);
             }
             Err(why) => {
-                (delivery.failures, delivery.failure) = (delivery.failures.saturating_add(1), Some(why));
-                for waiting in self.links.waiting.iter_mut().filter(|waiting| waiting.partner == partner) {
-                    waiting.until = waiting.until.min(cx.now);
-                }
+                self.links.record_failure(cx.now, partner, why);
                 self.answer_waiting(cx);
                 self.plan_notification(cx.now, partner);
             }

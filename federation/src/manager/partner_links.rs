@@ -62,6 +62,15 @@ impl LinkState {
         }
     }
 
+    /// Records a failed delivery to a partner, which is reported to waiting operators at once.
+    pub(super) fn record_failure(&mut self, now: Time, partner: DomainKey, why: String) {
+        let delivery = self.deliveries.entry(partner).or_default();
+        (delivery.failures, delivery.failure) = (delivery.failures.saturating_add(1), Some(why));
+        for waiting in self.waiting.iter_mut().filter(|waiting| waiting.partner == partner) {
+            waiting.until = waiting.until.min(now);
+        }
+    }
+
     /// Records whether a partner presents another certificate.
     pub(super) fn record_certificate(&mut self, partner: DomainKey, problem: Option<String>) {
         if problem.is_some() || self.deliveries.contains_key(&partner) {

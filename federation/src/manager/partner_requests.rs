@@ -126,7 +126,7 @@ impl Manager {
         domain: DomainKey,
         refusal: &Refusal,
     ) -> Result<CommandResponse, Refusal> {
-        self.links.record_failure(now, domain, refusal.text(), true);
+        self.links.record_failure(now, domain, refusal.text());
         Ok(CommandResponse::Operated(CommandResult::SendFailed(refusal.text())))
     }
 

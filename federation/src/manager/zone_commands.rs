@@ -102,7 +102,7 @@ impl Manager {
             OperatorCommand::DeleteZone(zone) => self.delete_zone(cx, &zone),
             OperatorCommand::Plan { name, domain, dial } => self.plan_partner(cx, &name, domain, dial),
             OperatorCommand::PlanHttp { name, domain, web } => self.plan_http_partner(cx, &name, domain, web),
-            OperatorCommand::Add(plan) => self.add_partner(cx, ticket, *plan, request),
+            OperatorCommand::Add(plan) => self.plan_and_register(cx, ticket, *plan, request),
             OperatorCommand::SetKey { partner, key } => {
                 self.change_http_partner(cx, &partner, "API key", |web| HttpPartner { key, ..web })
             }
@@ -276,7 +276,7 @@ impl Manager {
     }
 
     /// Plans a partnership, or changes how to reach a domain that is planned under this name already, and registers there.
-    fn add_partner(
+    fn plan_and_register(
         &mut self,
         cx: &mut Context<'_>,
         ticket: Ticket,

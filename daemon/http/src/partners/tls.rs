@@ -27,8 +27,8 @@ use tokio_rustls::{
     TlsAcceptor, TlsConnector,
     client::TlsStream as ClientStream,
     rustls::{
-        CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme,
-        client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme,
+        client::danger::HandshakeSignatureValid,
         crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature},
         pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
         server::danger::{ClientCertVerified, ClientCertVerifier},
