@@ -11,6 +11,7 @@ mod federations;
 mod foreign_nodes;
 mod governance;
 mod hello;
+mod http_partners;
 mod interconnect;
 mod joining;
 mod partner_links;

@@ -236,7 +236,8 @@ impl Meter {
         }
         let Some(it) = world.managers(node).map(|managers| &managers.orchestrator) else { return };
         let Some((times, _)) = it.times(intent) else { return };
-        if times.running.is_some() {
+        // An intent with schedules alone counts from the start of its first run.
+        if times.running.is_some() || it.schedules(*intent).iter().any(|schedule| !schedule.runs.is_empty()) {
             if let Some(submission) = self.outcomes.ran(intent) {
                 self.count_outcome(IntentOutcome::Ran, submission);
                 let took = u32::try_from(world.age().0.saturating_sub(submission.at)).unwrap_or(u32::MAX);

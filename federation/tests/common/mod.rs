@@ -65,6 +65,8 @@ pub struct Net {
     pub kept: Vec<(u8, Party)>,
     /// The parties whose addresses each node asked its transport to check for a duplicate.
     pub duplicate_checks: Vec<(u8, Party)>,
+    /// The news for partners that use HTTP, with their times.
+    pub notifications: Vec<(Time, federation::interconnect::Notification)>,
     /// Number of HELLO requests.
     pub hellos: usize,
     /// Results of partners' orders, by node.
@@ -293,7 +295,7 @@ impl Net {
                     self.events.push((n, format!("keep {}", self.number(party.node))));
                     self.kept.push((n, party));
                 }
-                Effect::NotifyPartner(_) => {}
+                Effect::NotifyPartner(news) => self.notifications.push((self.now, *news)),
                 Effect::CheckDuplicate(party) => self.duplicate_checks.push((n, party)),
                 Effect::Partners(partners) => self.nodes.get_mut(&n).unwrap().partners = partners.to_vec(),
                 Effect::Discovery(ToDiscovery::Secret(secret)) => self.nodes.get_mut(&n).unwrap().secret = Some(secret),

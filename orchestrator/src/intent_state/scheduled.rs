@@ -28,10 +28,10 @@ impl IntentState {
         self.schedule_trouble = trouble;
     }
 
-    /// Makes the manager check the schedules of this intent, or those that have started it if it has ended.
+    /// Makes the manager check the schedules of this intent, or those that have started it if it has ended or is being deleted.
     pub(crate) fn check_schedules_now(&self, context: &mut Context<'_>) {
         let intent = match &self.intent.run {
-            Some(run) if self.phase().has_ended() => run.of,
+            Some(run) if self.phase().has_ended() || self.is_deleting() => run.of,
             None if !self.intent.schedules.is_empty() => self.id,
             Some(_) | None => return,
         };
