@@ -25,7 +25,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("federation", TYPES),
     ("library", TYPES),
     ("manifests", &["kernel", "rear-proto", "orchestrator"]),
-    ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "kubernetes"]),
+    ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "kubernetes", "memory-cluster"]),
     (
         "agent",
         &[
@@ -61,7 +61,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("wasm", &["driver"]),
     ("pod-streams", &["rear-proto"]),
     ("containers", &["kernel", "rear-proto", "driver", "pod-streams"]),
-    ("kubernetes", &["kernel", "rear-proto", "driver"]),
+    ("kubernetes", &["kernel", "rear-proto", "driver", "memory-cluster"]),
+    ("memory-cluster", &["kernel"]),
     ("runtime", &["kernel", "rear-proto", "driver", "wasm", "containers", "kubernetes"]),
     ("ledger", &["rear-proto"]),
     ("blob-store", &["kernel"]),
@@ -158,6 +159,7 @@ const IO_CRATES: &[&str] = &[
     "pod-streams",
     "containers",
     "kubernetes",
+    "memory-cluster",
     "runtime",
     "ledger",
     "blob-store",
@@ -177,7 +179,7 @@ const NAMED_BY: &[(&str, &[&str])] = &[
     ("bollard*", &["containers"]),
     ("tokio*", IO_CRATES),
     ("futures*", IO_CRATES),
-    ("kube", &["kubernetes", "virtual-node"]),
+    ("kube", &["kubernetes", "memory-cluster", "virtual-node"]),
     ("axum", &["daemon"]),
     ("reqwest", &["tombolo"]),
     ("clap*", &["tombolo", "tombolo-sim", "benchmarks"]),
@@ -206,8 +208,8 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
             // These two read virtual time.
             "simulations/stack/src/clock.rs",
             "simulations/stack/shims/",
-            // The simulated clock of its tests.
-            "virtual-node/src/tests/cluster.rs",
+            // The simulated clock of tests.
+            "runtime/memory-cluster/src/clock.rs",
         ],
     ),
     ("SystemTime::now", &["daemon/host/src/clock.rs"]),
@@ -287,6 +289,8 @@ fn each_crate_uses_only_those_of_ours_that_it_may() {
                 None => table[whole(user)].contains(&used.as_str()),
             };
             assert!(is_allowed, "{user} must not use {used}");
+            let is_for_tests = dependency.kind == DependencyKind::Development;
+            assert!(used != "memory-cluster" || is_for_tests, "only the tests of {user} may use {used}");
         }
         let folder = package.manifest_path.parent().and_then(|path| path.file_name());
         let (program, programs_folder) = PROGRAM;

@@ -3,14 +3,12 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod agent;
-mod api_server;
 mod cluster;
 mod configuration;
 mod faults;
 mod kubelet;
 mod mirrors;
 mod nodes;
-mod objects;
 mod pods;
 mod random;
 mod restarts;

@@ -2,15 +2,13 @@
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
-use kernel::{Quantity, Resources, Span, Time};
+use kernel::{Quantity, Resources, Span};
+use memory_cluster::{ApiServer, NODES, is_ready, scheduler, simulated_clock};
 use serde_json::{Value, json};
-use tokio::{
-    task::yield_now,
-    time::{Instant, timeout},
-};
+use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{agent::Agent, api_server::ApiServer};
+use super::agent::Agent;
 use crate::{
     ClusterServices, Context, TAINT, VirtualNodes,
     config::{Clock, Limits, Role, Settings},
@@ -18,10 +16,7 @@ use crate::{
 };
 
 pub(crate) const PODS: &str = "/api/v1/namespaces/shop/pods";
-pub(crate) const NODES: &str = "/api/v1/nodes";
 const EVENTS: &str = "/apis/events.k8s.io/v1/events";
-/// The time that these tests start with.
-const START: Time = Time(1_800_000_000_000);
 /// Longest simulated time until something happens: pauses after failures grow to minutes.
 const DEADLINE: Duration = Duration::from_secs(3600);
 
@@ -42,11 +37,9 @@ struct Program {
 
 impl Cluster {
     pub(crate) async fn start() -> Self {
-        #[allow(clippy::disallowed_methods, reason = "this clock is simulated")]
-        let start = Instant::now();
-        let clock: Clock = Arc::new(move || START + Span::millis(start.elapsed().as_millis().try_into().unwrap()));
+        let clock = simulated_clock();
         let api = Arc::new(ApiServer::new(Arc::clone(&clock)));
-        let scheduler = tokio::spawn(schedule(Arc::clone(&api)));
+        let scheduler = tokio::spawn(scheduler::run(Arc::clone(&api)));
         let mut cluster =
             Self { api, agent: Arc::default(), clock, program: None, _scheduler: AbortOnDropHandle::new(scheduler) };
         cluster.restart().await;
@@ -184,56 +177,4 @@ impl Cluster {
             panic!("not yet: {claim}; pods: {:#?}, nodes: {:#?}", state("/api/v1/pods"), state(NODES));
         }
     }
-}
-
-/// Keeps the simulated time still while sockets carry bytes: it moves on whenever all tasks wait.
-pub(crate) async fn without_time<T>(work: impl Future<Output = T>) -> T {
-    let busy = async {
-        loop {
-            yield_now().await;
-        }
-    };
-    tokio::select! { done = work => done, () = busy => unreachable!() }
-}
-
-pub(crate) fn is_ready(object: &Value) -> bool {
-    let conditions = object["status"]["conditions"].as_array();
-    conditions.into_iter().flatten().any(|it| it["type"] == "Ready" && it["status"] == "True")
-}
-
-/// Binds pods to nodes as long as these admit more, and reports which ones find none.
-async fn schedule(api: Arc<ApiServer>) {
-    let mut changes = api.changes();
-    loop {
-        changes.mark_unchanged();
-        for path in api.paths("/api/v1/pods") {
-            let pod = api.find(&path).unwrap();
-            if pod["spec"]["nodeName"].is_string() || !pod["metadata"]["deletionTimestamp"].is_null() {
-                continue;
-            }
-            let node = api.list(NODES).into_iter().find(|node| admits_pod(&api, node));
-            api.edit(&path, |pod| {
-                let condition = match node {
-                    Some(node) => {
-                        pod["spec"]["nodeName"] = node["metadata"]["name"].clone();
-                        json!({"type": "PodScheduled", "status": "True"})
-                    }
-                    None => json!({
-                        "type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-                        "message": "0/1 nodes are available: 1 Insufficient cpu.",
-                    }),
-                };
-                pod["status"]["conditions"] = json!([condition]);
-            });
-        }
-        changes.changed().await.unwrap();
-    }
-}
-
-fn admits_pod(api: &ApiServer, node: &Value) -> bool {
-    let is_open = node["spec"]["unschedulable"] != true && node["metadata"]["deletionTimestamp"].is_null();
-    let uses =
-        |pod: &&Value| pod["spec"]["nodeName"] == node["metadata"]["name"] && pod["status"]["phase"] != "Succeeded";
-    let most: usize = node["status"]["allocatable"]["pods"].as_str().unwrap_or("0").parse().unwrap();
-    is_open && is_ready(node) && api.list("/api/v1/pods").iter().filter(uses).count() < most
 }

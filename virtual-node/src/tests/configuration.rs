@@ -1,8 +1,9 @@
 //! ConfigMaps and Secrets of pods on virtual nodes.
 
+use memory_cluster::Fault;
 use serde_json::json;
 
-use super::{api_server::Fault, cluster::Cluster};
+use super::cluster::Cluster;
 
 const MAP: &str = "/api/v1/namespaces/shop/configmaps/settings";
 const BINDING: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/shop/rolebindings/reader";

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    api_server::Fault,
-    cluster::{Cluster, PODS},
-};
+use memory_cluster::Fault;
+
+use super::cluster::{Cluster, PODS};
 
 /// Runs and deletes a pod. The first two attempts of each call to the API server fail, if its method is one of these.
 async fn run_pod_with(fault: Fault, methods: &'static [&'static str]) {

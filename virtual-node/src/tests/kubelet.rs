@@ -5,6 +5,7 @@ use std::{net::Ipv4Addr, sync::Arc};
 use http_body_util::{BodyExt as _, Empty};
 use hyper::{Request, Response, body::Bytes, body::Incoming, client::conn::http1, http::request, upgrade};
 use hyper_util::rt::TokioIo;
+use memory_cluster::{ADMIN, Fault, GUEST, without_time};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 use rear_proto::pod::{LogLines, PodAction, Streams};
 use serde_json::json;
@@ -22,10 +23,7 @@ use tokio_rustls::{
     },
 };
 
-use super::{
-    api_server::{ADMIN, Fault, GUEST},
-    cluster::{Cluster, without_time},
-};
+use super::cluster::Cluster;
 use crate::pool::Progress;
 
 const LOGS: &str = "/containerLogs/shop/web/main?tailLines=10";

@@ -5,9 +5,10 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
+use memory_cluster::Fault;
 use serde_json::json;
 
-use super::{api_server::Fault, cluster::Cluster};
+use super::cluster::Cluster;
 
 const INTENTS: &str = "/apis/tombolo.io/v1/intents";
 const KIND: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/intents.tombolo.io";

@@ -1,9 +1,10 @@
 //! Virtual nodes, from their purchase to their release.
 
 use kernel::Quantity;
+use memory_cluster::NODES;
 use serde_json::json;
 
-use super::cluster::{Cluster, NODES, PODS};
+use super::cluster::{Cluster, PODS};
 
 #[tokio::test(start_paused = true)]
 async fn node_renews_its_lease() {

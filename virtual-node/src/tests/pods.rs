@@ -1,12 +1,13 @@
 //! Pods on virtual nodes, from their creation to their end.
 
+use memory_cluster::{NODES, is_ready};
 use rear_proto::{
     pod::PodReport,
     workload::{Cause, Reason},
 };
 use serde_json::json;
 
-use super::cluster::{Cluster, NODES, PODS, is_ready};
+use super::cluster::{Cluster, PODS};
 use crate::pool::Progress;
 
 #[tokio::test(start_paused = true)]

@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use kernel::Rng;
+use memory_cluster::{Fault, NODES};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{
-    api_server::Fault,
-    cluster::{Cluster, NODES, PODS},
-};
+use super::cluster::{Cluster, PODS};
 
 /// Seeds of a run, and events of each.
 const SEEDS: u64 = 4;

@@ -2,6 +2,7 @@
 
 use std::{io, net::Ipv4Addr};
 
+use memory_cluster::without_time;
 use orchestrator::intent::Image;
 use rear_proto::pod::{Value as PodValue, Variable};
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use super::cluster::{Cluster, PODS, without_time};
+use super::cluster::{Cluster, PODS};
 
 const SLICES: &str = "/apis/discovery.k8s.io/v1/endpointslices";
 

@@ -20,13 +20,15 @@ use kube::{Client, client};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::objects::{Objects, Query, Refused, is_selected};
-use crate::config::Clock;
+use crate::{
+    clock::Clock,
+    objects::{Objects, Query, Refused, is_selected},
+};
 
 /// The token of a user with the right to call virtual nodes.
-pub(crate) const ADMIN: &str = "admin";
+pub const ADMIN: &str = "admin";
 /// The token of a user without rights.
-pub(crate) const GUEST: &str = "guest";
+pub const GUEST: &str = "guest";
 /// The read timeout of the client in the program.
 const READ_TIMEOUT: Duration = Duration::from_secs(295);
 
@@ -34,7 +36,7 @@ type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A fault of a call.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Fault {
+pub enum Fault {
     /// The API server refuses it with this HTTP status.
     Refused(Refused),
     /// The API server doesn't respond.
@@ -47,7 +49,7 @@ pub(crate) enum Fault {
 type Faults = Box<dyn FnMut(&str) -> Option<Fault> + Send>;
 
 /// An API server in memory.
-pub(crate) struct ApiServer {
+pub struct ApiServer {
     objects: Objects,
     faults: Mutex<Faults>,
 }
@@ -61,16 +63,18 @@ impl Deref for ApiServer {
 }
 
 impl ApiServer {
-    pub(super) fn new(clock: Clock) -> Self {
+    /// Creates a server without objects.
+    pub fn new(clock: Clock) -> Self {
         Self { objects: Objects::new(clock), faults: Mutex::new(Box::new(|_| None)) }
     }
 
     /// Plans the faults of all later calls.
-    pub(crate) fn fail(&self, faults: impl FnMut(&str) -> Option<Fault> + Send + 'static) {
+    pub fn fail(&self, faults: impl FnMut(&str) -> Option<Fault> + Send + 'static) {
         *self.faults.lock().unwrap_or_else(PoisonError::into_inner) = Box::new(faults);
     }
 
-    pub(crate) fn client(self: &Arc<Self>) -> Client {
+    /// Returns a client that needs no socket.
+    pub fn client(self: &Arc<Self>) -> Client {
         let server = Arc::clone(self);
         Client::new(tower::service_fn(move |request| Arc::clone(&server).answer(request)), "default")
     }

@@ -1,4 +1,4 @@
-//! The objects of an API server in memory, with the rules for their changes on which this crate relies.
+//! The objects of an API server in memory, with the rules for their changes on which tests rely.
 
 use std::{
     collections::BTreeMap,
@@ -8,16 +8,19 @@ use std::{
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::{config::Clock, objects::timestamp};
+use crate::clock::{Clock, timestamp};
+
+/// The collection of all nodes.
+pub const NODES: &str = "/api/v1/nodes";
 
 /// The selectors of a request, and its other parameters.
-pub(super) type Query = BTreeMap<String, String>;
+pub(crate) type Query = BTreeMap<String, String>;
 
 /// The HTTP status of a refusal.
-pub(super) type Refused = u16;
+pub(crate) type Refused = u16;
 
 /// All objects by their paths, such as `/api/v1/namespaces/shop/pods/web`.
-pub(crate) struct Objects {
+pub struct Objects {
     state: Mutex<State>,
     changes: watch::Sender<u64>,
     clock: Clock,
@@ -32,14 +35,14 @@ struct State {
 
 /// A change of one object.
 #[derive(Debug, Clone)]
-pub(super) struct Change {
+pub(crate) struct Change {
     path: String,
     before: Option<Value>,
     after: Option<Value>,
 }
 
 impl Objects {
-    pub(super) fn new(clock: Clock) -> Self {
+    pub(crate) fn new(clock: Clock) -> Self {
         Self { state: Mutex::default(), changes: watch::Sender::new(0), clock }
     }
 
@@ -48,41 +51,42 @@ impl Objects {
     }
 
     /// Returns a channel that changes with each object.
-    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+    pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 
     /// Returns the number of changes so far, which is the version of a list.
-    pub(super) fn version(&self) -> usize {
+    pub(crate) fn version(&self) -> usize {
         self.lock().history.len()
     }
 
-    pub(super) fn change(&self, number: usize) -> Option<Change> {
+    pub(crate) fn change(&self, number: usize) -> Option<Change> {
         self.lock().history.get(number).cloned()
     }
 
-    pub(crate) fn find(&self, path: &str) -> Option<Value> {
+    /// Returns an object.
+    pub fn find(&self, path: &str) -> Option<Value> {
         self.lock().objects.get(path).cloned()
     }
 
     /// Returns the objects of a collection, such as `/api/v1/pods`.
-    pub(crate) fn list(&self, collection: &str) -> Vec<Value> {
+    pub fn list(&self, collection: &str) -> Vec<Value> {
         self.paths(collection).iter().filter_map(|path| self.find(path)).collect()
     }
 
     /// Returns the paths of the objects of a collection.
-    pub(crate) fn paths(&self, collection: &str) -> Vec<String> {
+    pub fn paths(&self, collection: &str) -> Vec<String> {
         self.lock().objects.keys().filter(|path| is_in(path, collection)).cloned().collect()
     }
 
     /// Returns all versions of an object, the first one first.
-    pub(crate) fn versions(&self, path: &str) -> Vec<Value> {
+    pub fn versions(&self, path: &str) -> Vec<Value> {
         let state = self.lock();
         state.history.iter().filter(|change| change.path == path).filter_map(|change| change.after.clone()).collect()
     }
 
     /// Creates an object.
-    pub(crate) fn create(&self, path: &str, mut object: Value) -> Result<Value, Refused> {
+    pub fn create(&self, path: &str, mut object: Value) -> Result<Value, Refused> {
         if self.find(path).is_some() {
             return Err(409);
         }
@@ -96,7 +100,7 @@ impl Objects {
     }
 
     /// Changes an object that exists.
-    pub(crate) fn edit(&self, path: &str, change: impl FnOnce(&mut Value)) {
+    pub fn edit(&self, path: &str, change: impl FnOnce(&mut Value)) {
         let mut object = self.find(path).unwrap();
         change(&mut object);
         self.store(path, object);
@@ -104,7 +108,7 @@ impl Objects {
 
     /// Merges a patch into an object; `part` is `status` for that subresource, which changes nothing else. A strategic patch
     /// changes only the conditions that it names.
-    pub(super) fn patch(
+    pub(crate) fn patch(
         &self,
         path: &str,
         part: Option<&str>,
@@ -130,7 +134,7 @@ impl Objects {
     }
 
     /// Deletes an object as `kubectl delete` does: finalizers keep it, and pods on a node stay for their grace period.
-    pub(crate) fn delete(&self, path: &str, options: &Value) -> Result<Value, Refused> {
+    pub fn delete(&self, path: &str, options: &Value) -> Result<Value, Refused> {
         let mut object = self.find(path).ok_or(404_u16)?;
         let uid = &options["preconditions"]["uid"];
         if uid.is_string() && *uid != object["metadata"]["uid"] {
@@ -174,7 +178,7 @@ impl Objects {
 
 impl Change {
     /// Returns the event for a watch; `None` if the watch doesn't select the object.
-    pub(super) fn event(&self, collection: &str, query: &Query) -> Option<Value> {
+    pub(crate) fn event(&self, collection: &str, query: &Query) -> Option<Value> {
         let selected = |object: &Option<Value>| object.clone().filter(|object| is_selected(object, query));
         let event = match (selected(&self.before), selected(&self.after)) {
             _ if !is_in(&self.path, collection) => return None,
@@ -187,8 +191,14 @@ impl Change {
     }
 }
 
+/// Returns whether a pod or a node is ready.
+pub fn is_ready(object: &Value) -> bool {
+    let conditions = object["status"]["conditions"].as_array();
+    conditions.into_iter().flatten().any(|it| it["type"] == "Ready" && it["status"] == "True")
+}
+
 /// Returns whether the selectors of a request select an object.
-pub(super) fn is_selected(object: &Value, query: &Query) -> bool {
+pub(crate) fn is_selected(object: &Value, query: &Query) -> bool {
     let rules =
         |name: &str| query.get(name).map(String::as_str).unwrap_or_default().split(',').filter(|it| !it.is_empty());
     let labels = &object["metadata"]["labels"];
