@@ -3,19 +3,33 @@
 //! | file | contents |
 //! |---|---|
 //! | `api_server.rs` | the HTTP interface, with the faults that a test plans |
-//! | `objects.rs` | the objects with all their versions |
-//! | `scheduler.rs` | the node of each pod |
+//! | `objects.rs`, `selectors.rs` | the objects with all their versions; selectors of labels and fields |
+//! | `admission.rs` | checks and defaults for new objects |
+//! | `watches.rs`, `logs.rs`, `sessions.rs` | calls that last: changes of objects; output of containers; upgraded connections |
+//! | `scheduler.rs`, `collector.rs` | the node of each pod; the removal of objects without an owner or a namespace |
+//! | `kubelet.rs` | the states of containers, as a test sets them |
 //! | `clock.rs` | simulated time |
+//!
+//! No container runs, and no NetworkPolicy has an effect. A test refuses calls by a [`Fault`] instead of by roles.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a panic fails the test that uses this crate")]
 
+mod admission;
 mod api_server;
 mod clock;
+pub mod collector;
+mod kubelet;
+mod logs;
 mod objects;
 pub mod scheduler;
+mod selectors;
+mod sessions;
+mod watches;
 
 pub use self::{
     api_server::{ADMIN, ApiServer, Fault, GUEST},
     clock::{Clock, simulated_clock, without_time},
-    objects::{NODES, Objects, is_ready},
+    kubelet::Kubelet,
+    objects::{NAMESPACES, NODES, Objects, PODS, is_ready},
+    sessions::Session,
 };

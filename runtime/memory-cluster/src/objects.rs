@@ -5,13 +5,21 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::clock::{Clock, timestamp};
+use crate::{
+    clock::{Clock, timestamp},
+    selectors::is_selected,
+};
 
 /// The collection of all nodes.
 pub const NODES: &str = "/api/v1/nodes";
+/// The collection of all namespaces.
+pub const NAMESPACES: &str = "/api/v1/namespaces";
+/// The collection of the pods in all namespaces.
+pub const PODS: &str = "/api/v1/pods";
 
 /// The selectors of a request, and its other parameters.
 pub(crate) type Query = BTreeMap<String, String>;
@@ -31,6 +39,8 @@ struct State {
     objects: BTreeMap<String, Value>,
     /// All changes; the number of those before an object's last one is its version.
     history: Vec<Change>,
+    /// The fields that managers have applied, by the object's uid and the manager.
+    applied: BTreeMap<(String, String), Value>,
 }
 
 /// A change of one object.
@@ -48,6 +58,10 @@ impl Objects {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        timestamp((self.clock)())
     }
 
     /// Returns a channel that changes with each object.
@@ -79,6 +93,11 @@ impl Objects {
         self.lock().objects.keys().filter(|path| is_in(path, collection)).cloned().collect()
     }
 
+    /// Returns all objects with their paths.
+    pub fn all(&self) -> BTreeMap<String, Value> {
+        self.lock().objects.clone()
+    }
+
     /// Returns all versions of an object, the first one first.
     pub fn versions(&self, path: &str) -> Vec<Value> {
         let state = self.lock();
@@ -94,7 +113,7 @@ impl Objects {
         let (namespace, name) = names(path);
         (metadata["namespace"], metadata["name"]) = (json!(namespace), json!(name));
         metadata["uid"] = json!(format!("00000000-0000-4000-8000-{:012x}", self.version()));
-        metadata["creationTimestamp"] = json!(timestamp((self.clock)()));
+        metadata["creationTimestamp"] = json!(self.now());
         self.store(path, object);
         self.find(path).ok_or(500)
     }
@@ -133,18 +152,38 @@ impl Objects {
         Ok(self.find(path).unwrap_or(object))
     }
 
-    /// Deletes an object as `kubectl delete` does: finalizers keep it, and pods on a node stay for their grace period.
+    /// Records the fields that a manager applies to an object. Returns those of its last time.
+    pub(crate) fn record_applied(&self, object: &Value, manager: &str, fields: Value) -> Option<Value> {
+        self.lock().applied.insert((object["metadata"]["uid"].to_string(), manager.to_owned()), fields)
+    }
+
+    /// Applies the fields of a manager to an object that exists, as server-side apply does with `force`. Lists are atomic.
+    pub(crate) fn apply(&self, path: &str, manager: &str, fields: Value) -> Result<Value, Refused> {
+        let mut object = self.find(path).ok_or(404_u16)?;
+        if fields["metadata"]["uid"].is_string() && fields["metadata"]["uid"] != object["metadata"]["uid"] {
+            return Err(409);
+        }
+        if let Some(before) = self.record_applied(&object, manager, fields.clone()) {
+            prune(&mut object, &before, &fields);
+        }
+        merge(&mut object, fields);
+        self.store(path, object.clone());
+        Ok(self.find(path).unwrap_or(object))
+    }
+
+    /// Deletes an object as `kubectl delete` does: finalizers keep it, and pods that run stay for their grace period.
     pub fn delete(&self, path: &str, options: &Value) -> Result<Value, Refused> {
         let mut object = self.find(path).ok_or(404_u16)?;
         let uid = &options["preconditions"]["uid"];
         if uid.is_string() && *uid != object["metadata"]["uid"] {
             return Err(409);
         }
-        let has_grace = object["spec"]["nodeName"].is_string() && path.contains("/pods/");
-        let grace = if has_grace { options["gracePeriodSeconds"].as_u64().unwrap_or(30) } else { 0 };
+        let has_grace = object["spec"]["nodeName"].is_string() && path.contains("/pods/") && !has_ended(&object);
+        let own = object["spec"]["terminationGracePeriodSeconds"].as_u64().unwrap_or(30);
+        let grace = if has_grace { options["gracePeriodSeconds"].as_u64().unwrap_or(own) } else { 0 };
         let metadata = &mut object["metadata"];
         if metadata["deletionTimestamp"].is_null() {
-            metadata["deletionTimestamp"] = json!(timestamp((self.clock)()));
+            metadata["deletionTimestamp"] = json!(self.now());
         }
         let before = metadata["deletionGracePeriodSeconds"].as_u64().unwrap_or(grace);
         metadata["deletionGracePeriodSeconds"] = json!(grace.min(before));
@@ -159,10 +198,11 @@ impl Objects {
         if before.as_ref() == Some(&object) {
             return;
         }
+        // Namespaces have finalizers in two places.
+        let has_finalizers = ["metadata", "spec"].iter().any(|part| items(&object[part]["finalizers"]).count() > 0);
         let metadata = &mut object["metadata"];
         metadata["resourceVersion"] = json!((state.history.len() + 1).to_string());
-        let is_kept = metadata["finalizers"].as_array().is_some_and(|finalizers| !finalizers.is_empty())
-            || metadata["deletionGracePeriodSeconds"].as_u64().is_some_and(|grace| grace > 0);
+        let is_kept = has_finalizers || metadata["deletionGracePeriodSeconds"].as_u64().is_some_and(|grace| grace > 0);
         let after = (metadata["deletionTimestamp"].is_null() || is_kept).then(|| object.clone());
         match &after {
             Some(object) => state.objects.insert(path.to_owned(), object.clone()),
@@ -193,25 +233,17 @@ impl Change {
 
 /// Returns whether a pod or a node is ready.
 pub fn is_ready(object: &Value) -> bool {
-    let conditions = object["status"]["conditions"].as_array();
-    conditions.into_iter().flatten().any(|it| it["type"] == "Ready" && it["status"] == "True")
+    items(&object["status"]["conditions"]).any(|it| it["type"] == "Ready" && it["status"] == "True")
 }
 
-/// Returns whether the selectors of a request select an object.
-pub(crate) fn is_selected(object: &Value, query: &Query) -> bool {
-    let rules =
-        |name: &str| query.get(name).map(String::as_str).unwrap_or_default().split(',').filter(|it| !it.is_empty());
-    let labels = &object["metadata"]["labels"];
-    let has_label = |rule: &str| match rule.split_once('=') {
-        Some((key, value)) => labels[key] == value,
-        None => labels[rule].is_string(),
-    };
-    let has_field = |rule: &str| {
-        let (field, value) = rule.split_once('=').unwrap();
-        let found = object.pointer(&format!("/{}", field.replace('.', "/"))).and_then(Value::as_str);
-        found.unwrap_or_default() == value
-    };
-    rules("labelSelector").all(has_label) && rules("fieldSelector").all(has_field)
+/// Returns whether a pod has ended for good.
+pub(crate) fn has_ended(pod: &Value) -> bool {
+    pod["status"]["phase"] == "Succeeded" || pod["status"]["phase"] == "Failed"
+}
+
+/// Returns the items of a list that may be missing.
+pub(crate) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }
 
 /// Returns whether an object belongs to a collection, which may span all namespaces.
@@ -222,7 +254,7 @@ fn is_in(path: &str, collection: &str) -> bool {
 }
 
 /// Returns the namespace, if any, and the name of the object with a path.
-fn names(path: &str) -> (Option<&str>, Option<&str>) {
+pub(crate) fn names(path: &str) -> (Option<&str>, Option<&str>) {
     let namespace = path.split_once("/namespaces/").and_then(|(_, rest)| Some(rest.split_once('/')?.0));
     (namespace, path.rsplit('/').next())
 }
@@ -240,6 +272,20 @@ fn merge(object: &mut Value, patch: Value) {
         match value {
             Value::Null => drop(object.as_object_mut().unwrap().remove(&field)),
             value => merge(&mut object[field], value),
+        }
+    }
+}
+
+/// Removes the fields that a manager has applied before, and no longer applies.
+fn prune(object: &mut Value, before: &Value, now: &Value) {
+    let Some(object) = object.as_object_mut() else { return };
+    for (field, before) in before.as_object().into_iter().flatten() {
+        if let Some(inner) = object.get_mut(field) {
+            prune(inner, before, &now[field]);
+            // Fields of others keep a map.
+            if now[field].is_null() && inner.as_object().is_none_or(serde_json::Map::is_empty) {
+                object.remove(field);
+            }
         }
     }
 }

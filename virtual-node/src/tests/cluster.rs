@@ -39,7 +39,7 @@ impl Cluster {
     pub(crate) async fn start() -> Self {
         let clock = simulated_clock();
         let api = Arc::new(ApiServer::new(Arc::clone(&clock)));
-        let scheduler = tokio::spawn(scheduler::run(Arc::clone(&api)));
+        let scheduler = tokio::spawn(scheduler::run(Arc::clone(&api), |_, _, _| true));
         let mut cluster =
             Self { api, agent: Arc::default(), clock, program: None, _scheduler: AbortOnDropHandle::new(scheduler) };
         cluster.restart().await;
