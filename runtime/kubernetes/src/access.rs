@@ -48,10 +48,29 @@ impl ClusterAccess {
             };
             let server = config.cluster_url.clone();
             let client = Client::try_from(config).map_err(|error| error.to_string())?;
+            // A pod has the name of its host, unless it uses the machine's network.
+            let own_pod = is_inside.then(|| env::var("HOSTNAME").unwrap_or_default());
+            Self::with_client(client, server, own_pod).await
+        })
+    }
+
+    /// Connects to the cluster at `server` through a client. `own_pod` names the pod of this program in the client's
+    /// namespace, if it runs in the cluster.
+    ///
+    /// # Errors
+    /// One sentence with the cause.
+    pub fn with_client(
+        client: Client,
+        server: Uri,
+        own_pod: Option<String>,
+    ) -> BoxFuture<'static, Result<Self, String>> {
+        Box::pin(async move {
             let version = client.apiserver_version().await;
             let version = version.map_err(|error| format!("{server} does not respond: {}", message(&error)))?;
-            let own_pod =
-                if is_inside { Some(OwnPod::read(&client).await.map_err(|error| message(&error))?) } else { None };
+            let own_pod = match own_pod {
+                Some(name) => Some(OwnPod::read(&client, &name).await.map_err(|error| message(&error))?),
+                None => None,
+            };
             Ok(Self { client, version: ClusterVersion::of(&version), own_pod, server })
         })
     }

@@ -77,12 +77,11 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Connects to the cluster that this program runs in, or else to that of a kubeconfig.
+    /// Checks the settings against a cluster, and reads its id.
     ///
     /// # Errors
     /// One sentence with the cause.
-    pub(super) async fn connect(settings: &KubernetesConfig) -> Result<Self, String> {
-        let access = ClusterAccess::open(settings.kubeconfig.as_deref(), settings.context.as_deref()).await?;
+    pub(super) async fn connect(access: ClusterAccess, settings: &KubernetesConfig) -> Result<Self, String> {
         let ClusterAccess { client, own_pod, .. } = access.clone();
         let is_inside = own_pod.is_some();
         let role = match (settings.role.clone(), &own_pod) {

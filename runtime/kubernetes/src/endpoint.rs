@@ -1,7 +1,7 @@
 //! The endpoint at which pods reach this node: its own pod, a relay, or its machine.
 
+use std::io;
 use std::net::IpAddr;
-use std::{env, io};
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, Error, ResourceExt as _};
@@ -32,10 +32,9 @@ pub(super) struct OwnPod {
 }
 
 impl OwnPod {
-    /// Reads the pod in which this program runs. Its name is that of the host, unless the pod uses the machine's network.
-    pub(super) async fn read(client: &Client) -> Result<Self, Error> {
-        let name = env::var("HOSTNAME").unwrap_or_default();
-        let pod = Api::<Pod>::default_namespaced(client.clone()).get(&name).await?;
+    /// Reads the pod in which this program runs.
+    pub(super) async fn read(client: &Client, name: &str) -> Result<Self, Error> {
+        let pod = Api::<Pod>::default_namespaced(client.clone()).get(name).await?;
         Self::of(&pod).ok_or_else(|| Error::Service(io::Error::other(format!("the pod '{name}' is incomplete")).into()))
     }
 

@@ -175,7 +175,22 @@ impl Kubernetes {
         events: mpsc::Sender<Event>,
     ) -> BoxFuture<'static, Result<Self, ClusterError>> {
         Box::pin(async move {
-            let cluster = Cluster::connect(&config).await.map_err(ClusterError)?;
+            let access = ClusterAccess::open(config.kubeconfig.as_deref(), config.context.as_deref()).await;
+            Self::with_access(access.map_err(ClusterError)?, config, events).await
+        })
+    }
+
+    /// Does the same for a cluster that the caller has opened, instead of the one that `config` names.
+    ///
+    /// # Errors
+    /// If the cluster doesn't respond, or doesn't suit the settings.
+    pub fn with_access(
+        access: ClusterAccess,
+        config: KubernetesConfig,
+        events: mpsc::Sender<Event>,
+    ) -> BoxFuture<'static, Result<Self, ClusterError>> {
+        Box::pin(async move {
+            let cluster = Cluster::connect(access, &config).await.map_err(ClusterError)?;
             let cluster = Arc::new(cluster);
             let watching = {
                 let cluster = Arc::clone(&cluster);
