@@ -172,7 +172,8 @@ impl PodTask {
             |pod: &Pod| matches!(status::of(pod, ""), Meaning::Lost(_) | Meaning::Status(Status::Failed { .. }));
         tokio::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {
-            if Cluster::is_same(&pod, &digest) && !is_finished(&pod) {
+            // A workload without restarts never runs twice: the end of this pod is its result.
+            if Cluster::is_same(&pod, &digest) && (spec.restart == Restart::Never || !is_finished(&pod)) {
                 cluster.pods.set(key, Some(pod));
                 return Ok(());
             }
