@@ -223,6 +223,7 @@ impl PodTask {
         });
         let outputs: Vec<_> = outputs.collect();
         let (mut last, mut has_way) = (Status::Starting, false);
+        let mut unchanged = std::pin::pin!(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
         let ended = loop {
             let now = pod.borrow_and_update().clone();
             if let Some(pod) = &now {
@@ -259,17 +260,26 @@ impl PodTask {
             }
             let has_no_room = now.as_ref().is_some_and(|pod| status::is_unschedulable(pod));
             if has_no_room && !has_way {
-                has_way = true;
-                if let Err(error) = cluster.make_way(&spec.id, key).await {
-                    tracing::warn!(id = spec.id, error = message(&error), "cannot free the room of a contract");
+                match cluster.make_way(&spec.id, key).await {
+                    Ok(()) => has_way = true,
+                    Err(error) => {
+                        tracing::warn!(id = spec.id, error = message(&error), "cannot free the room of a contract yet");
+                    }
                 }
             }
+            // The pod may never change again.
+            let repeats_call = now.is_none() || (has_no_room && !has_way);
             let may_move = has_no_room && spec.place.machine.is_some() && !self.is_moved.load(Ordering::Relaxed);
             tokio::select! {
-                changed = pod.changed() => if changed.is_err() {
-                    break Err(Ended::Failure(Reason::new(Cause::Lost, "the watch of pods ended")));
-                },
-                () = tokio::time::sleep(PLACEHOLDER_TIMEOUT), if may_move => {
+                biased;
+                changed = pod.changed() => {
+                    if changed.is_err() {
+                        break Err(Ended::Failure(Reason::new(Cause::Lost, "the watch of pods ended")));
+                    }
+                    unchanged.set(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
+                }
+                () = tokio::time::sleep(RETRY_PAUSE), if repeats_call => {}
+                () = &mut unchanged, if may_move => {
                     self.is_moved.store(true, Ordering::Relaxed);
                     // Otherwise the next attempt would adopt this pod, which the scheduler can't place elsewhere.
                     self.remove_pod().await;
