@@ -207,7 +207,7 @@ impl PodTask {
             // Older clusters drop the field, and would wait for the end of the sidecar.
             return Err(Ended::Final("the cluster of the node runs no sidecars: it needs Kubernetes 1.29".to_owned()));
         }
-        cluster.pods.set(key, Some(created));
+        cluster.pods.add(key, created);
         Ok(())
     }
 

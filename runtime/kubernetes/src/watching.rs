@@ -42,6 +42,17 @@ impl Pods {
         }
     }
 
+    /// Records a pod that this node has just created, unless the watch was faster: its state may be a later one.
+    pub(super) fn add(&self, key: &Key, pod: Pod) {
+        lock(&self.0).entry(key.clone()).or_default().send_if_modified(|known| {
+            let is_new = known.as_ref().is_none_or(|known| known.uid() != pod.uid());
+            if is_new {
+                *known = Some(Arc::new(pod));
+            }
+            is_new
+        });
+    }
+
     /// Keeps the states up to date, for ever.
     pub(super) async fn run(&self, client: Client, selector: String) {
         let config = watcher::Config::default().labels(&selector);
