@@ -269,9 +269,13 @@ impl Kubernetes {
             let live: BTreeSet<_> = placeholders.iter().map(|placeholder| placeholder.contract.clone()).collect();
             let before = std::mem::replace(&mut *lock(&self.contracts), live.clone());
             let workloads_of = |contract: &str| self.workloads.select(|id, _| contract_of(id) == contract);
+            let mut failure = None;
             for ended in before.difference(&live).filter(|contract| workloads_of(contract).is_empty()) {
-                let removed = self.cluster.remove_namespace(&self.cluster.namespace_of(ended)).await;
-                removed.map_err(|error| ClusterError(message(&error)))?;
+                if let Err(error) = self.cluster.remove_namespace(&self.cluster.namespace_of(ended)).await {
+                    // The next call finds it again.
+                    lock(&self.contracts).insert(ended.clone());
+                    failure = Some(error);
+                }
             }
             // Until the scheduler has chosen a machine for a pod, the placeholder keeps the capacity.
             let (mut starting, has_machine) = (Vec::new(), |workload: &Workload| {
@@ -295,10 +299,8 @@ impl Kubernetes {
                 }
                 !(placeholder.resources.cpu.is_zero() && placeholder.resources.memory.is_zero())
             });
-            self.cluster
-                .hold(&placeholders, &starting, &self.placeholders)
-                .await
-                .map_err(|error| ClusterError(message(&error)))
+            let held = self.cluster.hold(&placeholders, &starting, &self.placeholders).await;
+            failure.map_or(held, Err).map_err(|error| ClusterError(message(&error)))
         })
     }
 
