@@ -293,8 +293,10 @@ impl Kubernetes {
                         cpu: Quantity::millis(spec.limits.cpu_millis),
                         memory: Quantity::bytes(spec.limits.memory_bytes),
                         storage: Quantity::bytes(spec.limits.storage_bytes),
+                        gpu: Quantity::units(spec.place.gpus),
                         ..Resources::default()
                     };
+                    placeholder.place.gpus = placeholder.place.gpus.saturating_sub(spec.place.gpus);
                     placeholder.resources = placeholder.resources.saturating_sub(&used);
                 }
                 !(placeholder.resources.cpu.is_zero() && placeholder.resources.memory.is_zero())
