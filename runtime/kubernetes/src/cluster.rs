@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use super::KubernetesConfig;
 use super::access::ClusterAccess;
 use super::endpoint::{Endpoint, OwnPod};
-use super::errors::{code, message, unless_missing};
+use super::errors::{code, message, unless_missing, with_timeouts};
 use super::machine::{Machine, resources};
 use super::name_service::NameServices;
 use super::relay::Relay;
@@ -83,6 +83,7 @@ impl Cluster {
     /// One sentence with the cause.
     pub(super) async fn connect(access: ClusterAccess, settings: &KubernetesConfig) -> Result<Self, String> {
         let ClusterAccess { client, own_pod, .. } = access.clone();
+        let client = with_timeouts(client);
         let is_inside = own_pod.is_some();
         let role = match (settings.role.clone(), &own_pod) {
             (Some(role), Some(own)) => Some((role, own.clone())),

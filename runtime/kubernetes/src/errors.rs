@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kube::Error;
+use kube::{Client, Error};
 
 /// How long a call to the API server may take: as long as its own limit for ordinary requests.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,6 +24,16 @@ pub(super) fn message(error: &Error) -> String {
 pub async fn with_timeout<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     let result = tokio::time::timeout(CALL_TIMEOUT, call).await;
     result.unwrap_or_else(|_| Err(Error::Service("the API server doesn't respond".into())))
+}
+
+/// Returns a client that limits the wait for the head of each response. Watches and other streams may last longer.
+pub(super) fn with_timeouts(client: Client) -> Client {
+    let namespace = client.default_namespace().to_owned();
+    let send = move |request| {
+        let client = client.clone();
+        async move { with_timeout(client.send(request)).await }
+    };
+    Client::new(tower::service_fn(send), namespace)
 }
 
 /// Treats an object that doesn't exist as success.
