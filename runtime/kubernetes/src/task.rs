@@ -312,6 +312,10 @@ impl PodTask {
         let mut is_late = false;
         loop {
             let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));
+            // A shutdown orders a stop without grace, which is not meant for the pod.
+            if lifecycle.is_closing() {
+                return;
+            }
             let seconds = if is_late { 0 } else { u32::try_from(grace.as_secs()).unwrap_or(u32::MAX) };
             let deleted = pods.delete(&key.1, &DeleteParams::default().grace_period(seconds)).await;
             let removed = async {
