@@ -1,0 +1,24 @@
+//! The driver through its public interface, against a cluster in memory. Time is simulated, except in tests with sockets.
+//!
+//! `runtime/tests/kubernetes.rs` has the tests that need a real cluster.
+
+#![allow(clippy::unwrap_used, clippy::panic)]
+
+mod access;
+mod adoption;
+mod calls;
+mod capacity;
+mod copies;
+mod faults;
+mod library;
+mod life_cycle;
+mod logs;
+mod names;
+mod namespaces;
+mod placeholders;
+mod placement;
+mod provider;
+mod relay;
+mod stopping;
+mod translation;
+mod volumes;

@@ -1,0 +1,127 @@
+//! The stop of workloads.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use driver::{Driver as _, Status};
+use memory_cluster::Fault;
+use serde_json::json;
+use tokio::join;
+
+use crate::provider::{Provider, WEB, beside, namespace, pass, room, soon, web, web_with, workload};
+
+/// Waits until the pod is deleted with this grace period.
+async fn until_grace(provider: &Provider, pod: &str, seconds: u64) {
+    provider
+        .until("the pod is ending", || provider.object(pod)["metadata"]["deletionGracePeriodSeconds"] == seconds)
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_removes_the_pod_and_forgets_the_workload() {
+    let (provider, pod) = Provider::running(web()).await;
+    let mut report = provider.driver.containers(WEB).unwrap();
+    provider.stop(WEB).await;
+    assert_eq!((provider.api.find(&pod), provider.driver.running()), (None, Vec::new()));
+    assert_eq!(provider.end(WEB).await, Status::Stopped);
+    assert!(soon(report.wait_for(|_| false)).await.is_err() && provider.driver.containers(WEB).is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_rules_of_the_contract_stay_after_a_stop() {
+    let (provider, pod) = Provider::running(web()).await;
+    provider.hold(&[&room("shop", 1000)]).await;
+    provider.stop(WEB).await;
+    let inside = format!("{}/", namespace(&pod).replace("/api/v1", ""));
+    let is_left = |path: &String| path.contains(&inside) && !path.ends_with("/tombolo.contract");
+    provider.until("the objects of the pod are gone", || !provider.api.all().keys().any(is_left)).await;
+    assert!(provider.stays(&beside(&pod, "resourcequotas/tombolo.contract")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_gets_the_shorter_of_its_own_grace_period_and_that_of_the_stop() {
+    for (own, ordered, expected) in [(None, 60, 30), (Some(5), 60, 5), (Some(90), 20, 20)] {
+        let (provider, pod) = Provider::running(web_with(|spec| spec.pod.grace_seconds = own)).await;
+        soon(provider.driver.stop(WEB, Duration::from_secs(ordered))).await;
+        assert_eq!(provider.api.versions(&pod).pop().unwrap()["metadata"]["deletionGracePeriodSeconds"], expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_returns_as_soon_as_the_containers_have_ended() {
+    let (provider, pod) = Provider::running(web_with(|spec| spec.pod.grace_seconds = Some(3600))).await;
+    provider.kubelet.ends_pods(false);
+    let ending = async {
+        pass(20).await;
+        assert!(provider.api.find(&pod).is_some() && provider.statuses(WEB).pop() == Some(Status::Running));
+        let ended = json!({"terminated": {"exitCode": 0}});
+        provider.api.edit(&pod, |pod| pod["status"]["containerStatuses"][0]["state"] = ended);
+    };
+    join!(soon(provider.driver.stop(WEB, Duration::from_secs(3600))), ending);
+    assert_eq!(provider.api.find(&pod), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn second_stop_shortens_the_grace_period() {
+    let (provider, pod) = Provider::running(web()).await;
+    provider.kubelet.ends_pods(false);
+    let hurrying = async {
+        until_grace(&provider, &pod, 30).await;
+        join!(provider.driver.stop(WEB, Duration::from_secs(2)), until_grace(&provider, &pod, 2));
+    };
+    join!(provider.stop(WEB), hurrying);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_ends_although_the_machine_of_the_pod_is_lost() {
+    let (provider, pod) = Provider::running(web()).await;
+    provider.kubelet.ends_pods(false);
+    provider.stop(WEB).await;
+    assert_eq!(provider.api.find(&pod), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_repeats_a_refused_deletion() {
+    let (provider, pod) = Provider::running(web()).await;
+    let faults = provider.fail(3, "DELETE", &pod, Fault::Refused(500));
+    provider.stop(WEB).await;
+    assert_eq!((faults(), provider.api.find(&pod)), (3, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_notices_the_end_of_a_pod_without_the_watch() {
+    let (provider, _) = Provider::running(web_with(|spec| spec.pod.grace_seconds = Some(3600))).await;
+    provider.api.stall_watches();
+    soon(provider.driver.stop(WEB, Duration::from_secs(3600))).await;
+    assert_eq!(provider.end(WEB).await, Status::Stopped);
+}
+
+#[tokio::test(start_paused = true)]
+async fn workload_that_is_stopped_during_its_back_off_gets_no_new_pod() {
+    let (provider, pod) = Provider::running(web()).await;
+    provider.remove(&pod);
+    provider.back_off(WEB).await;
+    provider.stop(WEB).await;
+    pass(60).await;
+    assert_eq!((provider.calls("POST", "/pods?"), provider.statuses(WEB).pop()), (1, Some(Status::Stopped)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn sweep_stops_the_workloads_that_it_does_not_keep() {
+    let (provider, web) = Provider::running(web()).await;
+    let cache = provider.run(workload("shop/cache")).await;
+    soon(provider.driver.sweep(&BTreeSet::from([WEB.to_owned()]))).await;
+    assert_eq!(provider.driver.running(), [WEB]);
+    assert!(provider.stays(&web) && provider.api.find(&cache).is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn start_and_stop_of_a_workload_are_changes() {
+    let provider = Provider::new().await;
+    let mut changes = provider.driver.changes();
+    provider.run(web()).await;
+    assert!(changes.has_changed().unwrap());
+    changes.mark_unchanged();
+    provider.stop(WEB).await;
+    assert!(changes.has_changed().unwrap());
+}

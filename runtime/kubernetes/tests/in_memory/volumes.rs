@@ -1,0 +1,178 @@
+//! Volumes, and the data that outlives a pod.
+
+use std::time::Duration;
+
+use driver::pod::PodSpec;
+use driver::{CallError, Driver as _};
+use memory_cluster::Fault;
+use rear_proto::pod::{Bundle, File, Mount, Value, Volume, VolumeSource};
+use serde_json::json;
+
+use crate::provider::{Provider, WEB, add_foreign_pod, beside, namespace, room, soon, web, with_volume};
+
+/// The claim of the first volume.
+const CLAIM: &str = "persistentvolumeclaims/web-0";
+
+fn database() -> PodSpec {
+    with_volume(VolumeSource::Kept { size: 1 << 29 })
+}
+
+fn file(content: Value) -> VolumeSource {
+    VolumeSource::Files { files: vec![File { path: "conf/colour".to_owned(), content, mode: 0o400 }] }
+}
+
+fn red() -> PodSpec {
+    with_volume(file(Value::Text("red".to_owned())))
+}
+
+/// Changes the file to the first value of a bundle.
+async fn refresh(provider: &Provider, content: Option<&str>) -> Result<(), CallError> {
+    let volumes = vec![Volume { name: "data".to_owned(), source: file(Value::Bundled(0)) }];
+    provider.driver.refresh(WEB, volumes, content.map(|text| Bundle::new([0; 32], [text.into()]))).await
+}
+
+async fn stop_and_keep(provider: &Provider) -> Option<u64> {
+    soon(provider.driver.stop_and_keep(WEB, Duration::ZERO)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn empty_volume_has_its_size_and_memory_comes_out_of_the_limit() {
+    for (memory, size, expected, limit) in [
+        (false, 0, json!({}), 64 << 20),
+        (false, 4096, json!({"sizeLimit": "4096"}), 64 << 20),
+        (true, 16 << 20, json!({"medium": "Memory", "sizeLimit": "16777216"}), 48 << 20),
+    ] {
+        let (provider, pod) = Provider::running(with_volume(VolumeSource::Empty { memory, size })).await;
+        let spec = &provider.object(&pod)["spec"];
+        assert_eq!(spec["volumes"], json!([{"name": "data", "emptyDir": expected}]));
+        assert_eq!(spec["containers"][0]["resources"]["limits"]["memory"], format!("{limit}"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn mount_has_its_path_and_folder() {
+    let mut spec = database();
+    let (volume, path, sub_path) = ("data".to_owned(), "/var/db".to_owned(), Some("main".to_owned()));
+    spec.pod.containers[0].mounts = vec![Mount { volume, path, sub_path, read_only: true }];
+    let (provider, pod) = Provider::running(spec).await;
+    let expected = json!([{"name": "data", "mountPath": "/var/db", "subPath": "main", "readOnly": true}]);
+    assert_eq!(provider.object(&pod)["spec"]["containers"][0]["volumeMounts"], expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn files_come_from_a_secret_with_their_paths_and_modes() {
+    let (provider, pod) = Provider::running(red()).await;
+    let expected = json!({"secretName": "web-0", "items": [{"key": "0", "path": "conf/colour", "mode": 0o400}]});
+    assert_eq!(provider.object(&pod)["spec"]["volumes"][0]["secret"], expected);
+    assert_eq!(provider.object(&beside(&pod, "secrets/web-0"))["data"], json!({"0": "cmVk"}));
+}
+
+#[tokio::test(start_paused = true)]
+async fn refreshed_file_changes_in_the_running_pod_and_ends_with_it() {
+    let (provider, pod) = Provider::running(red()).await;
+    let (before, secret) = (provider.object(&pod), beside(&pod, "secrets/web-0"));
+    refresh(&provider, Some("blue")).await.unwrap();
+    assert_eq!(provider.object(&secret)["data"], json!({"0": "Ymx1ZQ=="}));
+    assert_eq!(provider.object(&pod), before);
+    provider.hold(&[&room("shop", 1000)]).await;
+    provider.stop(WEB).await;
+    provider.until_gone(&secret).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_refresh_leaves_the_old_file() {
+    let provider = Provider::new().await;
+    assert_eq!(refresh(&provider, Some("blue")).await, Err(CallError::Unavailable));
+    let secret = beside(&provider.run(red()).await, "secrets/web-0");
+    assert_eq!(refresh(&provider, None).await, Err(CallError::Invalid));
+    let _ = provider.fail(1, "", &secret, Fault::Refused(500));
+    assert_eq!(refresh(&provider, Some("blue")).await, Err(CallError::Unavailable));
+    assert_eq!(provider.object(&secret)["data"], json!({"0": "cmVk"}));
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_volume_is_a_claim_of_its_size() {
+    let (provider, pod) = Provider::running(database()).await;
+    assert_eq!(provider.object(&pod)["spec"]["volumes"][0]["persistentVolumeClaim"], json!({"claimName": "web-0"}));
+    let expected = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "536870912"}}});
+    assert_eq!(provider.object(&beside(&pod, CLAIM))["spec"], expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn volume_beyond_the_storage_of_the_contract_is_refused() {
+    let provider = Provider::new().await;
+    provider.start(with_volume(VolumeSource::Kept { size: 2 << 30 })).await;
+    assert_eq!(provider.back_off(WEB).await.text(), "the cluster of the node refuses the pod (exceeded quota)");
+    assert_eq!(provider.pod_of(WEB), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reason_of_a_waiting_pod_with_claims_names_its_volumes() {
+    let provider = Provider::new().await;
+    add_foreign_pod(&provider.api, "large", "a", "4");
+    provider.start(database()).await;
+    assert!(provider.back_off(WEB).await.text().starts_with("the cluster has no volume for its claims yet"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_outlives_a_lost_pod() {
+    let (provider, pod) = Provider::running(database()).await;
+    let claim = provider.uid(&beside(&pod, CLAIM));
+    provider.remove(&pod);
+    provider.scheduled(WEB).await;
+    assert_eq!(provider.uid(&beside(&pod, CLAIM)), claim);
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_data_goes_to_the_next_start_and_ends_with_an_ordinary_stop() {
+    let (provider, pod) = Provider::running(database()).await;
+    let claim = beside(&pod, CLAIM);
+    let first = provider.uid(&claim);
+    assert_eq!(stop_and_keep(&provider).await, Some(0));
+    provider.until_gone(&beside(&pod, "services/web-names")).await;
+    provider.run(database()).await;
+    assert_eq!(provider.uid(&claim), first);
+    provider.hold(&[&room("shop", 1000)]).await;
+    provider.stop(WEB).await;
+    provider.until_gone(&claim).await;
+    assert!(provider.stays(&namespace(&pod)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_is_kept_although_the_api_server_fails_during_the_stop() {
+    let (provider, pod) = Provider::running(database()).await;
+    let faults = provider.fail(3, "PATCH", CLAIM, Fault::Refused(409));
+    stop_and_keep(&provider).await;
+    provider.until_gone(&beside(&pod, "services/web-names")).await;
+    assert!(faults() == 3 && provider.stays(&beside(&pod, CLAIM)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_is_kept_although_the_node_shuts_down_during_the_stop() {
+    let (provider, pod) = Provider::running(database()).await;
+    let faults = provider.fail(usize::MAX, "PATCH", CLAIM, Fault::Refused(500));
+    let closing = async {
+        provider.until("the driver has tried it", || faults() > 0).await;
+        provider.driver.shutdown().await;
+    };
+    tokio::join!(stop_and_keep(&provider), closing);
+    assert!(provider.stays(&beside(&pod, "configmaps/web")), "it still owns the claim");
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_of_an_earlier_run_is_kept_until_its_contract_is_gone() {
+    let (mut provider, pod) = Provider::running(database()).await;
+    provider.restart().await;
+    assert_eq!(stop_and_keep(&provider).await, Some(0));
+    provider.driver.remove_leftovers(&|_| false).await;
+    assert!(provider.api.find(&pod).is_none() && provider.stays(&beside(&pod, CLAIM)));
+    assert!(provider.stays(&namespace(&pod)) && provider.stays(&beside(&pod, "configmaps/web")));
+    provider.driver.remove_leftovers(&|_| true).await;
+    provider.until_gone(&beside(&pod, CLAIM)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn workload_without_a_kept_volume_leaves_no_data() {
+    let (provider, _) = Provider::running(web()).await;
+    assert_eq!(stop_and_keep(&provider).await, None);
+}
