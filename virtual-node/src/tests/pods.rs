@@ -94,7 +94,8 @@ async fn result_of_a_job_arrives_and_its_provider_keeps_nothing() {
     assert_eq!(status["state"]["terminated"]["exitCode"], 3);
     cluster.delete(&path);
     cluster.until_gone(&path).await;
-    assert!(cluster.agent.state().pods.is_empty());
+    // The API server removes a pod that has ended without waiting for its node.
+    cluster.until("the agent has forgotten the pod", || cluster.agent.state().pods.is_empty()).await;
 }
 
 #[tokio::test(start_paused = true)]
