@@ -175,7 +175,22 @@ impl Kubernetes {
         events: mpsc::Sender<Event>,
     ) -> BoxFuture<'static, Result<Self, ClusterError>> {
         Box::pin(async move {
-            let cluster = Cluster::connect(&config).await.map_err(ClusterError)?;
+            let access = ClusterAccess::open(config.kubeconfig.as_deref(), config.context.as_deref()).await;
+            Self::with_access(access.map_err(ClusterError)?, config, events).await
+        })
+    }
+
+    /// Does the same for a cluster that the caller has opened, instead of the one that `config` names.
+    ///
+    /// # Errors
+    /// If the cluster doesn't respond, or doesn't suit the settings.
+    pub fn with_access(
+        access: ClusterAccess,
+        config: KubernetesConfig,
+        events: mpsc::Sender<Event>,
+    ) -> BoxFuture<'static, Result<Self, ClusterError>> {
+        Box::pin(async move {
+            let cluster = Cluster::connect(access, &config).await.map_err(ClusterError)?;
             let cluster = Arc::new(cluster);
             let watching = {
                 let cluster = Arc::clone(&cluster);
@@ -254,9 +269,13 @@ impl Kubernetes {
             let live: BTreeSet<_> = placeholders.iter().map(|placeholder| placeholder.contract.clone()).collect();
             let before = std::mem::replace(&mut *lock(&self.contracts), live.clone());
             let workloads_of = |contract: &str| self.workloads.select(|id, _| contract_of(id) == contract);
+            let mut failure = None;
             for ended in before.difference(&live).filter(|contract| workloads_of(contract).is_empty()) {
-                let removed = self.cluster.remove_namespace(&self.cluster.namespace_of(ended)).await;
-                removed.map_err(|error| ClusterError(message(&error)))?;
+                if let Err(error) = self.cluster.remove_namespace(&self.cluster.namespace_of(ended)).await {
+                    // The next call finds it again.
+                    lock(&self.contracts).insert(ended.clone());
+                    failure = Some(error);
+                }
             }
             // Until the scheduler has chosen a machine for a pod, the placeholder keeps the capacity.
             let (mut starting, has_machine) = (Vec::new(), |workload: &Workload| {
@@ -274,16 +293,16 @@ impl Kubernetes {
                         cpu: Quantity::millis(spec.limits.cpu_millis),
                         memory: Quantity::bytes(spec.limits.memory_bytes),
                         storage: Quantity::bytes(spec.limits.storage_bytes),
+                        gpu: Quantity::units(spec.place.gpus),
                         ..Resources::default()
                     };
+                    placeholder.place.gpus = placeholder.place.gpus.saturating_sub(spec.place.gpus);
                     placeholder.resources = placeholder.resources.saturating_sub(&used);
                 }
                 !(placeholder.resources.cpu.is_zero() && placeholder.resources.memory.is_zero())
             });
-            self.cluster
-                .hold(&placeholders, &starting, &self.placeholders)
-                .await
-                .map_err(|error| ClusterError(message(&error)))
+            let held = self.cluster.hold(&placeholders, &starting, &self.placeholders).await;
+            failure.map_or(held, Err).map_err(|error| ClusterError(message(&error)))
         })
     }
 

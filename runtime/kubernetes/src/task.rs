@@ -172,7 +172,8 @@ impl PodTask {
             |pod: &Pod| matches!(status::of(pod, ""), Meaning::Lost(_) | Meaning::Status(Status::Failed { .. }));
         tokio::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {
-            if Cluster::is_same(&pod, &digest) && !is_finished(&pod) {
+            // A workload without restarts never runs twice: the end of this pod is its result.
+            if Cluster::is_same(&pod, &digest) && (spec.restart == Restart::Never || !is_finished(&pod)) {
                 cluster.pods.set(key, Some(pod));
                 return Ok(());
             }
@@ -206,7 +207,7 @@ impl PodTask {
             // Older clusters drop the field, and would wait for the end of the sidecar.
             return Err(Ended::Final("the cluster of the node runs no sidecars: it needs Kubernetes 1.29".to_owned()));
         }
-        cluster.pods.set(key, Some(created));
+        cluster.pods.add(key, created);
         Ok(())
     }
 
@@ -222,6 +223,7 @@ impl PodTask {
         });
         let outputs: Vec<_> = outputs.collect();
         let (mut last, mut has_way) = (Status::Starting, false);
+        let mut unchanged = std::pin::pin!(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
         let ended = loop {
             let now = pod.borrow_and_update().clone();
             if let Some(pod) = &now {
@@ -258,17 +260,26 @@ impl PodTask {
             }
             let has_no_room = now.as_ref().is_some_and(|pod| status::is_unschedulable(pod));
             if has_no_room && !has_way {
-                has_way = true;
-                if let Err(error) = cluster.make_way(&spec.id, key).await {
-                    tracing::warn!(id = spec.id, error = message(&error), "cannot free the room of a contract");
+                match cluster.make_way(&spec.id, key).await {
+                    Ok(()) => has_way = true,
+                    Err(error) => {
+                        tracing::warn!(id = spec.id, error = message(&error), "cannot free the room of a contract yet");
+                    }
                 }
             }
+            // The pod may never change again.
+            let repeats_call = now.is_none() || (has_no_room && !has_way);
             let may_move = has_no_room && spec.place.machine.is_some() && !self.is_moved.load(Ordering::Relaxed);
             tokio::select! {
-                changed = pod.changed() => if changed.is_err() {
-                    break Err(Ended::Failure(Reason::new(Cause::Lost, "the watch of pods ended")));
-                },
-                () = tokio::time::sleep(PLACEHOLDER_TIMEOUT), if may_move => {
+                biased;
+                changed = pod.changed() => {
+                    if changed.is_err() {
+                        break Err(Ended::Failure(Reason::new(Cause::Lost, "the watch of pods ended")));
+                    }
+                    unchanged.set(tokio::time::sleep(PLACEHOLDER_TIMEOUT));
+                }
+                () = tokio::time::sleep(RETRY_PAUSE), if repeats_call => {}
+                () = &mut unchanged, if may_move => {
                     self.is_moved.store(true, Ordering::Relaxed);
                     // Otherwise the next attempt would adopt this pod, which the scheduler can't place elsewhere.
                     self.remove_pod().await;
@@ -301,6 +312,10 @@ impl PodTask {
         let mut is_late = false;
         loop {
             let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));
+            // A shutdown orders a stop without grace, which is not meant for the pod.
+            if lifecycle.is_closing() {
+                return;
+            }
             let seconds = if is_late { 0 } else { u32::try_from(grace.as_secs()).unwrap_or(u32::MAX) };
             let deleted = pods.delete(&key.1, &DeleteParams::default().grace_period(seconds)).await;
             let removed = async {
