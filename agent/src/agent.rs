@@ -134,6 +134,8 @@ impl Agent {
 
     /// Runs all timers that are due.
     pub fn wake(&mut self, now: Time) -> Batch {
+        let removal = self.removal();
+        self.managers.orchestrator.refuse_runs(removal);
         let mut batch = Batch::default();
         for &manager in ALL {
             if self.wakes[manager as usize].is_some_and(|(at, _)| at <= now) {

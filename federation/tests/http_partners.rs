@@ -54,7 +54,8 @@ fn report(net: &mut Net, report: GatewayReport) {
 }
 
 fn fail(net: &mut Net) {
-    report(net, GatewayReport::Notified(Err("no answer".to_owned())));
+    let number = net.notifications[0].1.ours.number;
+    report(net, GatewayReport::Notified(number, Err("no answer".to_owned())));
 }
 
 #[test]
@@ -68,7 +69,7 @@ fn news_is_repeated_with_growing_pauses_until_the_partner_has_it() {
         assert_eq!(next(&mut net), Some(seconds * 1000));
     }
     let number = net.notifications[0].1.ours.number;
-    report(&mut net, GatewayReport::Notified(Ok(number)));
+    report(&mut net, GatewayReport::Notified(number, Ok(())));
     assert_eq!(next(&mut net), None);
     net.restart(1);
     assert_eq!(next(&mut net), None);

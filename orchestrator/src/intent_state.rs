@@ -207,7 +207,6 @@ impl IntentState {
         self.replicas.rebase(set);
         self.search.rebase(set);
         self.account_requests.rebase(set);
-        self.rebase_schedules(set);
     }
 
     /// Resumes after a restart: replicas that had a place claim it, open requests start again, and releases continue.

@@ -36,6 +36,9 @@ pub struct Manager {
     requests: Requests,
     timers: Timers<Timer>,
     revisions: Revisions,
+    /// The time of the start, or of the latest correction of the clock.
+    pub(crate) clock_since: Time,
+    pub(crate) run_refusal: Option<Refusal>,
 }
 
 impl Manager {
@@ -49,6 +52,8 @@ impl Manager {
             requests: Requests::new(),
             timers: Timers::default(),
             revisions: Revisions::new(),
+            clock_since: Time::default(),
+            run_refusal: None,
         }
     }
 
@@ -76,6 +81,7 @@ impl Manager {
 
     /// Resumes all intents after a (re)start.
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
+        self.clock_since = now;
         let cx = &mut kernel::Context::new(now, out);
         for id in self.intents.keys().copied().collect::<Vec<_>>() {
             self.with(cx, id, IntentState::resume);
@@ -94,7 +100,7 @@ impl Manager {
         id: IntentId,
         act: impl FnOnce(&mut IntentState, &mut Context<'_>),
     ) {
-        let Self { config, me, intents, deleted, requests, timers, revisions } = self;
+        let Self { config, me, intents, deleted, requests, timers, revisions, .. } = self;
         let Some(state) = intents.get_mut(&id) else { return };
         revisions.note(id);
         let mut context = Context { now: cx.now, me: *me, config, requests, timers, out: cx.out };
@@ -401,6 +407,7 @@ impl kernel::Manager for Manager {
         // The wait may be longer than the clock's error, so its end is computed from the arrival again.
         self.timers.rebase_except(set, |timer| timer.due == TimerKind::EndOfWait);
         self.requests.rebase(set);
+        self.clock_since = set.after;
         self.deleted.iter_mut().for_each(|view| view.arrived.rebase(set));
         for id in self.intents.keys().copied().collect::<Vec<_>>() {
             let waits = self.timers.has(&Timer { intent: id, due: TimerKind::EndOfWait });

@@ -6,6 +6,7 @@ use kernel::{
     IntentId, Key, Span, Time,
     planted::{self, Bug},
 };
+use rear_proto::Refusal;
 
 use crate::{
     context::{Timer, TimerKind},
@@ -17,6 +18,8 @@ use crate::{
 
 /// Pause after a run could not be submitted.
 const RETRY_PAUSE: Span = Span::secs(10);
+/// If the clock goes back by more than this, it was wrong, and the times in between come again; cron has the same rule.
+pub(crate) const LARGEST_STEP: Span = Span::secs(3 * 3600);
 
 /// A schedule of a live intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +39,8 @@ pub struct PastRun {
     pub id: IntentId,
     /// The time of the schedule at which it started.
     pub at: Time,
+    /// When it was submitted; unlike `at`, this follows corrections of the clock.
+    pub arrived: Time,
     /// The phase of its intent.
     pub phase: Phase,
 }
@@ -64,10 +69,19 @@ impl Manager {
         state.intent().schedules.iter().map(view).collect()
     }
 
+    /// Sets the reason for which this node starts no runs, such as its removal from the domain.
+    pub fn refuse_runs(&mut self, refusal: Option<Refusal>) {
+        self.run_refusal = refusal;
+    }
+
     /// Starts and deletes the runs that are due, and sets the timer for the next ones.
     pub(crate) fn follow_schedules(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
         let (mut next, mut trouble) = (Vec::new(), None);
-        for view in self.schedules(id) {
+        for mut view in self.schedules(id) {
+            // The stored time stays, since the present clock may be the wrong one.
+            if view.since.since(cx.now) > LARGEST_STEP {
+                view.since = self.clock_since;
+            }
             let plan = plan(&view, cx.now);
             for run in plan.delete {
                 self.with(cx, run, |state, context| state.delete(context, false));
@@ -88,7 +102,8 @@ impl Manager {
         });
     }
 
-    fn start_run(&mut self, cx: &mut kernel::Context<'_, Effect>, run: Run) -> Result<(), rear_proto::Refusal> {
+    fn start_run(&mut self, cx: &mut kernel::Context<'_, Effect>, run: Run) -> Result<(), Refusal> {
+        self.run_refusal.clone().map_or(Ok(()), Err)?;
         let Key(id) = Key::derive("run", &[run.of.as_bytes(), run.schedule.as_bytes(), &run.at.0.to_le_bytes()]);
         self.run(run).map_or(Ok(()), |intent| self.submit(cx, IntentId(id), intent, None))
     }
@@ -103,7 +118,7 @@ impl Manager {
     fn runs_of(&self, intent: IntentId, schedule: &str) -> Vec<PastRun> {
         let runs = self.known().filter_map(|(id, state)| {
             let run = state.intent().run.as_ref().filter(|run| run.of == intent && run.schedule == schedule)?;
-            Some(PastRun { id, at: run.at, phase: state.phase() })
+            Some(PastRun { id, at: run.at, arrived: state.arrived(), phase: state.phase() })
         });
         runs.collect()
     }
@@ -137,12 +152,13 @@ fn plan(view: &ScheduleView, now: Time) -> Plan {
 
 /// Returns the ended runs over the limits. The latest run stays, so that its user can read its log.
 fn old_runs(schedule: &Schedule, runs: &[PastRun]) -> Vec<IntentId> {
-    let latest = runs.iter().map(|run| run.at).max();
+    let order = |run: &PastRun| (run.arrived, run.at);
+    let latest = runs.iter().map(order).max();
     let mut old = Vec::new();
     for (phase, most) in [(Phase::Succeeded, schedule.keep_succeeded), (Phase::Failed, schedule.keep_failed)] {
         let mut ended: Vec<_> = runs.iter().filter(|run| run.phase == phase).collect();
-        ended.sort_by_key(|run| std::cmp::Reverse(run.at));
-        old.extend(ended.into_iter().skip(most.into()).filter(|run| Some(run.at) != latest).map(|run| run.id));
+        ended.sort_by_key(|run| std::cmp::Reverse(order(run)));
+        old.extend(ended.into_iter().skip(most.into()).filter(|run| Some(order(run)) != latest).map(|run| run.id));
     }
     old
 }
@@ -169,6 +185,7 @@ mod tests {
         let runs = runs.iter().map(|(id, hour, phase)| PastRun {
             id: IntentId([*id; 16]),
             at: Time(hour * HOUR),
+            arrived: Time(hour * HOUR),
             phase: *phase,
         });
         let runs: Vec<_> = runs.collect();

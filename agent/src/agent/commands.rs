@@ -18,15 +18,20 @@ impl Agent {
         }
     }
 
+    /// Returns the refusal of new intents and orders, if this node was removed from its domain.
+    pub(super) fn removal(&self) -> Option<Refusal> {
+        self.managers.federation.removal().map(|removal| Refusal::new(Code::NotAMember, removal.to_string()))
+    }
+
     /// Returns the input for a command.
     ///
     /// # Errors
     /// When this node can't carry out the command now.
     pub(super) fn command_input(&self, ticket: Ticket, command: Command) -> Result<ManagerInput, Refusal> {
         if matches!(command, Command::Submit { .. } | Command::Reserve { .. })
-            && let Some(removal) = self.managers.federation.removal()
+            && let Some(refusal) = self.removal()
         {
-            return Err(Refusal::new(Code::NotAMember, removal.to_string()));
+            return Err(refusal);
         }
         let intents = |input| ManagerInput::Orchestrator(Box::new(input));
         Ok(match command {

@@ -31,9 +31,7 @@ pub fn notify(news: Notification, identity: GatewayIdentity, agent: AgentHandle)
         if let Err(failure) = &result {
             tracing::warn!(%partner, %failure, "cannot notify a partner of changes");
         }
-        let report = GatewayReport::Notified(result.map(|()| news.ours.number));
-        // Fails if the partner was removed meanwhile, which does no harm.
-        let _ = agent.command(Command::Gateway { partner, report }).await;
+        agent.report(Command::Gateway { partner, report: GatewayReport::Notified(news.ours.number, result) }).await;
     })
 }
 

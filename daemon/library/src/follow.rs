@@ -48,9 +48,8 @@ impl Library {
             if let Some(refusal) = &failure {
                 tracing::info!(subscription = id.0, %refusal, "cannot follow a partner's library");
             }
-            // Fails if the subscription has ended meanwhile.
-            let _ =
-                self.change(Command::Finish { subscription: id, failure: failure.as_ref().map(Refusal::text) }).await;
+            let finish = Command::Finish { subscription: id, failure: failure.as_ref().map(Refusal::text) };
+            self.0.agent.report(agent::Command::Library(finish)).await;
         })
     }
 

@@ -145,7 +145,7 @@ impl Metrics {
         add(to, "ledger_sync_duration_seconds", "Time of each sync of the disk for the ledger", counted.syncs.clone());
         let LedgerMetrics { commits, syncs, durable, applied, .. } = ledger();
         add(to, "ledger_batches", "Batches that the ledger has stored", total(commits));
-        add(to, "ledger_syncs", "Syncs of the disk for them", total(syncs));
+        add(to, "ledger_syncs", "Syncs of the disk for the ledger", total(syncs));
         let text = "Stored batches that the tables lack; run `tombolo repair` if it stays above 0";
         add(to, "ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
         let free = free_space(data).unwrap_or_default();

@@ -65,8 +65,8 @@ pub enum GatewayReport {
     Responded(Vec<HttpMessage>),
     /// A part of the partner's response is invalid, for this reason.
     Invalid(String),
-    /// A [`Notification`] has ended: with the number of the statement that the partner has received, or with the failure.
-    Notified(Result<Epoch, String>),
+    /// A [`Notification`] with the statement of this number has ended: the partner has all of it, or it has failed.
+    Notified(Epoch, Result<(), String>),
     /// The partner presents another certificate than the known one, or `None` if it presents the known one.
     Certificate(Option<String>),
 }

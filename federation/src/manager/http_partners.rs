@@ -61,6 +61,12 @@ impl Manager {
         self.timers.set_earlier(Timer::Notify(partner), now + pause);
     }
 
+    /// Sets the timers for the news of all partners.
+    pub(super) fn plan_notifications(&mut self, now: Time) {
+        let partners: Vec<DomainKey> = self.interconnect().links().map(|(partner, _)| *partner).collect();
+        partners.into_iter().for_each(|partner| self.plan_notification(now, partner));
+    }
+
     /// Tells the gateway to send a partner its news.
     pub(super) fn notify(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
         let Some(news) = self.news_for(partner) else { return };
@@ -93,7 +99,7 @@ impl Manager {
                 self.links.deliveries.entry(partner).or_default().invalid_message = Some(why);
                 self.answer_waiting(cx);
             }
-            GatewayReport::Notified(result) => self.notified(cx, partner, result)?,
+            GatewayReport::Notified(number, result) => self.notified(cx, partner, number, result)?,
             GatewayReport::Certificate(problem) => self.links.record_certificate(partner, problem),
         }
         Ok(CommandResponse::Operated(CommandResult::Done))
@@ -121,14 +127,15 @@ impl Manager {
         &mut self,
         cx: &mut Context<'_>,
         partner: DomainKey,
-        result: Result<Epoch, String>,
+        number: Epoch,
+        result: Result<(), String>,
     ) -> Result<(), Refusal> {
         let delivery = self.links.deliveries.entry(partner).or_default();
-        if let Some(attempt) = &mut delivery.notification {
-            attempt.is_running = false;
-        }
+        // The partner may have been removed and added again meanwhile.
+        let Some(attempt) = delivery.notification.as_mut().filter(|it| it.number == number) else { return Ok(()) };
+        attempt.is_running = false;
         match result {
-            Ok(number) => {
+            Ok(()) => {
                 self.links.reset_failures(&partner);
                 self.links.interconnect.link_mut(&partner)?.acknowledged(number);
                 self.link_changed(cx, partner);

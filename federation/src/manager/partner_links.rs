@@ -321,8 +321,7 @@ impl Manager {
         for (domain, name) in unknown {
             self.create_link(cx, domain, &name, true);
         }
-        let partners: Vec<DomainKey> = self.links.interconnect.links().map(|(partner, _)| *partner).collect();
-        partners.into_iter().for_each(|partner| self.plan_notification(cx.now, partner));
+        self.plan_notifications(cx.now);
         self.update_visible_zones(cx);
     }
 }

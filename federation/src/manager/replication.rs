@@ -313,6 +313,7 @@ impl Manager {
         if let Some(federator) = state.federator.filter(|_| self.interconnect().federator().is_none()) {
             self.links.interconnect.restore_federator(federator);
             self.keep_federator(cx);
+            self.plan_notifications(cx.now);
         }
         self.share_new_zones(cx, &later);
         let names = state.extensions.get(&WRITTEN_NAMES);

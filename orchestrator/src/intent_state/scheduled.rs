@@ -1,12 +1,12 @@
 //! The state of an intent's schedules: their latest times, and when the manager must check them.
 
-use kernel::{ClockCorrection, Span, Time};
+use kernel::Time;
 
 use super::IntentState;
-use crate::context::{Context, Timer, TimerKind};
-
-/// A clock that goes back by more than this was wrong, and the times in between come again; cron has the same rule.
-const LARGEST_STEP: Span = Span::secs(3 * 3600);
+use crate::{
+    context::{Context, Timer, TimerKind},
+    schedules::LARGEST_STEP,
+};
 
 impl IntentState {
     /// Returns the time after which a schedule has to run.
@@ -16,7 +16,9 @@ impl IntentState {
 
     /// Notes a run of a schedule, so that no other one takes its place.
     pub(crate) fn note_run(&mut self, name: &str, at: Time) {
-        if let Some(latest) = self.scheduled.get_mut(name).filter(|latest| **latest < at) {
+        if let Some(latest) =
+            self.scheduled.get_mut(name).filter(|latest| **latest < at || latest.since(at) > LARGEST_STEP)
+        {
             *latest = at;
             self.is_dirty = true;
         }
@@ -36,12 +38,5 @@ impl IntentState {
             Some(_) | None => return,
         };
         context.timers.set(Timer { intent, due: TimerKind::Schedules }, context.now);
-    }
-
-    /// Forgets the times of runs by a clock that was far ahead; otherwise nothing would run until these times.
-    pub(super) fn rebase_schedules(&mut self, set: &ClockCorrection) {
-        for latest in self.scheduled.values_mut().filter(|latest| latest.since(set.after) > LARGEST_STEP) {
-            (*latest, self.is_dirty) = (set.after, true);
-        }
     }
 }

@@ -54,9 +54,10 @@ impl Manager {
             let Some(phase) = result.filter(|_| self.intents.get(&run.of).is_some_and(applications::is_live)) else {
                 continue;
             };
-            let known = latest.entry((run.of, &*run.schedule)).or_insert((run.at, phase, &*state.intent().name));
-            if known.0 < run.at {
-                *known = (run.at, phase, &state.intent().name);
+            let order = (state.arrived(), run.at);
+            let known = latest.entry((run.of, &*run.schedule)).or_insert((order, phase, &*state.intent().name));
+            if known.0 < order {
+                *known = (order, phase, &state.intent().name);
             }
         }
         let failed = latest.into_iter().filter(|(_, (_, phase, _))| *phase == Phase::Failed);

@@ -58,10 +58,10 @@ impl World {
         let Notification { partner, ours, .. } = news;
         let peer = self.http_partners.entry(node).or_default();
         let reports = if self.now < peer.down_until {
-            vec![GatewayReport::Notified(Err("cannot reach the partner".to_owned()))]
+            vec![GatewayReport::Notified(ours.number, Err("cannot reach the partner".to_owned()))]
         } else {
             let grant = GatewayReport::Responded(vec![HttpMessage::AccessGrant(ours.registers)]);
-            vec![grant, GatewayReport::Notified(Ok(peer.received.insert(ours).number))]
+            vec![grant, GatewayReport::Notified(peer.received.insert(ours).number, Ok(()))]
         };
         for report in reports {
             self.command(node, Command::Gateway { partner, report }, None);

@@ -128,7 +128,10 @@ impl FaultSchedule {
                 FaultAct::Reprice { .. } | FaultAct::Withdraw { .. } => {
                     left_out.push("changes of offers: they concern only the agent".to_owned());
                 }
-                FaultAct::Deal { .. } | FaultAct::Propose { .. } | FaultAct::Publish { .. } | FaultAct::HttpOutage { .. } => {
+                FaultAct::Deal { .. }
+                | FaultAct::Propose { .. }
+                | FaultAct::Publish { .. }
+                | FaultAct::HttpOutage { .. } => {
                     left_out.push("zones and proposals: operators are not simulated here".to_owned());
                 }
                 FaultAct::Remove { .. } => left_out.push("removals: operators are not simulated here".to_owned()),

@@ -86,6 +86,14 @@ impl AgentHandle {
         receiver.await.map_err(|_| Refusal::from(Code::Unavailable))
     }
 
+    /// Sends the report of an executor, without which its manager would wait for ever. It waits for space in the queue, but not
+    /// for the response.
+    pub async fn report(&self, command: Command) {
+        let message = HostMessage::Command { command: Box::new(command), response: oneshot::channel().0 };
+        // Fails only when the node is shutting down.
+        let _ = self.queue.send(message).await;
+    }
+
     /// Sends an operator's command.
     ///
     /// # Errors

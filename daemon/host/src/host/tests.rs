@@ -91,3 +91,18 @@ async fn response_that_becomes_durable_during_shutdown_reaches_its_caller() {
     assert_eq!(refusal.code(), Code::NotFound, "must be the agent's own response: {refusal}");
     assert!(running.await.unwrap().is_ok());
 }
+
+#[tokio::test]
+async fn a_report_waits_for_space_in_a_full_queue() {
+    let (agent, mut inbox) = channel();
+    for _ in 0..inbox.0.max_capacity() {
+        agent.send_event(Event::ClockJumped).await.unwrap();
+    }
+    let make_room = async {
+        tokio::task::yield_now().await;
+        inbox.0.try_recv().unwrap();
+    };
+    tokio::join!(biased; agent.report(Command::Drain(true)), make_room);
+    let last = std::iter::from_fn(|| inbox.0.try_recv().ok()).last();
+    assert!(matches!(last, Some(HostMessage::Command { .. })));
+}

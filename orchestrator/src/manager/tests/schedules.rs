@@ -208,3 +208,24 @@ fn a_schedule_goes_on_after_a_clock_that_was_far_ahead() {
     harness.manager.clock_set(&ClockCorrection { before: wrong, after: right, since: wrong }, &mut Vec::new());
     assert_eq!(runs_until(&mut harness, NIGHT), [NIGHT, wrong]);
 }
+
+#[test]
+fn a_clock_that_is_briefly_in_the_past_causes_no_run() {
+    let mut harness = Harness::new();
+    let right = NIGHT + DAY.times(365) + Span::secs(3600);
+    harness.now = right;
+    harness.submit_intent(Intent { workloads: Vec::new(), ..site() });
+    harness.now = Time(0);
+    harness.manager.clock_set(&ClockCorrection { before: right, after: Time(0), since: Time(0) }, &mut Vec::new());
+    assert_eq!(runs_until(&mut harness, Time(60_000)), []);
+    harness.now = right + Span::secs(60);
+    assert_eq!(runs_until(&mut harness, right + Span::secs(60)), []);
+}
+
+#[test]
+fn a_removed_node_starts_no_runs_and_says_why() {
+    let mut harness = nightly(Overlap::Allow);
+    harness.manager.refuse_runs(Some(Refusal::new(Code::NotAMember, "this node was removed")));
+    assert_eq!(runs_until(&mut harness, NIGHT), []);
+    assert_eq!(harness.view().reason.unwrap(), "schedule 'night' cannot start a run: this node was removed");
+}
