@@ -25,6 +25,7 @@ use crate::scenario::{LinkSpec, Placement, Program, Range, Scenario};
 
 pub use crate::renamed::plan::*;
 pub use arrivals::COMPONENT;
+pub(crate) use arrivals::ENDS;
 pub use nodes::machine;
 
 /// A node of a plan: its index in [`Plan::nodes`].

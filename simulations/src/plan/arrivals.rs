@@ -21,6 +21,9 @@ pub const COMPONENT: &[u8] = b"web";
 /// The name of the service that clients use.
 pub(super) const SERVICE: &str = "store";
 
+/// The argument of workloads that end by themselves in a simulated world.
+pub(crate) const ENDS: &str = "ends";
+
 /// The size of a database's volume.
 const DATABASE_BYTES: u64 = 16 << 20;
 
@@ -197,7 +200,7 @@ impl Arrival {
         let mut workload = Workload::new(name, image, self.need);
         match self.program {
             Program::Job => workload.restart = Restart::Never,
-            Program::Schedule => workload.restart = Restart::OnFailure,
+            Program::Schedule => workload.args = vec![ENDS.to_owned()],
             Program::Page | Program::Database | Program::Client => {
                 workload.ports = vec![Port { name: "http".to_owned(), port: 80 }];
             }

@@ -5,12 +5,12 @@ use kernel::Span;
 use orchestrator::messages::AccountRequest;
 use rear_proto::{
     ResponseMessage,
-    workload::{Image, Restart, Status},
+    workload::{Image, Status},
 };
 use vfabric::messages::{RuntimeCommand, RuntimeEvent};
 
 use super::{Call, ScheduledEvent, World, message::ChannelRequest, observe::WorldEvent, trace::MAX_EVENT_TEXT};
-use crate::plan::NodeNo;
+use crate::plan::{ENDS, NodeNo};
 
 /// The time within which a component must reach the provider.
 const TRANSFER_TIMEOUT: Span = Span::secs(30);
@@ -99,7 +99,7 @@ impl World {
                         format!("{instance} was started although it is running"),
                     );
                 }
-                if workload.restart == Restart::OnFailure {
+                if workload.args == [ENDS] {
                     let ended = RuntimeEvent::Status { instance: instance.clone(), status: Status::Succeeded };
                     self.send_local(node, JOB_TIME.0.0, JOB_TIME.1.0, Event::Runtime(ended));
                 }
