@@ -36,6 +36,11 @@ release *folder:
 package file:
     .ci/package {{ file }}
 
+# Members of a domain behind routers and firewalls (wants root, iproute2 and nftables)
+networks *cases:
+    cargo build
+    .ci/networks target/debug/tombolo {{ cases }}
+
 # Generated requests to the API, whose responses must be as `/openapi.json` says (wants schemathesis)
 schemathesis *args:
     cargo build --release

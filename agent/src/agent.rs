@@ -7,7 +7,10 @@ mod requests;
 use std::collections::BTreeMap;
 
 use kernel::{NodeId, OutgoingRequestId, Rng, Time, Wake};
-use rear_proto::{Code, RecordError, RequestMessage, Table, Trace, local::NodeIdentity};
+use rear_proto::{
+    Code, RecordError, RequestMessage, Table, Trace,
+    local::{NodeIdentity, ToDiscovery},
+};
 
 use crate::{
     command::CommandResponse,
@@ -169,6 +172,9 @@ impl Agent {
         let input = match event {
             Event::PeerUp { party } => ManagerInput::Federation(federation::Input::PeerUp { party }),
             Event::PeerDown { node } => ManagerInput::Federation(federation::Input::PeerDown { node }),
+            Event::Path { node, news } => {
+                ManagerInput::Discovery(discovery::Input::Manager(ToDiscovery::Path { node, news }))
+            }
             Event::Addresses(addresses) => {
                 self.announce_identity(now, addresses.clone());
                 ManagerInput::Federation(federation::Input::Addresses(addresses))
@@ -311,6 +317,7 @@ impl Agent {
                 Output::SendRequest { .. }
                 | Output::KeepConnected(_)
                 | Output::ProbeDuplicate(_)
+                | Output::TestAddresses(_)
                 | Output::Block(_)
                 | Output::Trust(..)
                 | Output::Install(_)

@@ -9,7 +9,7 @@ use rear_proto::{
     Refusal, Request, RequestMessage, Response, ResponseMessage, Row,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     flavour::Party,
-    local::LocalPort,
+    local::{LocalPort, PathNews},
     story::Action,
 };
 use vfabric::messages::{RuntimeCommand, RuntimeEvent, Target};
@@ -36,6 +36,13 @@ pub enum Event {
         peer: NodeId,
         /// The duration of the round trip.
         span: Span,
+    },
+    /// The path to a node has changed.
+    Path {
+        /// The node.
+        node: NodeId,
+        /// The change.
+        news: PathNews,
     },
     /// The node's own addresses.
     Addresses(Vec<String>),
@@ -184,6 +191,8 @@ pub enum Output {
     /// Connect to these addresses of a node, even if it is connected already: another node may run there with the
     /// same key.
     ProbeDuplicate(Party),
+    /// Open new connections to these addresses of a member, and report those that fail by [`Event::Path`].
+    TestAddresses(Party),
     /// Close all connections to this node, and refuse new ones.
     Block(NodeId),
     /// Whether this node is a member, whose connections no stranger may crowd out.
@@ -348,6 +357,7 @@ impl Output {
             Self::Runtime(command) => !matches!(command, RuntimeCommand::ReadLogs { .. }),
             Self::KeepConnected(_)
             | Self::ProbeDuplicate(_)
+            | Self::TestAddresses(_)
             | Self::Block(_)
             | Self::Trust(..)
             | Self::Install(_)

@@ -138,6 +138,7 @@ pub(crate) fn discovery(effect: discovery::Effect, out: &mut Vec<Destination>) {
             ToFederation::TakeQuota { order, quota_order, route }.into()
         }
         E::Resolved { allocation, quota_order: None, route } => ToContract::Resolved { allocation, route }.into(),
+        E::TestAddresses(member) => Destination::Output(Output::TestAddresses(member)),
         E::PullCommandDone { ticket, result } => {
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Followed) })
         }

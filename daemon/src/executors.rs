@@ -55,6 +55,7 @@ impl Executor for Executors {
             Output::SendRequest { request_id, to, body, deadline } => self.net.request(request_id, to, *body, deadline),
             Output::KeepConnected(party) => self.net.keep_connected(party),
             Output::ProbeDuplicate(party) => self.net.check_duplicate(party),
+            Output::TestAddresses(member) => self.spawn(self.net.test_member(member)),
             Output::Block(node) => self.net.block(node),
             Output::Trust(node, trust) => self.net.trust(node, trust),
             Output::Install(route) => self.tunnels.install(route),

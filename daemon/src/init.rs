@@ -7,7 +7,7 @@
 //! leaves the key under another name. The next attempt reuses it, since the domain's issuer may have admitted that key
 //! already.
 
-use std::{fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, bail};
 use daemon_channels::net::{self, listening};
@@ -19,7 +19,7 @@ use daemon_files::{
 use daemon_host::clock;
 use federation::genesis;
 use futures::future::BoxFuture;
-use kernel::{DomainKey, NodeId, Resources, Span};
+use kernel::{DomainKey, NodeId, Reach, Resources, Span, ip_of};
 use ledger::{DirLock, LEDGER, Ledger, Seq, row, verify};
 use rear_proto::{
     Code, Response, Row, Signer,
@@ -72,12 +72,15 @@ pub struct CreatedNode {
 
 /// Creates a node in a data directory. Can be repeated until it succeeds.
 ///
+/// Without a role, the founder of a domain becomes its supernode when it starts, so that members behind routers can trade. Until
+/// then its certificate is that of a plain node, as which `tombolo node run` can start it.
+///
 /// # Errors
 /// When the directory holds a node already, the domain rejects the token, or the system refuses.
 pub fn init<'a>(
     data: &'a DataDir,
     domain: Domain,
-    role: Role,
+    role: Option<Role>,
     offer: bool,
     programs: Programs,
 ) -> BoxFuture<'a, anyhow::Result<CreatedNode>> {
@@ -88,11 +91,12 @@ pub fn init<'a>(
         if programs.containers == ContainerEngine::Kubernetes {
             cluster::check().await?;
         }
-        let prepared = begin(lock, data, &domain, role, offer, programs).inspect_err(|_| {
-            if is_new {
-                let _ = fs::remove_dir_all(data.path());
-            }
-        })?;
+        let prepared =
+            begin(lock, data, &domain, role.unwrap_or(Role::Supernode), offer, programs).inspect_err(|_| {
+                if is_new {
+                    let _ = fs::remove_dir_all(data.path());
+                }
+            })?;
         let PreparedNode { mut ledger, secret, config } = prepared;
         let signer = Signer::from_secret(&secret);
         let (rows, name, founded) = match domain {
@@ -102,6 +106,7 @@ pub fn init<'a>(
                     None => data.make_key(&data.domain_key())?.0,
                 };
                 let (shared, now) = (DomainSecret(rand::random()), clock::wall());
+                let role = role.unwrap_or(Role::Node);
                 let rows = genesis::found(&name, &domain_signer, &signer, role, now, &config.federation, shared);
                 (rows, DomainName { key: DomainKey(domain_signer.id().0), name }, true)
             }
@@ -250,9 +255,12 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
     if stopped.is_err() {
         tracing::debug!("the transport for joining did not stop in time");
     }
-    let where_to = token.issuer.addresses.join(", ");
-    let response = response
-        .map_err(|refusal| anyhow::anyhow!("{refusal}").context(format!("cannot join at {issuer} ({where_to})")))?;
+    let response = response.map_err(|refusal| {
+        tracing::debug!(%refusal, "the join request failed");
+        let is_silent = matches!(refusal.code(), Code::Unavailable | Code::Timeout);
+        let why = if is_silent { silence(&token.issuer.addresses) } else { refusal.to_string() };
+        anyhow::anyhow!("cannot join at {issuer}: {why}")
+    })?;
     match response.answer {
         Response::Joined(joined) => Ok(genesis::joined(token, signer.id(), &joined, clock::wall())?),
         // Strangers learn no more.
@@ -263,5 +271,51 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
         }
         Response::Refused(refusal) => bail!("the domain refused to admit this node: {refusal}"),
         _ => bail!("unexpected response type from {issuer}"),
+    }
+}
+
+/// Explains why an issuer with these addresses may not have responded, and names the remedy.
+fn silence(addresses: &[String]) -> String {
+    let reach = addresses.iter().map(|address| Reach::of_address(address)).max().unwrap_or(Reach::Machine);
+    let place = |address: &String| {
+        let mut parts = address.split('/');
+        let (host, port) = (parts.nth(2)?, parts.nth(1)?);
+        Some(if ip_of(address).is_some_and(|ip| ip.is_ipv6()) {
+            format!("[{host}]:{port}")
+        } else {
+            format!("{host}:{port}")
+        })
+    };
+    let widest = addresses.iter().filter(|address| Reach::of_address(address) == reach);
+    let places = widest.filter_map(place).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
+    let remedy = match reach {
+        Reach::Machine => "It listens only on its own machine: from another one, change `listen` in its config.toml",
+        Reach::Site => {
+            "It has only addresses of its own network: from another one, forward its port at the router and set \
+             `external-addresses` in its config.toml, or create the domain on a server"
+        }
+        Reach::World => "Open this port in its firewall, for UDP and TCP",
+    };
+    format!("it does not respond at {places}. Check that it runs. {remedy}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::silence;
+
+    #[test]
+    fn a_silent_issuer_is_named_by_its_widest_addresses_each_once() {
+        let mut addresses: Vec<_> =
+            ["/ip4/127.0.0.1/tcp/7401", "/ip4/192.168.1.11/tcp/7401", "/ip4/192.168.1.11/udp/7401/quic-v1"]
+                .map(String::from)
+                .into();
+        let text = silence(&addresses);
+        assert!(
+            text.starts_with("it does not respond at 192.168.1.11:7401. ") && text.contains("its own network"),
+            "{text}"
+        );
+        addresses.push("/ip6/2001:db8::1/tcp/443".to_owned());
+        let text = silence(&addresses);
+        assert!(text.starts_with("it does not respond at [2001:db8::1]:443. ") && text.contains("firewall"), "{text}");
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Endpoint {
     pub(crate) role: Role,
     pub(crate) realm: Realm,
     pub(crate) up: bool,
-    /// Time of the last change from unreachable to reachable.
+    /// Time of the last change between reachable and unreachable.
     pub(crate) since: Time,
     /// Response time: the fastest seen, with slow decay.
     pub(crate) round_trip: Option<Span>,
@@ -99,9 +99,9 @@ impl Endpoints {
         endpoint.failed = false;
     }
 
-    pub(crate) fn down(&mut self, node: &NodeId) {
-        if let Some(endpoint) = self.0.get_mut(node) {
-            endpoint.up = false;
+    pub(crate) fn down(&mut self, now: Time, node: &NodeId) {
+        if let Some(endpoint) = self.0.get_mut(node).filter(|endpoint| endpoint.up) {
+            (endpoint.up, endpoint.since) = (false, now);
         }
     }
 

@@ -23,6 +23,7 @@
 //!                                                                   domains that may have a match
 //! ```
 
+mod addresses;
 mod answering;
 mod catalogue;
 pub mod config;
@@ -41,6 +42,7 @@ mod publishing;
 pub mod pulls;
 mod record;
 pub mod subscriptions;
+mod unreachable;
 mod view;
 mod visibility;
 

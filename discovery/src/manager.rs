@@ -7,6 +7,7 @@ mod feeds;
 mod inbox;
 mod list_requests;
 mod open_runs;
+mod paths;
 mod pull_runs;
 mod query_targets;
 mod querying;
@@ -33,6 +34,7 @@ use rear_proto::{
 
 use self::{feed_state::FeedState, open_runs::PullRuns};
 use crate::{
+    addresses::MemberAddresses,
     answering::Queries,
     config::{Config, MINUTE},
     deferred::DeferredQueries,
@@ -43,6 +45,7 @@ use crate::{
     messages::{Context, Effect, Input, LocalCaller},
     persistence::StoredCandidates,
     publishing, record,
+    unreachable::Unreachable,
     view::{CandidateView, EndpointView, PartnerQueryCounts},
     visibility::VisibilityState,
 };
@@ -62,6 +65,8 @@ pub struct Manager {
     visibility: VisibilityState,
     index: Index,
     endpoints: Endpoints,
+    addresses: MemberAddresses,
+    unreachable: Unreachable,
     queries: Queries,
     /// Recent queries from nodes of other domains, per node.
     query_rates: RateLimit<NodeId>,
@@ -100,6 +105,8 @@ impl Manager {
             visibility: VisibilityState::new(&me),
             index: Index::new(me.domain),
             endpoints: Endpoints::default(),
+            addresses: MemberAddresses::default(),
+            unreachable: Unreachable::default(),
             queries: Queries::default(),
             query_rates: RateLimit::new(MINUTE),
             stored_candidates: StoredCandidates::default(),
@@ -197,36 +204,38 @@ impl Manager {
 
     fn find(&self, now: Time, pick: &OfferQuery, k: usize, max_age: Span) -> Vec<Candidate> {
         let fresh = |offer: &Offer| {
-            offer.reception.is_some_and(|reception| reception.expires > now && now.since(reception.seen) <= max_age)
+            // A supernode doesn't query its members: their feeds report each change.
+            let is_fed = self.visibility.is_supernode()
+                && offer.flavour.domain.key == self.visibility.own_domain()
+                && self.endpoints.get(&offer.flavour.provider.node).is_some_and(|provider| provider.up);
+            offer.reception.is_some_and(|it| it.expires > now && (is_fed || now.since(it.seen) <= max_age))
         };
         match pick {
-            OfferQuery::Matching(selector) => {
-                self.matching(selector, k, |offer| fresh(offer) && self.may_be_reachable(offer))
-            }
+            OfferQuery::Matching(selector) => self.on_paths(now, selector, k, fresh),
             OfferQuery::Origin(origin, selector) => {
-                let is_path = |offer: &Offer| offer.flavour.origin == *origin && fresh(offer);
-                self.matching(selector, k, |offer| is_path(offer) && self.may_be_reachable(offer))
+                self.on_paths(now, selector, k, |offer| offer.flavour.origin == *origin && fresh(offer))
             }
             // The caller named this flavour, so it may try it even if its provider seems unreachable.
-            OfferQuery::Flavour(id, provider) => self
-                .index
-                .with_id(*id)
-                .filter(|offer| fresh(offer) && provider.is_none_or(|node| node == offer.flavour.provider.node))
-                .filter_map(candidate)
-                .take(k)
-                .collect(),
+            OfferQuery::Flavour(id, provider) => {
+                let offers = self.index.with_id(*id).filter(|offer| fresh(offer)).take(k).collect();
+                let mut candidates = self.candidates_on_paths(now, offers);
+                candidates.retain(|it| {
+                    provider.is_none_or(|node| node == it.flavour.provider.node || node == it.flavour.owner)
+                });
+                candidates
+            }
         }
     }
 
-    fn matching(&self, selector: &Selector, k: usize, usable: impl Fn(&Offer) -> bool) -> Vec<Candidate> {
-        let round_trip = |node: &NodeId| self.endpoints.round_trip_ms(node);
-        let (matches, _) = self.index.matching(OfferScope::Others, selector, k, usable, round_trip);
-        matches.into_iter().filter_map(|found| candidate(found.offer)).collect()
+    /// Returns a candidate for each path to the matching offers.
+    fn on_paths(&self, now: Time, selector: &Selector, k: usize, usable: impl Fn(&Offer) -> bool) -> Vec<Candidate> {
+        self.candidates_on_paths(now, self.matching(selector, k, |offer| usable(offer) && self.has_path(offer)))
     }
 
-    /// Returns whether the provider may be reachable: a reservation at an unreachable one costs a whole deadline.
-    fn may_be_reachable(&self, offer: &Offer) -> bool {
-        !self.endpoints.is_down(&offer.flavour.provider.node)
+    fn matching(&self, selector: &Selector, k: usize, usable: impl Fn(&Offer) -> bool) -> Vec<&Offer> {
+        let round_trip = |node: &NodeId| self.endpoints.round_trip_ms(node);
+        let (matches, _) = self.index.matching(OfferScope::Others, selector, k, usable, round_trip);
+        matches.into_iter().map(|found| found.offer).collect()
     }
 
     // -- endpoints --------------------------------------------------------------------------------------
@@ -376,6 +385,7 @@ impl Manager {
             ToDiscovery::Resolve { allocation, flavour, partition, caller } => {
                 self.resolve(cx, allocation, flavour, partition, caller);
             }
+            ToDiscovery::Path { node, news } => self.handle_path_news(now, node, news),
             ToDiscovery::Zones(zones) => self.set_zones(now, zones),
             ToDiscovery::Partners(partners) => {
                 let before = self.visibility.viewers();
@@ -393,6 +403,7 @@ impl Manager {
             ToDiscovery::EndpointUp { party, role, realm } => {
                 if party.node != self.me {
                     self.endpoints.up(now, party.clone(), role, realm);
+                    self.unreachable.remove(&party.node);
                     self.repeat_queries(cx, &party);
                     self.node_connected(now, &party, role, realm);
                     self.partner_connected(now, &party.node);
@@ -436,6 +447,9 @@ impl kernel::Manager for Manager {
                 request => self.respond_to_offer_message(cx, ticket, from, caller, request),
             },
             Input::PeerResponse { request_id, from, answer, took } => {
+                if answer.is_ok() {
+                    self.unreachable.remove(&from);
+                }
                 self.handle_response(cx, request_id, from, answer, took)
             }
             Input::PullCommand { ticket, command } => self.handle_pull_command(cx, ticket, command),
@@ -446,6 +460,8 @@ impl kernel::Manager for Manager {
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
         self.index.rebase(set);
         self.endpoints.rebase(set);
+        self.addresses.rebase(set);
+        self.unreachable.rebase(set);
         self.queries.rebase(set);
         self.query_rates.rebase(set);
         self.stored_candidates.rebase(set);
@@ -468,6 +484,7 @@ impl kernel::Manager for Manager {
             self.stored_candidates.due().map(|at| (at, "save-candidates")),
             self.deferred.due().map(|at| (at, "first-contact")),
             self.next_feed_wake(),
+            self.addresses.next_wake(),
             self.digests.due().map(|at| (at, "capacity-digests")),
             self.pull_runs.pulls.next_wake().map(|at| (at, "subscriptions")),
         ]
@@ -499,6 +516,7 @@ impl kernel::Manager for Manager {
         self.send_due(cx);
         self.send_digests(cx);
         self.start_due_pulls(cx);
+        cx.emit_all(std::iter::from_fn(|| self.addresses.begin_test(now)).map(Effect::TestAddresses));
     }
 }
 

@@ -114,6 +114,8 @@ pub enum Effect {
         ticket: Ticket,
         result: Result<PullId, Refusal>,
     },
+    /// Test these addresses of a member; [`ToDiscovery::Path`] brings the result.
+    TestAddresses(Party),
     /// Store a row.
     Keep(Row),
     /// Report a completed step of a story.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  viewer                offers that it sees                              changes
-//!  node of the domain    the domain's                                     none
+//!  node of the domain    the domain's                                     this supernode sells them if the viewer can't connect
 //!                        partners'                                        inward id, margin
 //!  partner               those that an `expose` rule shows                outward id, margin unless this node's own
 //!                        those in zones that it has registered,           the zone's id for them, the same margin
@@ -19,7 +19,7 @@ use std::{
 };
 
 use kernel::{
-    DomainKey, FlavourId, Resources, Span, Time,
+    DomainKey, FlavourId, NodeId, Resources, Span, Time,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -31,6 +31,7 @@ use rear_proto::{
 };
 
 use crate::{
+    addresses::MemberAddresses,
     config::{Config, Expose},
     index::{Offer, OfferScope, zones_of},
 };
@@ -218,6 +219,7 @@ impl VisibilityState {
             state: self,
             now,
             viewer,
+            reader: None,
             rules: config.expose.iter().filter(is_for).collect(),
             zone_terms,
             spare,
@@ -235,11 +237,20 @@ pub(crate) struct ViewerFilter<'a> {
     state: &'a VisibilityState,
     now: Time,
     viewer: Viewer,
+    /// The node that has asked, with the addresses of all members.
+    reader: Option<(NodeId, &'a MemberAddresses)>,
     rules: Vec<&'a Expose>,
     /// The zones that the viewer may use, with its limits there.
     zone_terms: Vec<(&'a ZoneId, &'a ZoneTerms)>,
     spare: UnreservedCapacity,
     config: &'a Config,
+}
+
+impl<'a> ViewerFilter<'a> {
+    /// Names the node that gets the offers.
+    pub(crate) fn read_by(self, reader: Option<(NodeId, &'a MemberAddresses)>) -> Self {
+        Self { reader, ..self }
+    }
 }
 
 impl ViewerFilter<'_> {
@@ -269,8 +280,11 @@ impl ViewerFilter<'_> {
                 return Some(VisibleOffer { offer, left: offer.flavour.expires_in, changed: None });
             }
             (Viewer::Member, OfferScope::Domain | OfferScope::Others) => {
-                // A node that can only dial out is reached through this supernode.
-                if !offer.flavour.provider.addresses.is_empty() || !self.state.is_supernode() {
+                // A node that the reader can't dial is reached through this supernode.
+                let provider = &offer.flavour.provider;
+                let is_direct = !provider.addresses.is_empty()
+                    && self.reader.is_none_or(|(reader, addresses)| addresses.may_connect(&reader, provider));
+                if is_direct || !self.state.is_supernode() {
                     return Some(VisibleOffer { offer, left, changed: None });
                 }
                 let mut changed = copy();

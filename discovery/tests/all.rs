@@ -13,6 +13,7 @@ mod feed_messages;
 mod feeds;
 mod net;
 mod partner_cycles;
+mod paths;
 mod pulls;
 mod skipped_partners;
 mod storage;

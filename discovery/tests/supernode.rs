@@ -167,8 +167,8 @@ fn ids_resolve_only_for_their_viewers() {
     let nowhere = Party { addresses: vec![], ..party(3) };
     for (id, caller, expected) in [
         (FlavourId([1; 16]), MEMBER, Some(OrderRoute::Here(FlavourId([1; 16])))),
-        // Orders for a reachable node go to that node directly.
-        (FlavourId([2; 16]), MEMBER, None),
+        // The member may be unable to reach a node that has addresses.
+        (FlavourId([2; 16]), MEMBER, Some(onward(party(2), 2, "0%", false))),
         (FlavourId([3; 16]), MEMBER, Some(onward(nowhere.clone(), 3, "0%", false))),
         (FlavourId([4; 16]), MEMBER, None),
         (inward, MEMBER, Some(onward(party(20), 4, "10%", true))),

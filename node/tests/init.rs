@@ -29,7 +29,7 @@ async fn init_names_an_engine_that_it_cannot_use() {
 async fn init_names_the_setting_that_makes_a_node_a_supernode() {
     let sandbox = support::sandbox();
     let node = sandbox.node("node");
-    node.expect(&["init", "--no-offer", "--runtime", "wasm"]).await.unwrap();
+    node.expect(&["init", "--role", "node", "--no-offer", "--runtime", "wasm"]).await.unwrap();
     let again = node.command(&["init", "--role", "supernode"]).await.unwrap();
     refused(&again, 1, &["nothing was changed", "role = \"supernode\"", "config.toml"]);
     assert!(!again.stderr.contains("remove"), "{again:?}");

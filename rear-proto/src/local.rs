@@ -26,7 +26,7 @@ mod zones;
 pub use crate::renamed::local::*;
 pub use buying::{BoughtContract, FoundContract, OrderPlan, Side};
 pub use contract::ToContract;
-pub use discovery::ToDiscovery;
+pub use discovery::{PathNews, ToDiscovery};
 pub use domains::{Caller, DomainSecret, NodeIdentity, Partner, Realm};
 pub use federation::ToFederation;
 pub use network::ToNetwork;

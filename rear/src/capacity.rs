@@ -208,7 +208,11 @@ impl Capacity {
     /// Returns whether the seller owns the capacity itself, as far as this node can tell: offers of other domains
     /// always come through a supernode.
     pub(crate) fn is_direct(&self, flavour: &Flavour) -> bool {
-        flavour.provider.node == flavour.owner && flavour.domain.key == self.domain.key
+        flavour.provider.node == flavour.owner && self.is_of_domain(flavour)
+    }
+
+    pub(crate) fn is_of_domain(&self, flavour: &Flavour) -> bool {
+        flavour.domain.key == self.domain.key
     }
 
     pub(crate) fn own(&self, id: &FlavourId) -> Option<&OwnFlavour> {

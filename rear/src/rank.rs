@@ -21,7 +21,10 @@ use std::{collections::BTreeMap, fmt};
 use kernel::{Digest, FlavourId, NodeId, Quantity, Resource, Resources};
 use rear_proto::{Flavour, Selector, local::Candidate, price::Currency, price::Rate, selector::Match};
 
-use crate::{config::Weights, rating::Ratings};
+use crate::{
+    config::Weights,
+    rating::{Rating, Ratings},
+};
 
 /// The latency with half of the maximum penalty: where a person begins to notice it.
 const HALF_BAD_MS: u64 = 50;
@@ -94,16 +97,19 @@ pub(crate) fn rank(
         .into_iter()
         .map(|(candidate, fit)| {
             let provider = &candidate.flavour.provider.node;
-            let rating = ratings.of(provider);
-            let measured = rating.and_then(|rating| rating.round_trip_ms());
+            // A path is as bad as its worse node, so a supernode in between makes no offer look better.
+            let of_path = |part: &dyn Fn(Option<&Rating>) -> u32| {
+                part(ratings.of(provider)).max(part(ratings.of(&candidate.flavour.owner)))
+            };
+            let stated = candidate.flavour.properties.latency_ms;
             let why = Why {
                 waste: waste(&need, &fit.partition),
                 price: in_thousandths(
                     monthly(&fit.price),
                     most_expensive.get(&fit.price.currency).copied().unwrap_or_default(),
                 ),
-                latency: latency_part(measured.or(candidate.flavour.properties.latency_ms)),
-                doubt: 1000 - rating.map_or(500, |rating| rating.score_millis()).min(1000),
+                latency: of_path(&|rating| latency_part(rating.and_then(Rating::round_trip_ms).or(stated))),
+                doubt: of_path(&|rating| 1000 - rating.map_or(500, Rating::score_millis).min(1000)),
             };
             Ranked { penalty: penalty(&why, weights), why, candidate, fit }
         })
@@ -131,10 +137,18 @@ fn group_paths(ranked: Vec<Ranked>) -> Vec<Ranked> {
     placed.into_iter().map(|(_, ranked)| ranked).collect()
 }
 
-fn order(me: &NodeId, ranked: &Ranked) -> (u32, u128, Digest, NodeId, FlavourId) {
+fn order(me: &NodeId, ranked: &Ranked) -> (u32, u128, bool, Digest, NodeId, FlavourId) {
     let flavour = &ranked.candidate.flavour;
     let tie_breaker = [me.as_bytes(), flavour.provider.node.as_bytes(), flavour.id.as_bytes()].concat();
-    (ranked.penalty, monthly(&ranked.fit.price), Digest::of(&tie_breaker), flavour.provider.node, flavour.id)
+    let is_relayed = flavour.provider.node != flavour.owner;
+    (
+        ranked.penalty,
+        monthly(&ranked.fit.price),
+        is_relayed,
+        Digest::of(&tie_breaker),
+        flavour.provider.node,
+        flavour.id,
+    )
 }
 
 fn penalty(why: &Why, weights: &Weights) -> u32 {

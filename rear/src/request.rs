@@ -129,6 +129,8 @@ pub(crate) struct Attempt {
     pub(crate) capacity: (NodeId, FlavourId),
     /// Whether the seller is the owner, and not a relay.
     pub(crate) direct: bool,
+    /// Other sellers of the same offer, for an order that doesn't reach the owner.
+    pub(crate) detours: VecDeque<Party>,
     /// Whether the seller has not responded to the order.
     pub(crate) silent: bool,
     /// Whether to order only the usual term: an earlier version refuses a longer one than its own limit.
@@ -151,12 +153,19 @@ impl Attempt {
             flavour: flavour.id,
             capacity: (flavour.owner, flavour.origin),
             direct,
+            detours: VecDeque::new(),
             silent: false,
             is_plain: false,
             epoch: flavour.epoch,
             partition,
             price,
         }
+    }
+
+    /// Returns the same order for the next of the other sellers.
+    fn detour(mut self) -> Option<Self> {
+        let seller = self.detours.pop_front()?;
+        Some(Self { direct: seller.node == self.capacity.0, seller, silent: false, is_plain: false, ..self })
     }
 
     /// Returns the ceiling for the order: slightly above the price seen, but never above the buyer's maximum.
@@ -296,7 +305,12 @@ impl Search {
             self.refused_by_owner.insert(attempt.capacity);
             self.queue.retain(|other| other.capacity != attempt.capacity);
         }
+        // A supernode that doesn't find the offer has lost its owner, or is of an earlier version.
+        let has_missed_owner = !responded || !attempt.direct && refusal.code() == Code::NotFound;
         self.note_refusal(attempt.seller.node, refusal);
+        if let Some(detour) = attempt.detour().filter(|_| has_missed_owner) {
+            self.queue.push_front(detour);
+        }
     }
 
     /// Returns the flavours to exclude from a discovery.

@@ -3,12 +3,9 @@
 //! Each kind of source has its own limit. So neither old records nor untrusted claims can displace a peer's current
 //! address, however many there are.
 
-use std::{
-    collections::BTreeMap,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr},
-};
+use std::{collections::BTreeMap, net::IpAddr};
 
-use kernel::NodeId;
+use kernel::{NodeId, Reach};
 use libp2p::{Multiaddr, multiaddr::Protocol};
 
 use crate::id;
@@ -167,32 +164,6 @@ pub(crate) fn is_plausible(address: &Multiaddr, seen_at: &Multiaddr) -> bool {
         _ => None,
     });
     Reach::of(ip) >= seen.unwrap_or(Reach::World)
-}
-
-/// Reach of an address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Reach {
-    Machine,
-    Site,
-    World,
-}
-
-impl Reach {
-    fn of(ip: IpAddr) -> Self {
-        match ip.to_canonical() {
-            IpAddr::V4(ip) if ip.is_loopback() => Self::Machine,
-            IpAddr::V4(ip) if ip.is_private() || ip.is_link_local() || is_shared(ip) || ip.is_broadcast() => Self::Site,
-            IpAddr::V6(ip) if ip == Ipv6Addr::LOCALHOST => Self::Machine,
-            IpAddr::V6(ip) if ip.is_unique_local() || ip.is_unicast_link_local() => Self::Site,
-            IpAddr::V4(_) | IpAddr::V6(_) => Self::World,
-        }
-    }
-}
-
-/// Returns whether an address belongs to carrier-grade NAT (RFC 6598: 100.64.0.0/10).
-fn is_shared(ip: Ipv4Addr) -> bool {
-    let [first, second, ..] = ip.octets();
-    first == 100 && (64..128).contains(&second)
 }
 
 #[cfg(test)]

@@ -277,6 +277,12 @@ impl Handle {
         })
     }
 
+    /// Dials a peer's addresses as a node does that doesn't know it yet, and returns those that fail. The test has no effect on
+    /// the connections with the peer. The caller must make sure that the peer may name these addresses.
+    pub fn failing_addresses(&self, peer: NodeId, addresses: Vec<String>) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(reach::failing(peer, addresses, &self.shared.config))
+    }
+
     /// Closes all connections with a peer, and refuses new ones in both directions.
     pub fn block(&self, peer: NodeId) {
         self.say_blocked(peer, true);

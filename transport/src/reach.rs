@@ -76,6 +76,19 @@ pub(crate) async fn answer(mut stream: PeerStream, peer: NodeId, seen_at: Multia
     let _ = timeout(DIAL_TIMEOUT, respond).await;
 }
 
+/// Returns those of a peer's addresses at which this node can't open a new connection to it. Further ones than a test may have
+/// count among them.
+pub(crate) async fn failing(peer: NodeId, addresses: Vec<String>, config: &Config) -> Vec<String> {
+    let tests = addresses.into_iter().enumerate().map(|(number, address)| async move {
+        let works = match listen::parse(&address).ok().filter(|_| number < MAX_ADDRESSES) {
+            Some(parsed) => timeout(DIAL_TIMEOUT, is_at(peer, parsed, config)).await.unwrap_or(false),
+            None => false,
+        };
+        (!works).then_some(address)
+    });
+    join_all(tests).await.into_iter().flatten().collect()
+}
+
 /// A peer from another network can't make this node connect to hosts of its own network.
 fn is_allowed(address: &Multiaddr, seen_at: &Multiaddr) -> bool {
     let is_name = matches!(address.iter().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));

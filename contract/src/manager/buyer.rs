@@ -1,9 +1,9 @@
 //! The buyer's side: signs and sends orders, retries them, and gives them up.
 
-use kernel::{Key, OutgoingRequestId, RequestId, Span, Time};
+use kernel::{Key, NodeId, OutgoingRequestId, RequestId, Span, Time};
 use rear_proto::{
     Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
-    local::{OrderPlan, PeerOutcome, ToRear},
+    local::{OrderPlan, PathNews, PeerOutcome, ToDiscovery, ToRear},
     message::EndReason,
     story::Action,
     tunnel,
@@ -164,6 +164,7 @@ impl Manager {
         let Some(own_order) = self.own_orders.get(&key) else { return };
         let peer = own_order.seller.node;
         cx.emit(Effect::Rear(ToRear::PeerObserved { peer, outcome: PeerOutcome::Silent }));
+        cx.emit(unreachable(peer));
         let text = format!("{peer} did not answer in time");
         self.fail_order(cx, key, Refusal::new(Code::Timeout, text), Notify::Yes, EndReason::Released);
     }
@@ -205,6 +206,7 @@ impl Manager {
         }
         // A seller that can't be reached has not refused the flavour, so another route to it may work.
         let unreached = !responded && refusal.code() == Code::Unavailable;
+        cx.emit_all(unreached.then(|| unreachable(peer)));
         let refusal = if unreached { Refusal::new(Code::Timeout, format!("{peer} can't be reached")) } else { refusal };
         // The seller may have granted the order all the same: an earlier try may still arrive there, and a response
         // that could not be decoded may have been a grant.
@@ -242,6 +244,11 @@ impl Manager {
         }
         self.retry_or_give_up(cx, key);
     }
+}
+
+/// Tells Discovery that an order has not reached a seller, so that the next one takes another path.
+const fn unreachable(node: NodeId) -> Effect {
+    Effect::Discovery(ToDiscovery::Path { node, news: PathNews::Unreachable })
 }
 
 /// Returns the rating for a seller that refused. Refusing to sell a hold breaks a promise. If the seller was not

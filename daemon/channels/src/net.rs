@@ -22,10 +22,11 @@ use daemon_host::{
 };
 use daemon_library::{Library, Reader};
 use daemon_schema::Connection;
+use futures::future::BoxFuture;
 use kernel::{NodeId, OutgoingRequestId, Span};
 use rear_proto::{
-    Code, Refusal, Request, RequestMessage, Response, ResponseMessage, flavour::Party, signed::VerifiedCache,
-    wire::codec,
+    Code, Refusal, Request, RequestMessage, Response, ResponseMessage, flavour::Party, local::PathNews,
+    signed::VerifiedCache, wire::codec,
 };
 use tokio::sync::{Semaphore, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -41,6 +42,7 @@ pub struct Net {
     agent: AgentHandle,
     tasks: TaskTracker,
     dials: Arc<Semaphore>,
+    tests: Arc<Semaphore>,
     decoder: DecodePool,
     hellos: HelloTracker,
     connections: Connections,
@@ -53,6 +55,8 @@ pub struct Net {
 
 /// Nodes found on the local network that are dialled at once: any machine there can announce any number of them.
 const MAX_DIALS: usize = 64;
+/// Members whose addresses are tested at once; each test takes a socket for each address. The others wait.
+const MAX_TESTS: usize = 8;
 
 /// Accepts the streams that other nodes open for a contract's channel.
 pub trait TunnelAcceptor: Send + Sync + 'static {
@@ -77,6 +81,7 @@ impl Net {
             agent,
             tasks,
             dials,
+            tests: Arc::new(Semaphore::new(MAX_TESTS)),
             decoder,
             hellos: HelloTracker::default(),
             connections: Connections::default(),
@@ -161,6 +166,21 @@ impl Net {
         self.handle.probe_addresses(party.node, party.addresses);
     }
 
+    /// Tests the addresses of a member, and tells the agent those that fail.
+    pub fn test_member(&self, member: Party) -> BoxFuture<'static, ()> {
+        let (handle, agent, tests) = (self.handle.clone(), self.agent.clone(), Arc::clone(&self.tests));
+        Box::pin(async move {
+            let _permit = tests.acquire().await;
+            let Party { node, addresses } = member;
+            let failed = handle.failing_addresses(node, addresses).await;
+            if !failed.is_empty() {
+                tracing::debug!(%node, ?failed, "cannot connect to addresses of a member");
+            }
+            // Fails only when the node is shutting down.
+            let _ = agent.send_event(Event::Path { node, news: PathNews::Tested { failed } }).await;
+        })
+    }
+
     /// Closes all connections to a node that was removed from the domain, once it has been notified.
     pub fn block(&self, node: NodeId) {
         self.handle.keep(node, false);
@@ -210,6 +230,8 @@ impl Net {
                     self.hellos.connected(peer);
                     self.connections.opened(peer, Connection { address: address.clone(), dialled });
                     self.removals.connected(&self.handle, peer);
+                    let news = PathNews::Connected { from: address.clone() };
+                    let _ = self.agent.send_event(Event::Path { node: peer, news }).await;
                     // The source address of an incoming connection can't be dialled; that of an outgoing one can.
                     let addresses = if dialled { vec![address] } else { Vec::new() };
                     self.agent.send_event(Event::PeerUp { party: Party { node: peer, addresses } }).await
@@ -218,6 +240,7 @@ impl Net {
                     tracing::debug!(%peer, "disconnected");
                     self.hellos.disconnected(&peer);
                     self.connections.closed(&peer);
+                    let _ = self.agent.send_event(Event::Path { node: peer, news: PathNews::Disconnected }).await;
                     self.agent.send_event(Event::PeerDown { node: peer }).await
                 }
                 Some(transport::Event::Request { peer, protocol, body, answer }) => {
@@ -260,7 +283,7 @@ impl Net {
                 }
                 Some(transport::Event::Unreachable { peer }) => {
                     tracing::debug!(%peer, "unreachable");
-                    Ok(())
+                    self.agent.send_event(Event::Path { node: peer, news: PathNews::Unreachable }).await
                 }
             };
             if sent.is_err() {

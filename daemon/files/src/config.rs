@@ -43,9 +43,9 @@ kernel::settings! {
         /// Multiaddresses on which to accept other nodes, over QUIC and TCP; port 0 lets the system choose. Behind a
         /// firewall, choose fixed ports and open them. `[]` for a node that only connects to others.
         pub listen: Vec<String>,
-        /// Whether to announce this node's addresses to others. Use `false` if other networks can't reach it, for
-        /// example behind a router that blocks incoming connections. Then it connects to others itself, others reach it
-        /// through a supernode of its domain, and it can't be found on the local network.
+        /// Whether to announce this node's addresses to others. With `false`, it connects to others itself, others
+        /// reach it through a supernode of its domain, and it can't be found on the local network. A node behind a router
+        /// doesn't need that: its supernode notices it.
         pub announce: bool,
         /// Further multiaddresses to announce, at which other networks reach this node, such as
         /// "/dns/tombolo.example.org/tcp/7401" for a port that a router forwards.

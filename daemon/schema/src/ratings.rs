@@ -20,7 +20,7 @@ pub struct Rating {
     pub round_trip_ms: Option<u32>,
     /// Seconds since its last message.
     pub last_heard_s: u64,
-    /// The time of its last message, in milliseconds since 1970.
+    /// The time of its last message, in milliseconds since 1970; none if it has never sent one.
     #[serde(default)]
     pub last_heard_at: Option<Time>,
 }

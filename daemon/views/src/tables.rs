@@ -363,7 +363,8 @@ pub fn ratings(managers: &Managers, now: Time) -> Render<Vec<schema::Rating>> {
             failures: rating.failures,
             round_trip_ms: rating.round_trip_ms(),
             last_heard_s: now.since(rating.last_heard).as_secs(),
-            last_heard_at: Some(rating.last_heard),
+            // A peer can have a rating from its silence alone.
+            last_heard_at: Some(rating.last_heard).filter(|at| at.0 > 0),
         });
         shown.collect::<Vec<_>>()
     })

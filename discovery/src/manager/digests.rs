@@ -310,7 +310,7 @@ impl Manager {
         let exclude = &fan_out.query.exclude;
         let usable = |offer: &Offer, max_age: Span| {
             offer.reception.is_some_and(|received| received.expires > now && now.since(received.seen) <= max_age)
-                && self.may_be_reachable(offer)
+                && self.has_path(offer)
                 && !exclude.contains(&offer.flavour.id)
         };
         let is_cheap = |waiter: &Waiter, offer: &Offer| {

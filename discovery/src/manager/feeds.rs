@@ -60,7 +60,7 @@ impl Manager {
     /// A node is unreachable: ends its feed, which restarts at the next connection. Its offers stay until they
     /// expire.
     pub(super) fn node_disconnected(&mut self, now: Time, node: &NodeId) {
-        self.endpoints.down(node);
+        self.endpoints.down(now, node);
         self.feed_state.feeds.close(node);
         self.update_catalogue_feeds(now);
         self.feed_state.inbox.restarted(node);

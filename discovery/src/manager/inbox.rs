@@ -190,6 +190,9 @@ impl Manager {
         if !self.feed_state.inbox.has_capacity(&from, &(None, key), most) {
             return;
         }
+        if self.visibility.is_supernode() && key.0 == from && flavour.domain.key == self.visibility.own_domain() {
+            self.addresses.advertised(cx.now, &flavour.provider);
+        }
         self.store_candidate(cx, from, flavour);
         if self.is_via(&key, &from) {
             self.feed_state.inbox.add_offer(&from, (None, key));

@@ -65,10 +65,13 @@ impl Manager {
             // A flavour that was added a moment ago may not be in the index yet: REAR decides.
             return Some(OrderRoute::Here(id));
         }
-        let dials_out = |offer: &&Offer| {
-            self.index.scope_of(offer) == OfferScope::Domain && offer.flavour.provider.addresses.is_empty()
+        // A member orders here if it can't reach the provider. If this node can't either, the member learns that at once.
+        let is_passed_on = |offer: &&Offer| {
+            let provider = &offer.flavour.provider;
+            self.index.scope_of(offer) == OfferScope::Domain
+                && (provider.addresses.is_empty() || !self.endpoints.is_down(&provider.node))
         };
-        let domains = self.best_offer(now, Viewer::Member, self.index.with_id(id).filter(dials_out));
+        let domains = self.best_offer(now, Viewer::Member, self.index.with_id(id).filter(is_passed_on));
         if let Some(offer) = domains {
             return Some(self.next_hop(offer, Margin::default(), false));
         }

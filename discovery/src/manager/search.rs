@@ -61,7 +61,7 @@ impl Manager {
         is_excluded: impl Fn(&FlavourId) -> bool,
     ) -> (Vec<SearchHit<'_>>, bool) {
         let Search { viewer, scopes, selector, sender, most } = *search;
-        let filter = self.viewer_filter(now, viewer);
+        let filter = self.viewer_filter(now, viewer).read_by(sender.map(|node| (node, &self.addresses)));
         let is_for_this_node = viewer == Viewer::Me;
         // A query without filters returns all offers, even those without free capacity.
         let has_no_filters = !is_for_this_node && selector.filters.is_empty();

@@ -344,7 +344,12 @@ impl World {
     pub fn pick(&mut self, pick: OfferQuery, k: usize, max_age: Span) -> Vec<u8> {
         let effects = self.handle(Input::Manager(ToDiscovery::Find { request: RequestId(1), pick, k, max_age }));
         match effects.as_slice() {
-            [Effect::Rear(ToRear::Found { request: RequestId(1), candidates })] => ids(candidates),
+            [Effect::Rear(ToRear::Found { request: RequestId(1), candidates })] => {
+                // Each path to an offer is a candidate.
+                let mut offers = candidates.clone();
+                offers.dedup_by_key(|it| (it.flavour.owner, it.flavour.id));
+                ids(&offers)
+            }
             other => panic!("{other:?}"),
         }
     }

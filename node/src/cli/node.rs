@@ -32,7 +32,7 @@ pub(crate) struct InitArgs {
     /// Join a domain with a token from `tombolo domain invite`
     #[arg(long, value_name = "TOKEN")]
     join: Option<String>,
-    /// The node's role [default: node, or the role in the token]
+    /// The node's role [default: supernode for a new domain, or the role in the token]
     #[arg(long)]
     role: Option<RoleArg>,
     /// Do nothing if the data directory has a node already, so that a script can be repeated
@@ -107,7 +107,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     }
     if role == Some(Role::Supernode) && args.join.is_none() && data.has_node()? {
         anyhow::bail!(
-            "{} already contains a node; nothing was changed: to make the first node of a domain its supernode, write \
+            "{} already contains a node; nothing was changed: to make the first node of a domain its supernode, set \
              `role = \"supernode\"` at the top of {}, and restart it",
             data.path().display(),
             data.config().display()
@@ -156,7 +156,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
             .collect(),
         containers: if in_cluster { ContainerEngine::Kubernetes } else { ContainerEngine::Docker },
     };
-    let created = init::init(&data, domain, role.unwrap_or(Role::Node), offer, programs).await?;
+    let created = init::init(&data, domain, role, offer, programs).await?;
     if global.json() {
         let text = json!({
             "id": created.id.to_string(),

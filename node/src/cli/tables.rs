@@ -392,7 +392,7 @@ pub(crate) const RATINGS: Table<Rating> = Table {
         ("CONTRACTS", |it| it.contracts.cell()),
         ("FAILURES", |it| it.failures.cell()),
         ("ROUND TRIP ms", |it| it.round_trip_ms.cell()),
-        ("HEARD s AGO", |it| it.last_heard_s.cell()),
+        ("HEARD s AGO", |it| it.last_heard_at.map(|_| it.last_heard_s).cell()),
     ],
     ..Table::PLAIN
 };

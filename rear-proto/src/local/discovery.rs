@@ -63,6 +63,14 @@ pub enum ToDiscovery {
         /// The node that placed the order.
         caller: Caller,
     },
+    // -- from Contract and the transport -------------------------------------------------------------
+    /// The path between this node and another has changed.
+    Path {
+        /// The other node.
+        node: NodeId,
+        /// The change.
+        news: PathNews,
+    },
     // -- from Federation -----------------------------------------------------------------------------
     /// An endpoint can be reached: a member of the domain, a partner's supernode or a catalogue.
     EndpointUp {
@@ -89,4 +97,23 @@ pub enum ToDiscovery {
     Zones(Arc<[OpenZone]>),
     /// At a supernode: the domain's secret.
     Secret(DomainSecret),
+}
+
+/// News about the path between this node and another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PathNews {
+    /// The first connection with it has opened.
+    Connected {
+        /// The address of its end, as this node sees it.
+        from: String,
+    },
+    /// The last connection has closed.
+    Disconnected,
+    /// A dial has failed, or an order got no response.
+    Unreachable,
+    /// A test of its addresses has ended.
+    Tested {
+        /// The addresses at which this node could not connect.
+        failed: Vec<String>,
+    },
 }

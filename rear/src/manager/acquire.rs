@@ -1,12 +1,14 @@
 //! From a selector to a signed contract: own capacity, the index, a discovery, and one candidate after the other.
 
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
 use kernel::{
     AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resource, Resources, Span,
     planted::{self, Bug},
 };
 use rear_proto::{
     Code, Mode, Refusal, Selector, Trace,
-    flavour::{Flavour, Partitionable},
+    flavour::{Flavour, Partitionable, Party},
     limits::MAX_LIST,
     local::{Candidate, OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator},
     partition,
@@ -30,6 +32,8 @@ const LONGEST_TERM: Span = Span::secs(30 * 86_400);
 const MAX_REMOVED: usize = 1024;
 /// Number of replicas for which offers are avoided.
 const MAX_AVOIDED: usize = 1024;
+
+type Detours = BTreeMap<(NodeId, FlavourId), VecDeque<Party>>;
 
 /// The capacity that a request needs from another node, and its terms.
 pub(super) struct Need {
@@ -157,13 +161,15 @@ impl Manager {
         let Some(request) = self.requests.get(&id).filter(finding) else { return };
         let (Some(search), origin) = (request.search.as_ref(), request.origin) else { return };
         let (data, storage) = (search.data, search.storage);
+        let (candidates, mut detours) = self.split_detours(candidates);
         let attempts: Vec<_> = self
             .ranked(&search.selector, candidates)
             .into_iter()
             .filter_map(|ranked| if data.is_some() { with_storage(ranked, storage) } else { Some(ranked) })
             .map(|Ranked { candidate, fit, .. }| {
                 let direct = self.capacity.is_direct(&candidate.flavour);
-                Attempt::new(candidate, direct, fit.partition, fit.price)
+                let detours = detours.remove(&(candidate.flavour.owner, candidate.flavour.id)).unwrap_or_default();
+                Attempt { detours, ..Attempt::new(candidate, direct, fit.partition, fit.price) }
             })
             .filter(|attempt| !origin.is_some_and(|origin| self.avoids(&origin, attempt.seller.node, attempt.flavour)))
             .collect();
@@ -184,6 +190,26 @@ impl Manager {
             }
         }
         self.try_next(cx, id);
+    }
+
+    /// Of the offers that also have a direct path, keeps the first path, since Discovery knows which is likely to work. Returns the
+    /// sellers on the others, by owner and flavour.
+    fn split_detours(&self, mut candidates: Vec<Candidate>) -> (Vec<Candidate>, Detours) {
+        let key = |flavour: &Flavour| (flavour.owner, flavour.id);
+        let direct = candidates.iter().map(|it| &it.flavour).filter(|flavour| self.capacity.is_direct(flavour));
+        let (direct, mut detours) = (direct.map(key).collect::<BTreeSet<_>>(), Detours::new());
+        candidates.retain(|Candidate { flavour, .. }| {
+            if !self.capacity.is_of_domain(flavour) || !direct.contains(&key(flavour)) {
+                return true;
+            }
+            let is_first = !detours.contains_key(&key(flavour));
+            let others = detours.entry(key(flavour)).or_default();
+            others.extend(
+                (!is_first && !self.removed.contains(&flavour.provider.node)).then(|| flavour.provider.clone()),
+            );
+            is_first
+        });
+        (candidates, detours)
     }
 
     pub(crate) fn discovered(&mut self, cx: &mut Context<'_>, id: RequestId, silent: u32) {
@@ -331,6 +357,9 @@ impl Manager {
     pub(crate) fn member_gone(&mut self, node: NodeId, removed: bool) {
         for search in self.requests.values_mut().filter_map(|request| request.search.as_mut()) {
             search.queue.retain(|attempt| attempt.seller.node != node);
+            for attempt in search.queue.iter_mut().chain(&mut search.current) {
+                attempt.detours.retain(|seller| seller.node != node);
+            }
         }
         for order in self.operator_orders.values_mut() {
             order.attempts.retain(|attempt| attempt.seller.node != node);

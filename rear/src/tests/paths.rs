@@ -115,8 +115,8 @@ fn copied_offer_does_not_exclude_the_original() {
     };
     let full = (Some(Code::Unavailable), "full");
     assert_eq!(tried(vec![direct(), copied(6), relayed(4, "0.81")], &[full, full]).0, [6, 2]);
-    // Or it claims to relay it.
-    assert_eq!(tried(vec![direct(), copied(2), other()], &[full; 3]).0, [6, 2, 3]);
+    // Or it claims to relay it: the owner's own path comes first.
+    assert_eq!(tried(vec![direct(), copied(2), other()], &[full; 2]).0, [2, 3]);
     // Or it claims to own the capacity of another domain.
     let answers = [full; 3];
     assert_eq!(tried(vec![foreign(4, "0.8"), copied(6), foreign(5, "0.81")], &answers).0, [6, 4, 5]);
@@ -185,4 +185,12 @@ fn same_offer_is_tried_through_another_supernode() {
 #[test]
 fn all_paths_share_one_origin() {
     assert!([direct(), relayed(4, "1"), foreign(5, "1")].iter().all(|path| path.flavour.origin == ORIGIN_OF_2));
+}
+
+#[test]
+fn a_direct_path_behind_a_relay_is_tried_only_if_the_order_misses_the_owner() {
+    let paths = || vec![relayed(4, "0.8"), direct(), other()];
+    let no = |code| (Some(code), "no");
+    assert_eq!(tried(paths(), &[no(Code::NotFound), no(Code::Timeout), no(Code::Timeout)]).0, [4, 2, 3]);
+    assert_eq!(tried(paths(), &[no(Code::Unavailable), no(Code::Unavailable)]).0, [4, 3]);
 }

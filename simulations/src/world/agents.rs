@@ -201,6 +201,7 @@ const fn name(event: &Event) -> &'static str {
         Event::PeerUp { .. } => "peer up",
         Event::PeerDown { .. } => "peer down",
         Event::RoundTrip { .. } => "round trip",
+        Event::Path { .. } => "path",
         Event::Addresses(_) => "addresses",
         Event::Named(_) => "name",
         Event::DuplicateKey { .. } => "doubled",

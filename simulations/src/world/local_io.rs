@@ -145,7 +145,12 @@ impl World {
                 self.node_mut(node).running.instances.retain(|instance| keep.contains(instance))
             }
             Output::KeepConnected(party) => self.keep_connected(node, &party),
-            Output::ProbeDuplicate(_) | Output::Trust(..) | Output::Unexpose { .. } | Output::Changed(_) => {}
+            // All simulated addresses are private, so no test is due.
+            Output::TestAddresses(_)
+            | Output::ProbeDuplicate(_)
+            | Output::Trust(..)
+            | Output::Unexpose { .. }
+            | Output::Changed(_) => {}
         }
     }
 

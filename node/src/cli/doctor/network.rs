@@ -25,8 +25,10 @@ fn reachable(status: &Status, tests: &[Reachability]) -> Check {
     if status.role.as_deref() == Some("supernode") {
         return Check::failed(ID, found, open);
     }
-    // Others then reach it through a supernode at once, without an attempt that fails.
-    Check::warning(ID, found, format!("{open}; or set `announce = false`"))
+    if !status.supernodes.is_empty() {
+        return Check::ok(ID, format!("{found}; such nodes reach it through a supernode"));
+    }
+    Check::warning(ID, found, format!("{open}; or make the domain's first node its supernode, which passes traffic on"))
 }
 
 fn name(test: &Reachability) -> String {
