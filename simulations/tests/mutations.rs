@@ -29,7 +29,7 @@ const HUNTS: &[BugSearch] = &[
     hunt(Bug::StaleEpoch, "resellers", 4),
     hunt(Bug::IgnoreCeiling, "price-war", 4),
     hunt(Bug::FreeEarly, "bad-day", 4),
-    hunt(Bug::RepeatKeys, "bad-day", 4),
+    hunt(Bug::RepeatKeys, "routines", 4),
     hunt(Bug::KeepVirtualNode, "bad-day", 4),
     hunt(Bug::ForgetRepeats, "bad-day", 4),
     hunt(Bug::KeepLapsedHold, "bad-day", 4),
