@@ -107,6 +107,21 @@ async fn a_watched_table_sends_an_event_when_it_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_has_read_a_short_lived_row_learns_of_its_end() {
+    let sandbox = support::sandbox();
+    let node = sandbox.create_domain("node", "test", "").await.unwrap();
+    let call = |method, path: &str| build_request(&node, method, path).bearer_auth(token(&node));
+    let stream = call(Method::GET, "/v1/events?tables=tokens").send().await.unwrap();
+    let new = serde_json::json!({ "name": "brief", "scope": "read" });
+    let created = call(Method::POST, "/v1/tokens").header("content-type", "application/json").body(new.to_string());
+    created.send().await.unwrap().error_for_status().unwrap();
+    let read = call(Method::GET, "/v1/tokens").send().await.unwrap().text().await.unwrap();
+    assert!(read.contains("brief"), "{read}");
+    call(Method::DELETE, "/v1/tokens/brief").send().await.unwrap().error_for_status().unwrap();
+    received(stream, r#"data: {"name":"tokens"}"#).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stream_that_comes_back_after_a_restart_loses_no_event_of_the_new_run() {
     let sandbox = support::sandbox();
     let mut node = sandbox.create_domain("node", "test", &offer("4", "4Gi", 8)).await.unwrap();

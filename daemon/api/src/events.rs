@@ -182,7 +182,7 @@ pub(crate) async fn stream(
     Extension(caller): Extension<Caller>,
     UrlQuery(query): UrlQuery<EventsQuery>,
 ) -> Result<Events, Problem> {
-    let mut watched = Watched::parse(&query.tables, &caller)?;
+    let mut watched = Watched::parse(&state, &query.tables, &caller)?;
     // From here on, no change is missed.
     watched.begin(&state).await;
     let (sender, tables) = mpsc::channel(1);

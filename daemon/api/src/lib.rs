@@ -116,6 +116,7 @@ impl Parts {
 struct Inner {
     parts: Parts,
     seen: events::ChangeLog,
+    versions: watched::Versions,
     reader: reader::Reader,
     /// Held while an application finds its name.
     applying: tokio::sync::Mutex<()>,
@@ -133,7 +134,13 @@ impl State {
     /// Creates the state, and starts the task that reads tables.
     pub fn new(parts: Parts) -> Self {
         let (seen, reader) = (events::ChangeLog::new(rand::random()), reader::Reader::start(parts.agent.clone()));
-        Self(Arc::new(Inner { parts, seen, reader, applying: tokio::sync::Mutex::default() }))
+        Self(Arc::new(Inner {
+            parts,
+            seen,
+            versions: watched::Versions::default(),
+            reader,
+            applying: tokio::sync::Mutex::default(),
+        }))
     }
 
     /// Returns the library.
@@ -176,6 +183,7 @@ pub async fn serve_metrics(listener: TcpListener, state: State, stop: Cancellati
 
 fn router(state: State) -> Router {
     let guarded = calls::guarded(state.0.max_module).into_router();
+    let guarded = guarded.layer(middleware::from_fn_with_state(state.clone(), watched::record_reads));
     let guarded = guarded.layer(middleware::from_fn_with_state(state.clone(), access::authorise));
     guarded
         .merge(calls::public().into_router())

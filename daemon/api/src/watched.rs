@@ -3,10 +3,17 @@
 use std::{
     collections::BTreeMap,
     hash::{DefaultHasher, Hash as _, Hasher as _},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
 
-use axum::{body::Bytes, extract::State as Extract};
+use axum::{
+    body::{Bytes, to_bytes},
+    extract::{Request, State as Extract},
+    http::Method,
+    middleware::Next,
+    response::Response,
+};
 use daemon_http::problem::Problem;
 use daemon_views::page::Page;
 use serde_json::Value;
@@ -24,20 +31,73 @@ const FEDERATIONS: &str = "federations";
 /// Fields that change with every message of a connected node.
 const HEARD: [&str; 2] = ["lastHeardAt", "seenAt"];
 
-/// The tables that a client watches, each with the hash of its last content.
-pub(super) struct Watched(BTreeMap<String, Option<u64>>);
+/// Counts the changes of each table that any client watches.
+///
+/// A table can change and change back between two comparisons. A client that has read it in between must read it again, so the
+/// responses to clients count, too.
+#[derive(Default)]
+pub(super) struct Versions(Mutex<BTreeMap<&'static str, Weak<Version>>>);
+
+/// The hash of a table's last content, and the number of its changes.
+type Version = Mutex<(Option<u64>, u64)>;
+
+impl Versions {
+    fn watch(&self, name: &'static str) -> Arc<Version> {
+        let mut all = lock(&self.0);
+        let version = all.get(name).and_then(Weak::upgrade).unwrap_or_default();
+        all.insert(name, Arc::downgrade(&version));
+        version
+    }
+
+    fn watched_at(&self, path: &str) -> Option<Arc<Version>> {
+        let (name, _) = TABLES.iter().find(|(_, known)| *known == path)?;
+        lock(&self.0).get(name)?.upgrade()
+    }
+}
+
+/// Records the content of a table, and returns the number of its changes.
+fn record(version: &Version, json: &[u8]) -> u64 {
+    let hash = Some(hash_of(json));
+    let (last, changes) = &mut *lock(version);
+    *changes += u64::from(std::mem::replace(last, hash) != hash);
+    *changes
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Records the watched tables that clients read whole.
+pub(super) async fn record_reads(Extract(state): Extract<State>, request: Request, next: Next) -> Response {
+    let is_whole = request.method() == Method::GET && request.uri().query().is_none();
+    let path = is_whole.then(|| request.uri().path().to_owned());
+    let response = next.run(request).await;
+    let version = path.and_then(|path| state.0.versions.watched_at(&path));
+    let Some(version) = version.filter(|_| response.status().is_success()) else { return response };
+    let (head, body) = response.into_parts();
+    let json = to_bytes(body, usize::MAX).await.unwrap_or_default();
+    record(&version, &json);
+    Response::from_parts(head, json.into())
+}
+
+/// The tables that a client watches, each with the last number of changes that the client knows.
+pub(super) struct Watched(BTreeMap<&'static str, (Arc<Version>, Option<u64>)>);
 
 impl Watched {
     /// Parses the names of tables, which are those of their paths.
     ///
     /// # Errors
     /// If there is no such table.
-    pub(super) fn parse(names: &str, caller: &Caller) -> Result<Self, Problem> {
+    pub(super) fn parse(state: &State, names: &str, caller: &Caller) -> Result<Self, Problem> {
         let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
-        let known = |name: &str| match TABLES.contains(&name) {
-            true if name == "tokens" && caller.scope < Scope::Admin => Err(caller.forbidden("this call", Scope::Admin)),
-            true => Ok((name.to_owned(), None)),
-            false => Err(Problem::malformed(format!("there is no table '{name}': use {}", TABLES.join(", ")))),
+        let all = || TABLES.iter().map(|(name, _)| *name);
+        let known = |name: &str| match all().find(|known| *known == name) {
+            Some("tokens") if caller.scope < Scope::Admin => Err(caller.forbidden("this call", Scope::Admin)),
+            Some(name) => Ok((name, (state.0.versions.watch(name), None))),
+            None => {
+                let all = all().collect::<Vec<_>>().join(", ");
+                Err(Problem::malformed(format!("there is no table '{name}': use {all}")))
+            }
         };
         names.map(known).collect::<Result<_, _>>().map(Self)
     }
@@ -49,8 +109,8 @@ impl Watched {
 
     /// Reads the present content of the tables, except those for which this node asks others.
     pub(super) async fn begin(&mut self, state: &State) {
-        for (name, last) in self.0.iter_mut().filter(|(name, _)| *name != FEDERATIONS) {
-            *last = read(state, name).await.ok().map(|bytes| hash_of(&bytes));
+        for (name, (version, known)) in self.0.iter_mut().filter(|(name, _)| **name != FEDERATIONS) {
+            *known = read(state, name).await.ok().map(|json| record(version, &json));
         }
     }
 
@@ -58,11 +118,11 @@ impl Watched {
     pub(super) async fn follow(mut self, state: State, changes: mpsc::Sender<String>) {
         while !changes.is_closed() {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            for (name, last) in &mut self.0 {
+            for (name, (version, known)) in &mut self.0 {
                 // A table that can't be read now is read again after the pause.
-                let Ok(bytes) = read(&state, name).await else { continue };
-                let hash = hash_of(&bytes);
-                if last.replace(hash) != Some(hash) && changes.send(name.clone()).await.is_err() {
+                let Ok(json) = read(&state, name).await else { continue };
+                let number = record(version, &json);
+                if known.replace(number) != Some(number) && changes.send((*name).to_owned()).await.is_err() {
                     return;
                 }
             }
@@ -70,10 +130,10 @@ impl Watched {
     }
 }
 
-/// Defines the tables that clients can watch, each with its content.
+/// Defines the tables that clients can watch, each with its path and its content.
 macro_rules! tables {
-    (|$state:ident| $($name:literal => $page:expr,)*) => {
-        const TABLES: &[&str] = &[$($name),*];
+    (|$state:ident| $($name:literal at $path:literal => $page:expr,)*) => {
+        const TABLES: &[(&str, &str)] = &[$(($name, $path)),*];
 
         async fn read(state: &State, name: &str) -> Result<Bytes, Problem> {
             let $state = Extract(state.clone());
@@ -86,25 +146,25 @@ macro_rules! tables {
 }
 
 tables! { |state|
-    "allocations" => routes::allocations(state).await?,
-    "candidates" => routes::candidates(state).await?,
-    "contracts" => routes::contracts(state).await?,
-    "federations" => federations::list(state).await?,
-    "flavours" => routes::flavours(state).await?,
-    "hosted" => overview::hosted(state).await?,
-    "intents" => routes::intents(state).await?,
-    "library" => library::list(state).await?,
-    "map" => overview::map(state).await?,
-    "members" => routes::members(state).await?,
-    "partners" => partners::list(state).await?,
-    "peers" => routes::peers(state).await?,
-    "requests" => Page::of(&operators::requests(state).await?.0),
-    "reservations" => routes::reservations(state).await?,
-    "status" => routes::status(state).await?,
-    "subscriptions" => subscriptions::list(state).await?,
-    "tokens" => Page::of(&tokens::list(state).await?.0),
-    "virtual-nodes" => overview::virtual_nodes(state).await?,
-    "zones" => zones::list(state).await?,
+    "allocations" at "/v1/allocations" => routes::allocations(state).await?,
+    "candidates" at "/v1/candidates" => routes::candidates(state).await?,
+    "contracts" at "/v1/contracts" => routes::contracts(state).await?,
+    "federations" at "/v1/federations" => federations::list(state).await?,
+    "flavours" at "/v1/flavours" => routes::flavours(state).await?,
+    "hosted" at "/v1/hosted" => overview::hosted(state).await?,
+    "intents" at "/v1/intents" => routes::intents(state).await?,
+    "library" at "/v1/library" => library::list(state).await?,
+    "map" at "/v1/map" => overview::map(state).await?,
+    "members" at "/v1/domain/members" => routes::members(state).await?,
+    "partners" at "/v1/partners" => partners::list(state).await?,
+    "peers" at "/v1/peers" => routes::peers(state).await?,
+    "requests" at "/v1/partners/requests" => Page::of(&operators::requests(state).await?.0),
+    "reservations" at "/v1/reservations" => routes::reservations(state).await?,
+    "status" at "/v1/status" => routes::status(state).await?,
+    "subscriptions" at "/v1/subscriptions" => subscriptions::list(state).await?,
+    "tokens" at "/v1/tokens" => Page::of(&tokens::list(state).await?.0),
+    "virtual-nodes" at "/v1/virtual-nodes" => overview::virtual_nodes(state).await?,
+    "zones" at "/v1/zones" => zones::list(state).await?,
 }
 
 /// Returns the hash of a table without the fields that change by themselves.
