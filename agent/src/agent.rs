@@ -320,6 +320,7 @@ impl Agent {
                 | Output::TestAddresses(_)
                 | Output::Block(_)
                 | Output::Trust(..)
+                | Output::Membership(..)
                 | Output::Install(_)
                 | Output::Join(_)
                 | Output::Remove { .. }

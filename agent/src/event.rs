@@ -10,6 +10,7 @@ use rear_proto::{
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     flavour::Party,
     local::{LocalPort, PathNews},
+    membership::Role,
     story::Action,
 };
 use vfabric::messages::{RuntimeCommand, RuntimeEvent, Target};
@@ -197,6 +198,8 @@ pub enum Output {
     Block(NodeId),
     /// Whether this node is a member, whose connections no stranger may crowd out.
     Trust(NodeId, bool),
+    /// The role of a node in this domain, if it has one. Supernodes introduce members to each other for hole punching.
+    Membership(NodeId, Option<Role>),
     // -- to the tunnel ----------------------------------------------------------------------------------
     /// Accept streams of this contract.
     Install(Route),
@@ -360,6 +363,7 @@ impl Output {
             | Self::TestAddresses(_)
             | Self::Block(_)
             | Self::Trust(..)
+            | Self::Membership(..)
             | Self::Install(_)
             | Self::Join(_)
             | Self::Remove { .. }

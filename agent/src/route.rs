@@ -260,6 +260,9 @@ pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>)
         E::MemberUp { party, role, realm } => {
             let node = party.node;
             out.push(Destination::Output(Output::Trust(node, true)));
+            if realm == rear_proto::local::Realm::Own {
+                out.push(Destination::Output(Output::Membership(node, Some(role))));
+            }
             out.push(ToDiscovery::EndpointUp { party, role, realm }.into());
             out.push(ToContract::PeerUp { node }.into());
             out.push(Destination::Manager(ManagerInput::Orchestrator(Box::new(
@@ -269,6 +272,7 @@ pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>)
         }
         E::MemberGone { node, removed } => {
             out.push(Destination::Output(Output::Trust(node, false)));
+            out.push(Destination::Output(Output::Membership(node, None)));
             out.push(ToDiscovery::EndpointGone { node }.into());
             out.push(ToRear::MemberGone { node, removed }.into());
             if removed {

@@ -58,6 +58,7 @@ impl Executor for Executors {
             Output::TestAddresses(member) => self.spawn(self.net.test_member(member)),
             Output::Block(node) => self.net.block(node),
             Output::Trust(node, trust) => self.net.trust(node, trust),
+            Output::Membership(node, role) => self.net.set_role(node, role),
             Output::Install(route) => self.tunnels.install(route),
             Output::Join(route) => self.tunnels.join(route),
             Output::Remove { contract } => {

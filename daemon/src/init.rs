@@ -23,7 +23,7 @@ use kernel::{DomainKey, NodeId, Reach, Resources, Span, ip_of};
 use ledger::{DirLock, LEDGER, Ledger, Seq, row, verify};
 use rear_proto::{
     Code, Response, Row, Signer,
-    flavour::Domain as DomainName,
+    flavour::{Domain as DomainName, Party},
     local::DomainSecret,
     membership::{Role, Token},
 };
@@ -72,8 +72,8 @@ pub struct CreatedNode {
 
 /// Creates a node in a data directory. Can be repeated until it succeeds.
 ///
-/// Without a role, the founder of a domain becomes its supernode when it starts, so that members behind routers can trade. Until
-/// then its certificate is that of a plain node, as which `tombolo node run` can start it.
+/// Without a role, the founder of a domain becomes its supernode when it starts, so that members behind routers can trade. If
+/// `tombolo node run` starts it first, it is a plain node.
 ///
 /// # Errors
 /// When the directory holds a node already, the domain rejects the token, or the system refuses.
@@ -158,9 +158,17 @@ fn begin(
     let secret = data.stage_key()?;
     let mut config = Config { role, ..Config::default() };
     if let Domain::Join(token) = domain {
-        config.bootstrap.clone_from(&token.issuer.addresses);
+        // With the id, the node opens one connection, and not one for each address or to whichever node has it.
+        let Party { node, addresses } = &token.issuer;
+        let with_id = |address: &String| {
+            if address.contains("/p2p/") { address.clone() } else { format!("{address}/p2p/{node}") }
+        };
+        config.bootstrap = addresses.iter().map(with_id).collect();
         config.role = token.role;
     }
+    // Not defaults: an upgrade must neither take a port nor open one to the internet.
+    config.transport.port_443 = config.role == Role::Supernode && listening::is_https_free();
+    config.transport.map_ports = config.role == Role::Supernode || matches!(domain, Domain::Found(_));
     let Programs { runtimes, containers } = programs;
     config.runtime.containers = containers;
     let (of_cluster, here): (Vec<_>, Vec<_>) =
@@ -242,7 +250,7 @@ fn try_room(data: &DataDir) -> anyhow::Result<()> {
 async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Result<Vec<Row>> {
     let issuer = token.issuer.node;
     let request = genesis::join_request(token, signer.id(), clock::wall())?;
-    let transport = transport::Config::new(*secret);
+    let transport = transport::Config { proxy: net::proxy::from_environment(), ..transport::Config::new(*secret) };
     let (handle, mut events) = transport::start(transport).await?;
     handle.know(issuer, token.issuer.addresses.clone());
     // Nothing needs these events, but they must be read so that the transport's queue doesn't fill up.

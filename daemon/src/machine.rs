@@ -4,7 +4,12 @@ use std::sync::Arc;
 
 use agent::invariants::Grants;
 use anyhow::Context as _;
-use daemon_channels::{bundles::Bundles, expose::HostPorts, net::listening, services::WorkloadNetwork};
+use daemon_channels::{
+    bundles::Bundles,
+    expose::HostPorts,
+    net::{listening, proxy},
+    services::WorkloadNetwork,
+};
 use daemon_files::{config::Config, data_dir::DataDir, measure};
 use daemon_host::{
     clock::{Clock, SystemClocks},
@@ -15,6 +20,7 @@ use daemon_host::{
 };
 use daemon_library::WorkloadLibrary;
 use daemon_metrics::Metrics;
+use kernel::Reach;
 use ledger::commit::{Committer, Settings};
 use runtime::{Cache, CacheLimits, Wasm};
 use tokio::sync::mpsc;
@@ -129,9 +135,23 @@ async fn start_transport(
     let mut settings = transport_config(config, *data.node_secret()?);
     settings.instance = transport::NodeInstance { started: clock.now().0, nonce: rand::random() };
     settings.listened = listening::last(&data.listened());
+    settings.proxy = proxy::from_environment();
+    settings.hole_punching = config.announce.then_some(Reach::World);
+    let is_open = config.announce && listening::is_on_all_of_ip4(&config.listen);
+    settings.map_ports = is_open && config.transport.map_ports;
     let (handle, events) = transport::start(settings).await?;
     let addresses = handle.listening().await;
     listening::remember(&data.listened(), &addresses);
+    if is_open
+        && config.transport.port_443
+        && listening::lacks_https(&addresses, &config.external_addresses)
+        && let Err(error) = handle.listen(listening::HTTPS).await
+    {
+        tracing::warn!(
+            "{error}; members that may only use HTTPS can't connect. Free the port and give the program CAP_NET_BIND_SERVICE, or \
+             set `transport.port-443 = false`"
+        );
+    }
     if let Some(advice) = listening::unreachable_advice(&config.listen, &addresses) {
         tracing::warn!("{advice}");
     }

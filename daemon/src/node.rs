@@ -151,6 +151,7 @@ impl RunningNode {
                 config.announce,
                 platform.external,
             );
+            net.set_role(handle.id(), Some(role));
             let runtime = &config.runtime;
             let policy = Policy {
                 reach: runtime.reach.clone(),
@@ -325,7 +326,12 @@ fn membership(
     {
         return Ok((status.domain, config.role, Some(row)));
     }
-    if status.role != config.role {
+    // A first node becomes a supernode without being asked, so a script may go on starting it as a plain one.
+    if (status.role, config.role) == (Role::Supernode, Role::Node) && status.issuer {
+        tracing::warn!(
+            "this node has become the supernode of its domain, and runs as that: start it with `tombolo run`"
+        );
+    } else if status.role != config.role {
         bail!(
             "this node's certificate in domain {} has the role {}, not {}: run it without another role, or create a \
              new node in another data directory with a token from `tombolo domain invite --role {}`",

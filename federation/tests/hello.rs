@@ -147,6 +147,20 @@ fn new_addresses_reach_members() {
 }
 
 #[test]
+fn addresses_that_a_member_no_longer_announces_are_forgotten() {
+    let mut net = Net::domain(3);
+    net.restart(2);
+    net.input(2, Input::Addresses(Vec::new()));
+    net.connect(1, 2);
+    // Node 3 still knows the old ones.
+    net.restart(3);
+    net.connect(1, 3);
+    net.restart(1);
+    let view = net.nodes[&1].manager.members().find(|view| view.node == id(2)).unwrap();
+    assert_eq!(view.addresses, Vec::<String>::new());
+}
+
+#[test]
 fn members_are_reconnected_after_restart() {
     let mut net = Net::domain(3);
     net.restart(2);

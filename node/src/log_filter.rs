@@ -20,9 +20,10 @@ const DAEMON_PARTS: [&str; 9] =
 pub fn log_filter(directives: Option<&str>, level: &str) -> EnvFilter {
     directives.and_then(|directives| EnvFilter::try_new(expand(directives)).ok()).unwrap_or_else(|| {
         // QUIC warns about address tokens that arrive out of order; it then validates the address again, so no action
-        // is needed.
+        // is needed. It also warns about each address without a route, which is usual for IPv6.
         EnvFilter::new(expand(&format!(
-            "warn,quinn_proto::bloom_token_log=error,node={level},transport={level},runtime={level},agent={level}"
+            "warn,quinn_proto::bloom_token_log=error,quinn_udp=error,\
+             node={level},transport={level},runtime={level},agent={level}"
         )))
     })
 }

@@ -54,3 +54,22 @@ async fn init_adds_containers_to_a_node_that_exists() {
     assert!(offer.to_string().contains("\"oci\""), "{offer:#}");
     node.stop().await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_first_node_that_has_become_a_supernode_still_starts_as_a_node() {
+    use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+    let sandbox = support::sandbox();
+    let mut node = sandbox.node("node");
+    node.expect(&["init", "--no-offer", "--runtime", "wasm"]).await.unwrap();
+    node.use_loopback().unwrap();
+    node.start().await.unwrap();
+    node.stop().await.unwrap();
+    let mut program = node.program();
+    let mut daemon =
+        program.args(["node", "run"]).stdout(std::process::Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let first = BufReader::new(daemon.stdout.take().unwrap()).lines().next_line().await.unwrap();
+    assert!(first.is_some_and(|line| line.starts_with("ready ")));
+    let status = node.expect(&["status", "--json"]).await.unwrap();
+    assert!(status.contains(r#""role": "supernode""#), "{status}");
+}

@@ -289,10 +289,10 @@ impl Manager {
             ToRear::NotRenewed { key, refusal } => self.not_renewed(cx, key, &refusal),
             ToRear::Restored { key, contract } => self.restored(cx, key, contract),
             ToRear::PeerObserved { peer, outcome } => {
-                if outcome == PeerOutcome::Silent {
-                    self.record_timeout(peer);
+                let may_be_the_path = outcome == PeerOutcome::Silent && self.record_timeout(peer);
+                if !may_be_the_path {
+                    self.ratings.note_outcome(cx, peer, outcome);
                 }
-                self.ratings.note_outcome(cx, peer, outcome);
             }
 
             ToRear::Peered { allocation, data, trace } => self.peered(cx, allocation, data, trace),

@@ -2,8 +2,9 @@
 
 use libp2p::{
     allow_block_list::{self, BlockedPeers},
-    connection_limits, identify, mdns, ping,
+    connection_limits, dcutr, identify, mdns, ping, relay,
     swarm::{NetworkBehaviour, behaviour::toggle::Toggle},
+    upnp,
 };
 
 use crate::streams;
@@ -20,8 +21,16 @@ pub(crate) struct Behaviour {
     pub(crate) streams: streams::Behaviour,
     /// Measures round trips and detects dead connections.
     pub(crate) ping: ping::Behaviour,
-    /// Tells peers the program's name and version, but no addresses.
+    /// Tells peers the program's name and version and their own address, but not those on which this node listens.
     pub(crate) identify: identify::Behaviour,
     /// Finds nodes on the local network.
     pub(crate) mdns: Toggle<mdns::tokio::Behaviour>,
+    /// At a supernode, joins two members by a circuit.
+    pub(crate) relay: Toggle<relay::Behaviour>,
+    /// Opens and accepts circuits.
+    pub(crate) circuits: Toggle<relay::client::Behaviour>,
+    /// Punches a hole for each circuit.
+    pub(crate) dcutr: Toggle<dcutr::Behaviour>,
+    /// Asks the router to forward the ports of this node.
+    pub(crate) upnp: Toggle<upnp::tokio::Behaviour>,
 }

@@ -2,9 +2,9 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use kernel::Span;
+use kernel::{Reach, Span};
 
-use crate::node_instance::NodeInstance;
+use crate::{node_instance::NodeInstance, proxy::Proxy};
 
 /// Configuration of a node's transport.
 #[derive(Clone)]
@@ -22,6 +22,12 @@ pub struct Config {
     pub bootstrap: Vec<String>,
     /// Whether to find other nodes, and announce this one, on the local network with mDNS.
     pub mdns: bool,
+    /// The node punches holes if a supernode sees it at an address with at least this reach; with `None`, never.
+    pub hole_punching: Option<Reach>,
+    /// Whether to ask the router, by UPnP, to forward the ports on which the node listens.
+    pub map_ports: bool,
+    /// The proxy for public TCP addresses that don't respond directly.
+    pub proxy: Option<Proxy>,
     /// Pause between two pings on a connection.
     pub ping_every: Span,
     /// Number of `ping_every` intervals without a returned ping after which a connection counts as dead and is closed.
@@ -60,6 +66,9 @@ impl Config {
             listened: Vec::new(),
             bootstrap: Vec::new(),
             mdns: false,
+            hole_punching: None,
+            map_ports: false,
+            proxy: None,
             ping_every: Span::secs(15),
             ping_failures: 3,
             idle_timeout: Span::secs(300),

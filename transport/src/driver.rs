@@ -4,6 +4,8 @@
 mod dialling;
 mod duplicate_self;
 mod instances;
+mod introductions;
+mod moves;
 mod network;
 
 use std::{
@@ -26,7 +28,7 @@ use libp2p::{
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},
     task::JoinSet,
-    time::timeout,
+    time::{Interval, MissedTickBehavior, interval, timeout},
 };
 use tokio_util::{
     sync::CancellationToken,
@@ -36,6 +38,7 @@ use tokio_util::{
 use crate::{
     address_book::{AddressBook, Source},
     behaviour::Behaviour,
+    circuits::Members,
     config::Limits,
     event::Outbox,
     handle::{Command, DialError, Settings, Shared},
@@ -50,6 +53,8 @@ use crate::{
 
 use duplicate_self::Original;
 use instances::QueryResult;
+use introductions::Introductions;
+use moves::Check;
 
 /// How long the start waits for listeners to report their addresses; an interface may be slow to come up.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -108,6 +113,13 @@ pub(crate) struct Driver {
     has_dialled_itself: bool,
     /// The versions of IP over which it has dialled with QUIC.
     dialled_from: BTreeSet<&'static str>,
+    introductions: Introductions,
+    /// Whether any peer has seen this node at a public address.
+    is_seen_in_public: bool,
+    /// Ticks for the checks in `moves.rs`.
+    checks: Interval,
+    /// Addresses that the router forwards to this node.
+    mapped: BTreeSet<Multiaddr>,
 }
 
 /// State of a peer that is connected or has waiting streams.
@@ -164,6 +176,11 @@ struct Connection {
     /// the queue then reuses its key.
     timeout: Option<Key>,
     address: Multiaddr,
+    /// The address of this node, as the peer reports it.
+    seen_at: Option<Multiaddr>,
+    /// Whether the peer offers a relay.
+    has_relay: bool,
+    check: Check,
     /// Whether its streams may be handled.
     is_settled: bool,
     /// Whether the peer has answered a query over it, even if it doesn't know the protocol.
@@ -193,8 +210,11 @@ impl Driver {
         commands: mpsc::Receiver<Command>,
         outbox: Outbox,
         shared: Arc<Shared>,
+        members: Members,
     ) -> Self {
         let config = &shared.config;
+        let mut checks = interval(moves::CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
             book: AddressBook::new(config.limits.known_peers, config.limits.known_addresses),
             redials: RedialSchedule::new(
@@ -225,6 +245,10 @@ impl Driver {
             original: None,
             has_dialled_itself: false,
             dialled_from: BTreeSet::new(),
+            introductions: Introductions::new(members),
+            is_seen_in_public: false,
+            checks,
+            mapped: BTreeSet::new(),
         }
     }
 
@@ -327,6 +351,7 @@ impl Driver {
         let shared = self.shared.clone();
         let _stopped = shared.stopped.clone().drop_guard();
         loop {
+            let may_move = self.may_move();
             // The order is fixed, but no queue can starve the others: tokio's budget makes each one yield after a
             // while.
             tokio::select! {
@@ -337,6 +362,8 @@ impl Driver {
                 Some(_) = self.sessions.join_next() => {}
                 Some(silent) = poll_fn(|cx| self.silences.poll_expired(cx)) => self.handle_silence(silent.into_inner()),
                 target = self.redials.next_due() => self.redial(target),
+                due = self.introductions.next_due() => self.handle_due(due),
+                _ = self.checks.tick(), if may_move => self.check_connections(),
                 Some(result) = self.query_results.1.recv() => self.handle_query_result(result),
                 () = shared.settings.changed() => self.apply_settings(),
                 command = self.commands.recv() => match command {
@@ -390,18 +417,22 @@ impl Driver {
                     addresses: Vec::new(),
                 });
             }
+            Command::Listen { address, response } => {
+                let listener = self.listen_on(&address, &[], listen::probe);
+                let _ = response.send(listener.map(|listener| self.listeners.push(listener)));
+            }
             Command::Listening { response } => {
                 let mut addresses: Vec<&Multiaddr> =
                     self.swarm.listeners().filter(|address| listen::is_dialable(address)).collect();
                 // libp2p returns them in no particular order; sort them, so that callers can compare them.
                 addresses.sort_by_cached_key(|address| listen::order(address));
-                let _ = response.send(addresses.into_iter().map(Multiaddr::to_string).collect());
+                let _ = response.send(self.mapped.iter().chain(addresses).map(Multiaddr::to_string).collect());
             }
         }
     }
 
     fn apply_settings(&mut self) {
-        let Settings { addresses, probed, blocked, kept, trusted } = self.shared.settings.take();
+        let Settings { addresses, probed, blocked, kept, trusted, memberships } = self.shared.settings.take();
         for ((peer, source), addresses) in addresses {
             let elsewhere = (source == Source::Recorded && probed.contains(&peer)).then(|| addresses.clone());
             self.learn(peer, source, addresses);
@@ -419,6 +450,9 @@ impl Driver {
         }
         for (peer, keep) in kept {
             self.keep(peer, keep);
+        }
+        for (node, membership) in memberships {
+            self.set_membership(node, membership);
         }
         for (peer, trust) in trusted {
             if trust {

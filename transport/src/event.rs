@@ -10,7 +10,7 @@ use crate::{streams::Protocol, tunnel::Tunnel};
 /// An event between this node and others.
 #[derive(Debug)]
 pub enum Event {
-    /// This node listens on a new address.
+    /// This node listens on a new address, or its router forwards one to it.
     Listening {
         /// The multiaddress, without a peer id.
         address: String,
@@ -23,6 +23,11 @@ pub enum Event {
         address: String,
         /// Whether this node dialled.
         dialled: bool,
+    },
+    /// The connection that `Connected` has just reported is a hole through routers, punched after an introduction by a supernode.
+    Punched {
+        /// The peer.
+        peer: NodeId,
     },
     /// The last connection with a peer has closed.
     Disconnected {
@@ -178,6 +183,7 @@ impl Outbox {
         };
         match &event {
             Event::Disconnected { peer } => {
+                self.waiting.retain(|waiting| !matches!(waiting, Event::Punched { peer: other } if other == peer));
                 let is_connected =
                     |waiting: &Event| matches!(waiting, Event::Connected { peer: other, .. } if other == peer);
                 if let Some(at) = self.waiting.iter().rposition(is_connected) {

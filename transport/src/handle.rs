@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     address_book::Source,
+    circuits::Membership,
     config::Config,
     listen::{self, StartError},
     reach,
@@ -65,6 +66,7 @@ pub enum DialError {
 pub(crate) enum Command {
     Open { peer: NodeId, kind: StreamKind, response: oneshot::Sender<Result<Outgoing, OpenError>> },
     Dial { address: Multiaddr, peer: Option<NodeId>, response: oneshot::Sender<Result<NodeId, DialError>> },
+    Listen { address: Multiaddr, response: oneshot::Sender<Result<(), StartError>> },
     Listening { response: oneshot::Sender<Vec<String>> },
 }
 
@@ -96,6 +98,7 @@ pub(crate) struct Settings {
     pub(crate) blocked: BTreeMap<NodeId, bool>,
     pub(crate) kept: BTreeMap<NodeId, bool>,
     pub(crate) trusted: BTreeMap<NodeId, bool>,
+    pub(crate) memberships: BTreeMap<NodeId, Option<Membership>>,
 }
 
 impl PendingSettings {
@@ -307,7 +310,25 @@ impl Handle {
         });
     }
 
-    /// Returns the addresses on which this node listens, without its peer id; empty once it has stopped.
+    /// Sets the place of a peer, or of this node, in this node's domain. Supernodes introduce members for hole punching.
+    pub fn set_membership(&self, node: NodeId, membership: Option<Membership>) {
+        self.shared.settings.update(|settings| {
+            settings.memberships.insert(node, membership);
+        });
+    }
+
+    /// Listens on a further address of the machine. [`Event::Listening`](crate::Event::Listening) follows.
+    ///
+    /// # Errors
+    /// The reason why the address can't be used.
+    pub async fn listen(&self, address: &str) -> Result<(), StartError> {
+        let (response, result) = oneshot::channel();
+        self.command(Command::Listen { address: listen::parse(address)?, response }).await;
+        result.await.unwrap_or_else(|_| Err(StartError::Network(std::io::Error::other(OpenError::Stopped))))
+    }
+
+    /// Returns the addresses on which this node listens, without its peer id, after those that its router forwards to it; empty
+    /// once it has stopped.
     pub async fn listening(&self) -> Vec<String> {
         let (response, addresses) = oneshot::channel();
         match self.command(Command::Listening { response }).await {

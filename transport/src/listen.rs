@@ -6,11 +6,11 @@ use std::{
     net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket},
 };
 
-use kernel::NodeId;
+use kernel::{NodeId, Reach};
 use libp2p::{Multiaddr, TransportError, multiaddr::Protocol};
 use socket2::{Domain, Socket, Type};
 
-use crate::address_book;
+use crate::{address_book, circuits};
 
 /// Why the transport could not start.
 #[derive(Debug, thiserror::Error)]
@@ -123,6 +123,16 @@ fn socket_address(address: &Multiaddr) -> Option<(SocketAddr, Type)> {
     }
 }
 
+/// Returns the IP address of a socket's address; `None` for a name.
+pub(crate) fn ip(address: &Multiaddr) -> Option<IpAddr> {
+    socket_address(address).map(|(at, _)| at.ip())
+}
+
+/// Returns the reach of an address. Names count as public.
+pub(crate) fn reach(address: &Multiaddr) -> Reach {
+    ip(address).map_or(Reach::World, Reach::of)
+}
+
 /// For an address with port 0, returns it with each port on which the node listened there before.
 pub(crate) fn as_before(address: &Multiaddr, listened: &[Multiaddr]) -> Vec<Multiaddr> {
     let Some((at, kind)) = socket_address(address).filter(|(at, _)| at.port() == 0) else { return Vec::new() };
@@ -165,7 +175,8 @@ pub(crate) fn has_ip6() -> bool {
 /// Returns whether other machines can dial a listener's address. An IPv6 link-local address needs the name of an
 /// interface, which differs between machines.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
-    !matches!(address.iter().next(), Some(Protocol::Ip6(ip)) if ip.is_unicast_link_local())
+    !circuits::is_circuit(address)
+        && !matches!(address.iter().next(), Some(Protocol::Ip6(ip)) if ip.is_unicast_link_local())
 }
 
 /// Returns a sort key: addresses with the widest reach come first, then IPv4 and QUIC, which both sides prefer to dial.

@@ -97,7 +97,7 @@ fn is_allowed(address: &Multiaddr, seen_at: &Multiaddr) -> bool {
 
 /// Returns whether a new connection to the address leads to the peer.
 async fn is_at(peer: NodeId, address: Multiaddr, config: &Config) -> bool {
-    let Ok(mut network) = swarm::machine(config, &Keypair::generate_ed25519()) else { return false };
+    let Ok(mut network) = swarm::direct(config, &Keypair::generate_ed25519()) else { return false };
     let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
     match network.dial(address, options) {
         Ok(dial) => dial.await.is_ok_and(|(found, _)| found == id::peer(&peer)),

@@ -67,6 +67,14 @@ impl RedialSchedule {
         self.targets.remove(target).is_some()
     }
 
+    /// Returns the kept peers.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
+        self.targets.keys().filter_map(|target| match target {
+            Target::Peer(peer) => Some(*peer),
+            Target::Address(_) => None,
+        })
+    }
+
     /// Records that a target is connected.
     pub(crate) fn reached(&mut self, target: &Target) {
         if let Some(tries) = self.targets.get_mut(target) {

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     carrier::Carrier,
+    circuits::Members,
     config::Config,
     driver::Driver,
     event::{Events, Outbox},
@@ -62,7 +63,8 @@ async fn start_on(
     // Ignore addresses that don't parse; another program wrote them.
     let listened: Vec<_> = config.listened.iter().filter_map(|text| listen::parse(text).ok()).collect();
     let bootstrap = config.bootstrap.iter().map(|text| listen::parse_with_peer(text)).collect::<Result<Vec<_>, _>>()?;
-    let swarm = swarm::build(&config, key, network).map_err(failed)?;
+    let members = Members::default();
+    let swarm = swarm::build(&config, key, network, &members).map_err(failed)?;
     let id = id::node(swarm.local_peer_id()).ok_or_else(|| failed(std::io::Error::other("the key is not ed25519")))?;
 
     let (outbox, events) = Outbox::new(config.limits.events);
@@ -75,7 +77,7 @@ async fn start_on(
         stopping: CancellationToken::new(),
         stopped: CancellationToken::new(),
     });
-    let mut driver = Driver::new(swarm, inbox, outbox, shared.clone());
+    let mut driver = Driver::new(swarm, inbox, outbox, shared.clone(), members);
     driver.listen(listen, &listened, probe).await?;
     driver.probe_original(&listened);
     driver.bootstrap(bootstrap);

@@ -26,7 +26,7 @@ use libp2p::{
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::{id, peer_stream::PeerStream};
+use crate::{circuits, id, peer_stream::PeerStream};
 
 /// Maximum number of inbound streams of one connection that wait for the driver; further ones are reset.
 const WAITING: usize = 64;
@@ -198,9 +198,16 @@ impl Behaviour {
         self.queue.push_back(ToSwarm::NotifyHandler { peer_id, handler: NotifyHandler::One(connection), event });
     }
 
-    fn handler(&self, peer: &PeerId) -> Result<Handler, ConnectionDenied> {
+    fn handler(&self, peer: &PeerId, address: &Multiaddr) -> Result<Handler, ConnectionDenied> {
         let node = id::node(peer).ok_or_else(|| ConnectionDenied::new("the peer's key is not ed25519"))?;
-        Ok(Handler { peer: node, kept: self.kept.contains(peer), orders: VecDeque::new(), incoming: VecDeque::new() })
+        let is_circuit = circuits::is_circuit(address);
+        Ok(Handler {
+            peer: node,
+            is_circuit,
+            kept: !is_circuit && self.kept.contains(peer),
+            orders: VecDeque::new(),
+            incoming: VecDeque::new(),
+        })
     }
 }
 
@@ -212,26 +219,28 @@ impl NetworkBehaviour for Behaviour {
         &mut self,
         _: ConnectionId,
         peer: PeerId,
-        _: &Multiaddr,
+        local: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<Handler, ConnectionDenied> {
-        self.handler(&peer)
+        self.handler(&peer, local)
     }
 
     fn handle_established_outbound_connection(
         &mut self,
         _: ConnectionId,
         peer: PeerId,
-        _: &Multiaddr,
+        remote: &Multiaddr,
         _: Endpoint,
         _: PortUse,
     ) -> Result<Handler, ConnectionDenied> {
-        self.handler(&peer)
+        self.handler(&peer, remote)
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         match event {
-            FromSwarm::ConnectionEstablished(ConnectionEstablished { peer_id, connection_id, .. }) => {
+            FromSwarm::ConnectionEstablished(ConnectionEstablished { peer_id, connection_id, endpoint, .. })
+                if !endpoint.is_relayed() =>
+            {
                 self.connections.entry(peer_id).or_default().push(connection_id);
             }
             FromSwarm::ConnectionClosed(ConnectionClosed { peer_id, connection_id, .. }) => {
@@ -259,6 +268,8 @@ impl NetworkBehaviour for Behaviour {
 /// The part of the behaviour that handles one connection.
 pub(crate) struct Handler {
     peer: NodeId,
+    /// A circuit through a relay accepts no streams, and the behaviour opens none over it.
+    is_circuit: bool,
     kept: bool,
     orders: VecDeque<OpenRequest>,
     incoming: VecDeque<Incoming>,
@@ -273,7 +284,7 @@ impl ConnectionHandler for Handler {
     type OutboundOpenInfo = OpenRequest;
 
     fn listen_protocol(&self) -> SubstreamProtocol<StreamProtocols> {
-        SubstreamProtocol::new(StreamProtocols(StreamKind::ALL.to_vec()), ())
+        SubstreamProtocol::new(StreamProtocols(if self.is_circuit { Vec::new() } else { StreamKind::ALL.to_vec() }), ())
     }
 
     fn connection_keep_alive(&self) -> bool {

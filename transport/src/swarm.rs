@@ -12,16 +12,19 @@ use libp2p::{
         transport::{Boxed, timeout::TransportTimeout},
         upgrade::Version,
     },
-    identify,
+    dcutr, identify,
     identity::Keypair,
-    mdns, noise, ping, quic, swarm, tcp, yamux,
+    mdns, noise, ping, quic, relay, swarm, tcp, upnp, yamux,
 };
 
 use crate::{
     behaviour::Behaviour,
     carrier::{Carried, Carrier},
+    circuits::{self, Members},
     config::Config,
     named::Named,
+    proxy::WithProxy,
+    quic_port::FromListeningPort,
     streams,
 };
 
@@ -55,8 +58,22 @@ const MDNS_INTERVAL: Duration = Duration::from_secs(30);
 pub(crate) type Network = Boxed<(PeerId, StreamMuxerBox)>;
 
 /// Builds a swarm that doesn't listen yet.
-pub(crate) fn build(config: &Config, key: &Keypair, network: Network) -> io::Result<Swarm<Behaviour>> {
-    let behaviour = behaviour(config, key)?;
+pub(crate) fn build(
+    config: &Config,
+    key: &Keypair,
+    mut network: Network,
+    members: &Members,
+) -> io::Result<Swarm<Behaviour>> {
+    let mut behaviour = behaviour(config, key)?;
+    if config.hole_punching.is_some() {
+        let me = key.public().to_peer_id();
+        let (relayed, client) = relay::client::new(me);
+        let relayed = TransportTimeout::new(upgraded(relayed, key)?, circuits::LIFETIME);
+        network = relayed.or_transport(network).map(|either, _| either.into_inner()).boxed();
+        behaviour.relay = Some(circuits::relay(me, members, &config.limits)).into();
+        behaviour.circuits = Some(client).into();
+        behaviour.dcutr = Some(dcutr::Behaviour::new(me)).into();
+    }
     let swarm_config = swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(config.idle_timeout.to_std())
         // The first bytes of a stream travel with the name of its protocol: see `peer_stream.rs`.
@@ -68,8 +85,16 @@ pub(crate) fn build(config: &Config, key: &Keypair, network: Network) -> io::Res
     Ok(Swarm::new(network, behaviour, key.public().to_peer_id(), swarm_config))
 }
 
-/// Returns the machine's network: QUIC and TCP.
+/// Returns the machine's network, with its proxy.
 pub(crate) fn machine(config: &Config, key: &Keypair) -> io::Result<Network> {
+    let direct = direct(config, key)?;
+    let Some(proxy) = config.proxy.clone() else { return Ok(direct) };
+    let proxied = TransportTimeout::new(upgraded(proxy, key)?, config.connect_within.to_std()).boxed();
+    Ok(WithProxy { direct, proxied }.boxed())
+}
+
+/// Returns the machine's network without a proxy: QUIC and TCP.
+pub(crate) fn direct(config: &Config, key: &Keypair) -> io::Result<Network> {
     Ok(Named::new(transport_by_number(config, key)?).boxed())
 }
 
@@ -99,7 +124,7 @@ where
 fn transport_by_number(config: &Config, key: &Keypair) -> io::Result<Network> {
     let tcp = upgraded(tcp::tokio::Transport::new(tcp::Config::new().nodelay(true)), key)?;
 
-    let quic = quic::tokio::Transport::new(quic(config, key));
+    let quic = FromListeningPort::new(quic::tokio::Transport::new(quic(config, key)));
 
     let both = quic.or_transport(tcp).map(|either, _| match either {
         Either::Left((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
@@ -161,6 +186,10 @@ fn behaviour(config: &Config, key: &Keypair) -> io::Result<Behaviour> {
         ),
         identify: identify::Behaviour::new(identify),
         mdns: mdns.into(),
+        relay: None.into(),
+        circuits: None.into(),
+        dcutr: None.into(),
+        upnp: config.map_ports.then(upnp::tokio::Behaviour::default).into(),
     })
 }
 

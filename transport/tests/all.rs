@@ -3,6 +3,8 @@
 
 mod common;
 mod connections;
+mod introductions;
+mod proxy;
 mod requests;
 mod sessions;
 mod strangers;

@@ -2,6 +2,7 @@
 //! `partners.rs` those at partners.
 
 mod partners;
+mod paths;
 mod remedies;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -72,8 +73,10 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
     let mut workloads = Vec::new();
     for (selector, replicas) in groups.into_iter().take(MAX_SEARCHES) {
         let placed = view.workloads.iter().filter(|workload| replicas.contains(&workload.name));
-        let nodes = placed.filter_map(|workload| workload.node).collect();
-        workloads.push(workload(state, selector, replicas, nodes, &view).await?);
+        let nodes = placed.clone().filter_map(|workload| workload.node).collect();
+        let contracts = placed.filter_map(|workload| workload.contract).collect();
+        let paths = paths::of(state, contracts).await?;
+        workloads.push(ExplainedWorkload { paths, ..workload(state, selector, replicas, nodes, &view).await? });
     }
     Ok(axum::Json(Explanation {
         id,
@@ -167,6 +170,7 @@ async fn workload(
         replicas,
         nodes,
         disconnected,
+        paths: Vec::new(),
         selector: selector.to_string(),
         offers: known,
         matching: matching.collect(),

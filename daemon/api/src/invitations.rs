@@ -1,6 +1,7 @@
 //! Writes the command with which an operator accepts an invitation, and warns if other machines can't reach this node.
 
 use daemon_files::config::DEFAULT_DOMAIN;
+use kernel::Reach;
 use rear_proto::flavour::Domain;
 use rear_proto::limits;
 use rear_proto::membership::Token;
@@ -33,12 +34,19 @@ fn proposed_name(domain: &str) -> String {
     if limits::partner_name(name).is_ok() { name.to_owned() } else { "partner".to_owned() }
 }
 
-/// Returns a warning if the addresses in an invitation lead only to this machine.
+/// Returns a warning if the addresses in an invitation work only on this machine, or only in its network.
 pub(crate) fn warning(addresses: &[String]) -> Option<String> {
-    let is_loopback = |address: &String| address.contains("/127.") || address.contains("/::1/");
-    let is_only_local = !addresses.is_empty() && addresses.iter().all(is_loopback);
-    let text = "other machines can't reach this node, which has only loopback addresses: see `listen` in config.toml";
-    is_only_local.then(|| text.to_owned())
+    let text = match addresses.iter().map(|address| Reach::of_address(address)).max()? {
+        Reach::Machine => {
+            "other machines can't reach this node, which has only loopback addresses: see `listen` in config.toml"
+        }
+        Reach::Site => {
+            "only machines in this node's network or VPN can use this invitation. For others, forward the node's port at the router \
+             and set `external-addresses` in config.toml, or run this node on a server"
+        }
+        Reach::World => return None,
+    };
+    Some(text.to_owned())
 }
 
 #[cfg(test)]
@@ -67,10 +75,11 @@ mod tests {
     }
 
     #[test]
-    fn only_invitations_to_this_machine_have_a_warning() {
+    fn only_invitations_without_a_public_address_have_a_warning() {
         let warned = |all: &[&str]| warning(&all.iter().map(ToString::to_string).collect::<Vec<_>>()).is_some();
         assert!(warned(&["/ip4/127.0.0.1/udp/4001/quic-v1", "/ip6/::1/tcp/4001"]));
-        assert!(!warned(&["/ip4/127.0.0.1/udp/4001/quic-v1", "/ip4/10.0.0.1/tcp/4001"]));
+        assert!(warned(&["/ip4/127.0.0.1/udp/4001/quic-v1", "/ip4/10.0.0.1/tcp/4001"]));
+        assert!(!warned(&["/ip4/10.0.0.1/tcp/4001", "/dns/node.example/tcp/4001"]));
         assert!(!warned(&[]));
     }
 }

@@ -94,15 +94,22 @@ const QUESTIONS = { Running: "Why here?", Failed: "Why did it fail?" };
 
 const ENDED = ["Failed", "Succeeded", "Deleted"];
 
+const PATHS = {
+  direct: (via) => `Traffic goes directly to ${via}.`,
+  punched: (via) => `Traffic goes directly to ${via}, through a hole in the routers.`,
+  supernode: (via) => `Traffic passes the supernode ${via}.`,
+};
+
 /** The offers for one workload, or the nodes that made the best ones. */
 function Needs({ workload, nameOf }) {
-  const { replicas, nodes, disconnected, selector, offers, matching, failed, remedies } = workload;
+  const { replicas, nodes, disconnected, paths, selector, offers, matching, failed, remedies } = workload;
   const names = replicas.length > 3 ? `${replicas[0]} to ${replicas.at(-1)}` : replicas.join(", ");
   const isPlaced = nodes.length >= replicas.length;
   return html`
     <div class="why">
       <p><b>${names}</b> needs <code>${selector || "nothing special"}</code>.
         ${nodes.length > 0 && ` ${[...new Set(nodes.map(nameOf))].join(", ")} made the best offer at that time.`}
+        ${paths.map(({ kind, via }) => ` ${PATHS[kind](nameOf(via))}`)}
         ${disconnected?.length > 0 && html` <b>Not connected now: ${[...new Set(disconnected.map(nameOf))].join(", ")}</b>`}</p>
       ${!isPlaced && html`
         <p>${count(offers, "offer")} known${offers ? ":" : ""}</p>

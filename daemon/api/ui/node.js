@@ -37,6 +37,8 @@ const Remove = ({ node, name }) => html`
 
 function Members({ node, nameOf }) {
   const members = useApi("/v1/domain/members", "members");
+  const connections = new Map(useApi("/v1/peers", "peers").value?.map((it) => [it.node, it.connection]));
+  const path = (connection) => connection && (connection.punched ? "punched" : "direct");
   // Problems first.
   const rows = members.value?.toSorted((one, two) => one.revoked - two.revoked || one.connected - two.connected || nameOf(one.node).localeCompare(nameOf(two.node), undefined, { numeric: true }));
   return html`
@@ -46,6 +48,7 @@ function Members({ node, nameOf }) {
           ["Name", (it) => html`${nameOf(it.node)}${it.self && html` <small>this node</small>`}`],
           ["Role", (it) => it.role],
           ["State", (it) => html`<${State} name=${it.revoked ? "removed" : it.connected ? "connected" : "Silent"} />`],
+          ["Path", (it) => path(connections.get(it.node))],
           ["Heard", (it) => !it.self && !it.connected && html`<${Age} at=${it.lastHeardAt} />`],
           ["Certificate ends", (it) => html`<${Age} at=${it.expiresAt} />`],
           ["Id", (it) => html`<small>${it.node}</small>`],

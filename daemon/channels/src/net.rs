@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `connections.rs` | the addresses over which other nodes are connected |
 //! | `hello.rs` | tracks which connected peers have sent HELLO |
+//! | `proxy.rs` | reads the proxy from the environment |
 //! | `removal.rs` | notifies nodes that were removed from the domain |
 //! | `listening.rs` | remembers the listen addresses, and checks whether others can reach them |
 //! | `warnings.rs` | logs warnings about the node's state |
 
 mod hello;
 pub mod listening;
+pub mod proxy;
 mod removal;
 pub mod warnings;
 
@@ -26,11 +28,11 @@ use futures::future::BoxFuture;
 use kernel::{NodeId, OutgoingRequestId, Span};
 use rear_proto::{
     Code, Refusal, Request, RequestMessage, Response, ResponseMessage, flavour::Party, local::PathNews,
-    signed::VerifiedCache, wire::codec,
+    membership::Role, signed::VerifiedCache, wire::codec,
 };
 use tokio::sync::{Semaphore, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
-use transport::{Handle, Protocol, RequestError, Tunnel};
+use transport::{Handle, Membership, Protocol, RequestError, Tunnel};
 
 use self::{hello::HelloTracker, removal::RemovalNotices};
 pub use daemon_views::connections::Connections;
@@ -196,6 +198,15 @@ impl Net {
         }
     }
 
+    /// Sets the role of a node of this domain, also of this node; `None` if it has left.
+    pub fn set_role(&self, node: NodeId, role: Option<Role>) {
+        let membership = role.map(|role| match role {
+            Role::Supernode => Membership::Supernode,
+            Role::Node | Role::Catalogue => Membership::Member,
+        });
+        self.handle.set_membership(node, membership);
+    }
+
     /// Reports transport events to the agent, until the transport stops or `stop` is cancelled.
     pub async fn listen(
         self,
@@ -228,13 +239,17 @@ impl Net {
                 Some(transport::Event::Connected { peer, address, dialled }) => {
                     tracing::debug!(%peer, %address, dialled, "connected");
                     self.hellos.connected(peer);
-                    self.connections.opened(peer, Connection { address: address.clone(), dialled });
+                    self.connections.opened(peer, Connection { address: address.clone(), dialled, punched: false });
                     self.removals.connected(&self.handle, peer);
                     let news = PathNews::Connected { from: address.clone() };
                     let _ = self.agent.send_event(Event::Path { node: peer, news }).await;
                     // The source address of an incoming connection can't be dialled; that of an outgoing one can.
                     let addresses = if dialled { vec![address] } else { Vec::new() };
                     self.agent.send_event(Event::PeerUp { party: Party { node: peer, addresses } }).await
+                }
+                Some(transport::Event::Punched { peer }) => {
+                    self.connections.punched(&peer);
+                    Ok(())
                 }
                 Some(transport::Event::Disconnected { peer }) => {
                     tracing::debug!(%peer, "disconnected");

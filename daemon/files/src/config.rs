@@ -44,8 +44,8 @@ kernel::settings! {
         /// firewall, choose fixed ports and open them. `[]` for a node that only connects to others.
         pub listen: Vec<String>,
         /// Whether to announce this node's addresses to others. With `false`, it connects to others itself, others
-        /// reach it through a supernode of its domain, and it can't be found on the local network. A node behind a router
-        /// doesn't need that: its supernode notices it.
+        /// reach it through a supernode of its domain, it punches no holes, and it can't be found on the local network. A node
+        /// behind a router doesn't need that: its supernode notices it.
         pub announce: bool,
         /// Further multiaddresses to announce, at which other networks reach this node, such as
         /// "/dns/tombolo.example.org/tcp/7401" for a port that a router forwards.
@@ -110,6 +110,12 @@ kernel::settings! {
         pub redial_most: Span,
         /// Maximum number of connections, incoming and outgoing together.
         pub max_connections: u32,
+        /// Whether to listen on TCP port 443 as well, for members whose firewalls let only HTTPS out. It applies if the machine
+        /// has a public IPv4 address, or an external address has this port. `init` sets it for supernodes if the port is free.
+        pub port_443: bool,
+        /// Whether to ask the router, by UPnP, to forward this node's ports, which the whole internet can then reach. `init` sets
+        /// it for supernodes and for the first node of a domain.
+        pub map_ports: bool,
     }
 
     /// Settings for disk space.
@@ -175,7 +181,14 @@ impl Default for Config {
 impl Default for Transport {
     fn default() -> Self {
         // Three pings of ten seconds: a dead node is detected in half a minute, well within a lease of sixty seconds.
-        Self { ping_every: Span::secs(10), ping_failures: 3, redial_most: Span::secs(30), max_connections: 1024 }
+        Self {
+            ping_every: Span::secs(10),
+            ping_failures: 3,
+            redial_most: Span::secs(30),
+            max_connections: 1024,
+            port_443: false,
+            map_ports: false,
+        }
     }
 }
 

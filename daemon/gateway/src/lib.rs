@@ -23,11 +23,7 @@ mod library;
 mod notification;
 mod served;
 
-use std::{
-    collections::BTreeSet,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc};
 
 use anyhow::Context as _;
 use daemon_files::data_dir::DataDir;
@@ -64,7 +60,7 @@ fn reachable(listens: SocketAddr, own: &[String]) -> SocketAddr {
     if !listens.ip().is_unspecified() {
         return listens;
     }
-    let ips = own.iter().filter_map(|address| address.split('/').nth(2)?.parse::<IpAddr>().ok());
+    let ips = own.iter().filter_map(|address| kernel::ip_of(address));
     let best = ips.max_by_key(|ip| (!ip.is_loopback(), ip.is_ipv4()));
     best.map_or(listens, |ip| SocketAddr::new(ip, listens.port()))
 }

@@ -40,6 +40,9 @@ pub struct ExplainedWorkload {
     /// Those of them that are not connected now.
     #[serde(default)]
     pub disconnected: Vec<NodeId>,
+    /// The paths from this node to the others that run them.
+    #[serde(default)]
+    pub paths: Vec<TrafficPath>,
     /// The conditions on an offer, as for `tombolo discover`.
     pub selector: String,
     /// Number of known offers of this kind.
@@ -50,6 +53,15 @@ pub struct ExplainedWorkload {
     pub failed: Vec<FailedCondition>,
     /// Changes that would let it run, a sentence each.
     pub remedies: Vec<String>,
+}
+
+/// The path of the traffic between this node and a replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct TrafficPath {
+    /// The next node on it.
+    pub via: NodeId,
+    /// `direct`; `punched`, which is direct, through a hole in routers; or `supernode`, if that node passes the traffic on.
+    pub kind: EnumValue,
 }
 
 /// An offer that meets all conditions.

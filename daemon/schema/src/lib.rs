@@ -62,7 +62,7 @@ pub use contracts::{Contract, Renewed};
 pub use deals::{Deal, DrainBody, ReleaseBody};
 pub use discover::{Candidate, DiscoverBody, Discovered, ExcludedOffer, ReportedOffer};
 pub use doctor::{Check, Checkup, Outcome};
-pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer};
+pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer, TrafficPath};
 pub use federation::WarningKind;
 pub use federations::{
     CreateFederationBody, Federation, FederationDeleted, FederationMember, FormerMember, Proposal, ProposeBody,

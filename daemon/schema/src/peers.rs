@@ -55,4 +55,14 @@ pub struct Connection {
     pub address: String,
     /// Whether this node has dialled.
     pub dialled: bool,
+    /// Whether it is a hole through routers, punched after an introduction by a supernode.
+    #[serde(default)]
+    pub punched: bool,
+}
+
+impl Connection {
+    /// Returns `punched` or `direct`.
+    pub const fn path(&self) -> &'static str {
+        if self.punched { "punched" } else { "direct" }
+    }
 }

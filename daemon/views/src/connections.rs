@@ -17,12 +17,17 @@ impl Connections {
         self.all().insert(peer, connection);
     }
 
+    /// Marks the connection with a peer as a hole through routers.
+    pub fn punched(&self, peer: &NodeId) {
+        self.all().entry(*peer).and_modify(|connection| connection.punched = true);
+    }
+
     pub fn closed(&self, peer: &NodeId) {
         self.all().remove(peer);
     }
 
     /// Returns the connection with a peer.
-    pub(crate) fn with(&self, peer: &NodeId) -> Option<Connection> {
+    pub fn with(&self, peer: &NodeId) -> Option<Connection> {
         self.all().get(peer).cloned()
     }
 

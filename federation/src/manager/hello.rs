@@ -215,6 +215,10 @@ impl Manager {
             // A removed node may still know of other removals.
             is_certified = trust.verify(&credentials.certificate, &from, now).is_ok();
             self.admit(cx, from, &credentials.certificate, limit_addresses(addresses.clone()));
+            // A node tells its addresses only to those that it knows as members, and then tells its run, too.
+            if is_certified && addresses.is_empty() && extensions.contains_key(&RUN) {
+                self.forget_addresses(cx, from);
+            }
         }
         if is_certified && let (Some(trust), Some(descriptor)) = (&mut self.trust, descriptor) {
             let news = trust.learn_descriptor(descriptor, now);
@@ -233,7 +237,11 @@ impl Manager {
             self.handle_foreign_hello(cx, from, hello);
         }
         let has_moved = before.is_some_and(|before| {
-            !before.is_empty() && self.members.get(&from).is_some_and(|member| member.addresses != before)
+            !before.is_empty()
+                && self
+                    .members
+                    .get(&from)
+                    .is_some_and(|member| !member.addresses.is_empty() && member.addresses != before)
         });
         if has_moved {
             self.announce_move(cx, from);

@@ -59,6 +59,14 @@ impl Manager {
         true
     }
 
+    /// Forgets the addresses of a member that no longer announces any.
+    pub(super) fn forget_addresses(&mut self, cx: &mut Context<'_>, node: NodeId) {
+        let Some(member) = self.members.get_mut(&node).filter(|member| !member.addresses.is_empty()) else { return };
+        member.addresses = Addresses::default();
+        cx.emit(Effect::Keep(record::member(&node, member.certificate(), &member.addresses)));
+        self.announce_peer(cx, node);
+    }
+
     /// Makes space for another member; `false` if all known members are connected.
     fn make_room(&mut self, cx: &mut Context<'_>) -> bool {
         if self.members.count() < self.config.members {

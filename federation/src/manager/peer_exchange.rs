@@ -167,7 +167,9 @@ impl Manager {
                 Some(known) => !known.addresses.is_empty(),
                 None => false,
             };
-            let hints = if has_addresses { Vec::new() } else { limit_addresses(addresses) };
+            // A connected member has told its addresses itself, also if it has none.
+            let has_told = self.peers.get(&node).is_some_and(|peer| peer.announced.is_some());
+            let hints = if has_addresses || has_told { Vec::new() } else { limit_addresses(addresses) };
             if self.admit(cx, node, &certificate, hints)
                 && let Some(member) = self.members.get(&node)
             {

@@ -48,7 +48,8 @@ fn lines(explanation: &Explanation) -> Vec<String> {
 }
 
 fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> {
-    let ExplainedWorkload { replicas, nodes, disconnected, selector, offers, matching, failed, remedies } = workload;
+    let ExplainedWorkload { replicas, nodes, disconnected, paths, selector, offers, matching, failed, remedies } =
+        workload;
     let name_of = |node: &kernel::NodeId| names::of(&node.to_string()).unwrap_or_else(|| node.to_string());
     let is_placed = nodes.len() >= replicas.len();
     let (replicas, verb) = match &replicas[..] {
@@ -65,6 +66,11 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> 
             (false, false) => "runs in part",
         };
         lines.push(format!("  {verb} at {}", nodes.join(", ")));
+        lines.extend(paths.iter().map(|path| match (&*path.kind, name_of(&path.via)) {
+            ("supernode", via) => format!("  traffic passes the supernode {via}"),
+            ("punched", via) => format!("  traffic goes directly to {via}, through a hole in the routers"),
+            (_, via) => format!("  traffic goes directly to {via}"),
+        }));
         let lost: BTreeSet<_> = disconnected.iter().map(name_of).collect();
         lines.extend(lost.into_iter().map(|node| format!("  {node} is not connected now: start its daemon")));
     }

@@ -86,6 +86,7 @@ pub(crate) const PEERS: Table<Peer> = Table {
         ("DOMAIN", |it| it.domain.cell()),
         ("REALM", |it| it.realm.cell()),
         ("CONNECTED", |it| it.connected.cell()),
+        ("PATH", |it| it.connection.as_ref().map(|connection| connection.path().to_owned()).cell()),
         ("HEARD s AGO", |it| it.last_heard_s.cell()),
         ("ADDRESSES", |it| it.addresses.cell()),
     ],

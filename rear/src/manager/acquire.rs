@@ -374,12 +374,16 @@ impl Manager {
         }
     }
 
-    /// Records that a peer did not respond: a refusal of its order is then not the peer's own.
-    pub(crate) fn record_timeout(&mut self, peer: NodeId) {
+    /// Records that a peer did not respond: a refusal of its order is then not the peer's own. Returns whether the peer owns the
+    /// capacity and a supernode can pass the order on: a firewall in between is then the likely cause.
+    pub(crate) fn record_timeout(&mut self, peer: NodeId) -> bool {
+        let mut has_detour = false;
         let searches = self.requests.values_mut().filter_map(|request| request.search.as_mut());
         for attempt in searches.filter_map(|search| search.current.as_mut()).filter(|it| it.seller.node == peer) {
             attempt.silent = true;
+            has_detour |= attempt.direct && !attempt.detours.is_empty();
         }
+        has_detour
     }
 
     /// Ends a request without an allocation; it is removed once none of its orders are left to end.

@@ -194,3 +194,14 @@ fn a_direct_path_behind_a_relay_is_tried_only_if_the_order_misses_the_owner() {
     assert_eq!(tried(paths(), &[no(Code::NotFound), no(Code::Timeout), no(Code::Timeout)]).0, [4, 2, 3]);
     assert_eq!(tried(paths(), &[no(Code::Unavailable), no(Code::Unavailable)]).0, [4, 3]);
 }
+
+#[test]
+fn silence_lowers_the_rating_of_an_owner_only_if_no_other_path_is_left() {
+    for (candidates, lowered) in [(vec![direct(), relayed(4, "0.8")], 0), (vec![direct()], 1)] {
+        let mut n = Node::new(Config::default());
+        n.handle(acquire(SELECTOR, Mode::Direct));
+        n.handle(Input::Manager(ToRear::Found { request: request(1), candidates }));
+        n.handle(Input::Manager(ToRear::PeerObserved { peer: node(2), outcome: PeerOutcome::Silent }));
+        assert_eq!(n.manager.ratings().filter(|(_, rating)| rating.score() < 0.5).count(), lowered);
+    }
+}

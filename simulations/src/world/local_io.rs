@@ -148,6 +148,7 @@ impl World {
             // All simulated addresses are private, so no test is due.
             Output::TestAddresses(_)
             | Output::ProbeDuplicate(_)
+            | Output::Membership(..)
             | Output::Trust(..)
             | Output::Unexpose { .. }
             | Output::Changed(_) => {}

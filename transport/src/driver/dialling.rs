@@ -100,8 +100,11 @@ impl Driver {
     /// Dials a peer at these addresses, or any peer at the first of them.
     fn dial_at(&mut self, mut dial: Dial, addresses: Vec<Multiaddr>) {
         dial.addresses.clone_from(&addresses);
-        // Always use a new local port. If two nodes dialled each other from their listening ports at the same moment,
-        // they would share one TCP connection that each believes to have opened.
+        if let Some(peer) = dial.peer.filter(|_| !dial.is_probe) {
+            self.introductions.plan(peer);
+        }
+        // Use a new local port for TCP. If two nodes dialled each other from their listening ports at the same moment,
+        // they would share one connection that each believes to have opened. `quic_port.rs` decides for QUIC.
         let options = match dial.peer {
             Some(peer) => DialOpts::peer_id(id::peer(&peer))
                 .addresses(addresses)
@@ -155,7 +158,7 @@ impl Driver {
         }
     }
 
-    fn is_dialling(&self, peer: &NodeId) -> bool {
+    pub(super) fn is_dialling(&self, peer: &NodeId) -> bool {
         self.dials.values().any(|dial| dial.peer.as_ref() == Some(peer))
     }
 }

@@ -11,7 +11,7 @@ use kernel::NodeId;
 use libp2p::swarm::ConnectionId;
 use tokio::{sync::oneshot, time::timeout};
 
-use super::Driver;
+use super::{Driver, moves::Check};
 use crate::{
     event::Event,
     node_instance::{self, Answer, InstanceStatus, Message},
@@ -41,6 +41,8 @@ const MAX_DUPLICATES: usize = 1024;
 pub(crate) enum QueryResult {
     /// These connections of a peer responded to one query over all of them.
     Answered { peer: NodeId, query: u64, answers: Vec<(ConnectionId, Answer)> },
+    /// A check of one connection is late, or has ended.
+    Checked { connection: ConnectionId, check: Check },
     /// A refused instance has been told, or doesn't respond.
     Dismissed { connection: ConnectionId },
     /// A peer reports another instance with this node's key.
@@ -97,7 +99,7 @@ impl Driver {
     }
 
     /// Sends a message about instances over one connection; returns `None` if too many are open.
-    fn send_instance_message(
+    pub(super) fn send_instance_message(
         &mut self,
         peer: NodeId,
         connection: ConnectionId,
@@ -116,8 +118,9 @@ impl Driver {
         match result {
             QueryResult::Answered { peer, query, answers } => {
                 for (connection, answer) in &answers {
-                    if let Some(link) = self.links.get_mut(connection) {
-                        link.has_answered |= *answer != Answer::Silence;
+                    if let Some(link) = self.links.get_mut(connection).filter(|_| *answer != Answer::Silence) {
+                        link.has_answered = true;
+                        link.check.responded(Duration::ZERO);
                     }
                 }
                 self.compare(peer, &answers);
@@ -125,6 +128,7 @@ impl Driver {
                     self.release_streams(peer);
                 }
             }
+            QueryResult::Checked { connection, check } => self.handle_checked(connection, check),
             QueryResult::Dismissed { connection } => {
                 self.swarm.close_connection(connection);
             }

@@ -7,17 +7,17 @@ use std::{
 };
 
 use futures::future::Either;
-use kernel::{NodeId, Span};
+use kernel::{NodeId, Reach, Span};
 use libp2p::{
     Multiaddr, PeerId,
     core::ConnectedPoint,
-    mdns, ping,
+    identify, mdns, ping, relay,
     swarm::{ConnectionId, ListenError, SwarmEvent},
+    upnp,
 };
-
 use tokio_util::sync::CancellationToken;
 
-use super::{Connection, Driver, Peer, duplicate_self::duplicate_error};
+use super::{Connection, Driver, Peer, duplicate_self::duplicate_error, moves::Check};
 use crate::{
     address_book::{self, Source},
     behaviour::BehaviourEvent,
@@ -38,16 +38,22 @@ impl Driver {
     pub(super) fn handle_swarm(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
             SwarmEvent::Behaviour(event) => self.handle_behaviour(event),
-            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, num_established, .. } => {
-                self.handle_connected(&peer_id, connection_id, &endpoint, num_established.get());
-            }
-            SwarmEvent::ConnectionClosed { peer_id, connection_id, num_established, cause, .. } => {
-                tracing::debug!(peer = %peer_id, ?cause, left = num_established, "connection closed");
-                self.handle_disconnected(&peer_id, connection_id, num_established);
+            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => match id::node(&peer_id) {
+                Some(peer) if endpoint.is_relayed() => self.introductions.circuit_opened(connection_id, peer),
+                Some(peer) => self.handle_connected(peer, connection_id, &endpoint),
+                None => {}
+            },
+            SwarmEvent::ConnectionClosed { peer_id, connection_id, endpoint, cause, .. } if !endpoint.is_relayed() => {
+                tracing::debug!(peer = %peer_id, ?cause, "connection closed");
+                self.handle_disconnected(&peer_id, connection_id);
             }
             SwarmEvent::OutgoingConnectionError { connection_id, error, .. } => {
-                if let Some(dial) = self.dials.remove(&connection_id) {
-                    self.handle_dial_failed(dial, &error);
+                match self.dials.remove(&connection_id) {
+                    Some(dial) => self.handle_dial_failed(dial, &error),
+                    None => {
+                        tracing::debug!(%error, "a dial of an introduction failed");
+                        self.introductions.dial_failed(connection_id);
+                    }
                 }
             }
             SwarmEvent::IncomingConnectionError { send_back_addr, error: ListenError::LocalPeerId { .. }, .. } => {
@@ -62,8 +68,12 @@ impl Driver {
                 }
                 self.outbox.send_event(Event::Listening { address: address.to_string() });
             }
-            SwarmEvent::ListenerClosed { addresses, reason, .. } => {
+            SwarmEvent::ListenerClosed { listener_id, addresses, reason } if self.listeners.contains(&listener_id) => {
                 tracing::warn!(?addresses, ?reason, "listener closed");
+            }
+            SwarmEvent::ListenerClosed { listener_id, reason, .. } => {
+                tracing::debug!(?reason, "a reservation at a relay has ended");
+                self.introductions.listener_closed(listener_id);
             }
             SwarmEvent::ListenerError { error, .. } => tracing::warn!(%error, "listener error"),
             _ => {}
@@ -77,8 +87,15 @@ impl Driver {
             }
             BehaviourEvent::Streams((connection, incoming)) => self.handle_stream(connection, incoming),
             BehaviourEvent::Ping(ping) => self.handle_ping(&ping),
-            // The application asks peers for information about themselves, and decides whether to believe it.
-            BehaviourEvent::Identify(_) => {}
+            BehaviourEvent::Identify(identify::Event::Received { connection_id, info, .. }) => {
+                self.handle_identified(connection_id, info);
+            }
+            BehaviourEvent::Circuits(relay::client::Event::ReservationReqAccepted { relay_peer_id, .. }) => {
+                id::node(&relay_peer_id).into_iter().for_each(|supernode| self.handle_reserved(&supernode));
+            }
+            BehaviourEvent::Relay(event) => tracing::debug!(?event, "relay"),
+            BehaviourEvent::Upnp(event) => self.handle_mapping(event),
+            BehaviourEvent::Identify(_) | BehaviourEvent::Circuits(_) | BehaviourEvent::Dcutr(_) => {}
             BehaviourEvent::Mdns(mdns::Event::Discovered(found)) => {
                 // These claims come from the local network, so believe them like those of a peer seen there.
                 let here = Multiaddr::from(Ipv4Addr::new(10, 0, 0, 0));
@@ -100,8 +117,44 @@ impl Driver {
         }
     }
 
-    fn handle_connected(&mut self, peer_id: &PeerId, connection: ConnectionId, endpoint: &ConnectedPoint, number: u32) {
-        let Some(peer) = id::node(peer_id) else { return };
+    /// Stores the address at which a peer sees this node. The application asks peers for everything else, and decides whether to
+    /// believe it.
+    fn handle_identified(&mut self, connection: ConnectionId, info: identify::Info) {
+        if let Some(link) = self.links.get_mut(&connection) {
+            self.is_seen_in_public |= listen::reach(&info.observed_addr) == Reach::World;
+            link.has_relay = info.protocols.contains(&relay::HOP_PROTOCOL_NAME);
+            link.seen_at = Some(info.observed_addr);
+            let peer = link.peer;
+            self.notice_move(connection);
+            self.reserve(peer);
+        }
+        self.offer_candidates();
+    }
+
+    fn handle_mapping(&mut self, event: upnp::Event) {
+        match event {
+            upnp::Event::NewExternalAddr { external_addr, .. } => {
+                tracing::info!(address = %external_addr, "the router forwards a port to this node");
+                self.outbox.send_event(Event::Listening { address: external_addr.to_string() });
+                self.mapped.insert(external_addr);
+            }
+            upnp::Event::ExpiredExternalAddr { external_addr, .. } => {
+                tracing::warn!(address = %external_addr, "the router no longer forwards a port to this node");
+                self.mapped.remove(&external_addr);
+            }
+            upnp::Event::GatewayNotFound => tracing::debug!("no router offers UPnP"),
+            upnp::Event::NonRoutableGateway => {
+                tracing::info!("the router has no public address, so it can't forward a port")
+            }
+        }
+    }
+
+    /// Returns the number of connections with a peer, without circuits.
+    fn connections_with(&self, peer: &NodeId) -> u32 {
+        self.links.values().filter(|link| link.peer == *peer).map(|_| 1).sum()
+    }
+
+    fn handle_connected(&mut self, peer: NodeId, connection: ConnectionId, endpoint: &ConnectedPoint) {
         if self.is_copy() {
             // This node is a copy, and could sell capacity to the peer that the original has already sold. Fail the
             // waiting streams, so that they don't cause further dials.
@@ -119,7 +172,11 @@ impl Driver {
         }
         let dialled = endpoint.is_dialer();
         let dial = self.dials.remove(&connection);
-        if dialled {
+        let is_punched = dial.is_none() && (dialled || self.introductions.is_introducing(&peer));
+        self.introductions.connected(&peer);
+        let number = self.connections_with(&peer) + 1;
+        // A hole closes with its connection.
+        if dialled && !is_punched {
             self.book.reached(peer, address.clone());
             // libp2p dials from one socket for each version of IP.
             let version = address.iter().next().map(|part| part.tag());
@@ -139,6 +196,9 @@ impl Driver {
             dialled,
             timeout: Some(timer),
             address: address.clone(),
+            seen_at: None,
+            has_relay: false,
+            check: Check::FIRST,
             is_settled: is_first,
             has_answered: false,
             is_probe: dial.as_ref().is_some_and(|dial| dial.is_probe),
@@ -152,6 +212,9 @@ impl Driver {
         if is_first {
             self.release_streams(peer);
             self.outbox.send_event(Event::Connected { peer, address: address.to_string(), dialled });
+            if is_punched {
+                self.outbox.send_event(Event::Punched { peer });
+            }
         } else {
             self.query_instances(peer);
         }
@@ -197,12 +260,13 @@ impl Driver {
         }
     }
 
-    fn handle_disconnected(&mut self, peer_id: &PeerId, connection: ConnectionId, left: u32) {
+    fn handle_disconnected(&mut self, peer_id: &PeerId, connection: ConnectionId) {
         if let Some(timer) = self.links.remove(&connection).and_then(|link| link.timeout) {
             self.silences.try_remove(&timer);
         }
         let Some(peer) = id::node(peer_id) else { return };
         self.shared.sessions.forget(&peer);
+        let left = self.connections_with(&peer);
         if left > 0 {
             if let Some(state) = self.peers.get_mut(&peer) {
                 state.connections = left;
@@ -224,6 +288,9 @@ impl Driver {
     }
 
     fn handle_ping(&mut self, event: &ping::Event) {
+        if !self.links.contains_key(&event.connection) {
+            return; // A circuit says nothing about the direct path.
+        }
         match &event.result {
             Ok(round_trip) => {
                 let silence_timeout = self.shared.config.silence_timeout().to_std();
@@ -231,6 +298,9 @@ impl Driver {
                 let timer = self.links.get(&event.connection).and_then(|link| link.timeout.as_ref());
                 if let Some(timer) = timer {
                     self.silences.reset(timer, silence_timeout);
+                }
+                if let Some(link) = self.links.get_mut(&event.connection) {
+                    link.check.responded(*round_trip);
                 }
                 if let Some(peer) = id::node(&event.peer) {
                     self.requery(peer, event.connection);

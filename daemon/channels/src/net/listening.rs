@@ -2,9 +2,11 @@
 
 use std::{
     fs,
-    net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket},
+    net::{Ipv4Addr, TcpListener, UdpSocket},
     path::Path,
 };
+
+use kernel::{Reach, ip_of};
 
 /// Addresses to remember at most.
 const MOST: usize = 16;
@@ -42,16 +44,32 @@ pub fn remember(file: &Path, addresses: &[String]) {
 
 /// Returns advice if the node should listen on all addresses but the machine has only loopback.
 pub fn unreachable_advice(configured: &[String], listening: &[String]) -> Option<&'static str> {
-    let wants_all = configured.iter().filter_map(|address| ip(address)).any(|ip| ip.is_unspecified());
-    let is_alone = listening.iter().filter_map(|address| ip(address)).all(|ip| ip.is_loopback());
+    let wants_all = configured.iter().filter_map(|address| ip_of(address)).any(|ip| ip.is_unspecified());
+    let is_alone = listening.iter().filter_map(|address| ip_of(address)).all(|ip| ip.is_loopback());
     (wants_all && is_alone).then_some(
         "no other machine can reach this node: this machine has only loopback addresses. Connect it to a network; \
          the node will listen there as soon as it has an address",
     )
 }
 
-fn ip(address: &str) -> Option<IpAddr> {
-    address.split('/').nth(2)?.parse().ok()
+/// The address for members whose firewalls let only HTTPS out.
+pub const HTTPS: &str = "/ip4/0.0.0.0/tcp/443";
+
+/// Returns whether no other program listens on the port of HTTPS. The daemon may have the right to use it although the caller doesn't.
+pub fn is_https_free() -> bool {
+    !TcpListener::bind((Ipv4Addr::UNSPECIFIED, 443)).is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
+}
+
+/// Returns whether the configured addresses include all IPv4 addresses of the machine.
+pub fn is_on_all_of_ip4(configured: &[String]) -> bool {
+    configured.iter().any(|address| ip_of(address) == Some(Ipv4Addr::UNSPECIFIED.into()))
+}
+
+/// Returns whether other networks could reach this node at [`HTTPS`], and it doesn't listen there yet.
+pub fn lacks_https(listening: &[String], external: &[String]) -> bool {
+    let is_https = |address: &String| address.ends_with("/tcp/443");
+    let is_public = |address: &String| ip_of(address).is_some_and(|ip| ip.is_ipv4() && Reach::of(ip) == Reach::World);
+    (listening.iter().any(is_public) || external.iter().any(is_https)) && !listening.iter().any(is_https)
 }
 
 #[cfg(test)]
@@ -75,6 +93,18 @@ mod tests {
         ] {
             let advice = unreachable_advice(&texts(configured), &texts(listening));
             assert_eq!(advice.is_some(), is_so, "{configured:?} {listening:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_node_that_other_networks_can_reach_takes_the_port_of_https() {
+        for (listening, external, is_so) in [
+            (&["/ip4/198.51.100.1/tcp/7401"][..], &[][..], true),
+            (&["/ip4/198.51.100.1/tcp/443"], &[], false),
+            (&["/ip4/192.168.1.2/tcp/7401", "/ip6/2001:db8::1/tcp/7401"], &["/dns/a.example/tcp/7401"], false),
+            (&["/ip4/192.168.1.2/tcp/7401"], &["/dns/a.example/tcp/443"], true),
+        ] {
+            assert_eq!(lacks_https(&texts(listening), &texts(external)), is_so, "{listening:?} {external:?}");
         }
     }
 

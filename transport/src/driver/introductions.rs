@@ -1,0 +1,288 @@
+//! Hole punching: asks a supernode to introduce a peer that doesn't respond at its addresses.
+//!
+//! ```text
+//!  a supernode sees this node at a public address of QUIC ──► reservation at its relay
+//!  a dial has not succeeded after 500 ms ──► circuit through that relay ──► DCUtR ──► direct connection
+//! ```
+//! Circuits are no connections for the rest of the driver, and the application never learns of them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    future::{pending, poll_fn},
+    time::Duration,
+};
+
+use kernel::NodeId;
+use libp2p::{
+    core::transport::ListenerId,
+    multiaddr::Protocol,
+    relay,
+    swarm::{
+        ConnectionId, FromSwarm, NetworkBehaviour as _,
+        behaviour::NewExternalAddrCandidate,
+        dial_opts::{DialOpts, PeerCondition},
+    },
+};
+use tokio_util::time::DelayQueue;
+
+use super::{Connection, Driver};
+use crate::{
+    circuits::{self, Members, Membership},
+    id, listen, udp_buffers,
+};
+
+/// The head start of a peer's own addresses.
+const DIRECT_FIRST: Duration = Duration::from_millis(500);
+/// Pause after the first refused reservation: the supernode may not have read this node's certificate yet.
+const RESERVATION_RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Pause after the first introduction that led to no connection.
+const HOLE_RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// Each pause doubles this often, to a minute and to over an hour: some pairs of routers never allow a hole.
+const DOUBLINGS: u32 = 9;
+
+/// The state of hole punching.
+#[derive(Default)]
+pub(super) struct Introductions {
+    members: Members,
+    supernodes: BTreeMap<NodeId, Reservation>,
+    circuits: BTreeMap<ConnectionId, Circuit>,
+    /// Peers with which introductions have led to no connection.
+    failures: BTreeMap<NodeId, Failures>,
+    /// Peers with a timer [`Due::Introduction`].
+    planned: BTreeSet<NodeId>,
+    /// Peers whose connections ended with this node's former address.
+    lost: BTreeSet<NodeId>,
+    /// Number of circuits that this node has asked for; the supernodes take turns.
+    turn: usize,
+    timers: DelayQueue<Due>,
+}
+
+/// This node's place at the relay of a supernode.
+#[derive(Default)]
+struct Reservation {
+    listener: Option<ListenerId>,
+    is_accepted: bool,
+    refusals: u32,
+}
+
+struct Circuit {
+    peer: NodeId,
+    /// Whether this node has asked for it.
+    is_own: bool,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Asked,
+    /// It has reached the peer.
+    Open,
+    /// A direct connection has opened since.
+    Done,
+}
+
+struct Failures {
+    count: u32,
+    is_paused: bool,
+}
+
+/// The work of a timer.
+pub(super) enum Due {
+    Reservation(NodeId),
+    Introduction(NodeId),
+    End(ConnectionId),
+    PauseEnd(NodeId),
+}
+
+impl Introductions {
+    pub(super) fn new(members: Members) -> Self {
+        Self { members, ..Self::default() }
+    }
+
+    pub(super) async fn next_due(&mut self) -> Due {
+        match poll_fn(|cx| self.timers.poll_expired(cx)).await {
+            Some(due) => due.into_inner(),
+            // The driver's loop calls this again after it has set a timer.
+            None => pending().await,
+        }
+    }
+
+    pub(super) fn has_supernodes(&self) -> bool {
+        !self.supernodes.is_empty()
+    }
+
+    pub(super) fn is_supernode(&self, peer: &NodeId) -> bool {
+        self.supernodes.contains_key(peer)
+    }
+
+    pub(super) fn is_introducing(&self, peer: &NodeId) -> bool {
+        self.circuits.values().any(|circuit| circuit.peer == *peer && circuit.stage == Stage::Open)
+    }
+
+    pub(super) fn connected(&mut self, peer: &NodeId) {
+        self.failures.remove(peer);
+        self.lost.remove(peer);
+        self.circuits.values_mut().filter(|it| it.peer == *peer).for_each(|it| it.stage = Stage::Done);
+    }
+
+    /// Forgets all failures, since the node may be behind another router now.
+    pub(super) fn moved(&mut self, lost: BTreeSet<NodeId>) {
+        self.failures.clear();
+        self.lost = lost;
+    }
+
+    /// Plans an introduction for a peer that this node begins to dial.
+    pub(super) fn plan(&mut self, peer: NodeId) {
+        self.plan_after(peer, DIRECT_FIRST);
+    }
+
+    fn plan_after(&mut self, peer: NodeId, pause: Duration) {
+        if self.supernodes.values().any(|it| it.is_accepted) && self.planned.insert(peer) {
+            self.timers.insert(Due::Introduction(peer), pause);
+        }
+    }
+
+    fn add_circuit(&mut self, connection: ConnectionId, circuit: Circuit) {
+        self.circuits.insert(connection, circuit);
+        self.timers.insert(Due::End(connection), circuits::LIFETIME);
+    }
+
+    pub(super) fn circuit_opened(&mut self, connection: ConnectionId, peer: NodeId) {
+        match self.circuits.get_mut(&connection) {
+            Some(circuit) if circuit.stage == Stage::Asked => circuit.stage = Stage::Open,
+            Some(_) => {}
+            None => self.add_circuit(connection, Circuit { peer, is_own: false, stage: Stage::Open }),
+        }
+    }
+
+    /// Forgets a circuit that the supernode has refused, usually because the peer is not connected there.
+    pub(super) fn dial_failed(&mut self, connection: ConnectionId) {
+        self.circuits.remove(&connection);
+    }
+
+    /// Plans a new reservation after one was refused, or has ended with its connection.
+    pub(super) fn listener_closed(&mut self, listener: ListenerId) {
+        let Some((supernode, old)) = self.supernodes.iter_mut().find(|(_, it)| it.listener == Some(listener)) else {
+            return;
+        };
+        self.timers.insert(Due::Reservation(*supernode), doubled(RESERVATION_RETRY_PAUSE, old.refusals));
+        *old = Reservation { refusals: old.refusals.saturating_add(1), ..Reservation::default() };
+    }
+}
+
+fn doubled(first: Duration, times: u32) -> Duration {
+    first * (1 << times.min(DOUBLINGS))
+}
+
+impl Driver {
+    pub(super) fn set_membership(&mut self, node: NodeId, membership: Option<Membership>) {
+        let is_supernode = membership == Some(Membership::Supernode);
+        if node == self.shared.id {
+            let status = if is_supernode { relay::Status::Enable } else { relay::Status::Disable };
+            self.swarm.behaviour_mut().relay.as_mut().into_iter().for_each(|relay| relay.set_status(Some(status)));
+            return;
+        }
+        self.introductions.members.set(&node, membership.is_some());
+        if is_supernode {
+            self.introductions.supernodes.entry(node).or_default();
+            self.reserve(node);
+        } else {
+            // Its reservation ends with the connection: libp2p panics if a listener closes while the relay responds.
+            self.introductions.supernodes.remove(&node);
+        }
+    }
+
+    /// Returns whether a supernode can tell others over this connection how to dial this node.
+    fn can_introduce(&self, link: &Connection) -> bool {
+        let (Some(least), Some(seen)) = (self.shared.config.hole_punching, &link.seen_at) else { return false };
+        link.has_relay && udp_buffers::is_quic(seen) && listen::reach(seen) >= least
+    }
+
+    /// Asks a supernode to pass on circuits of other members, if that can lead to holes.
+    pub(super) fn reserve(&mut self, supernode: NodeId) {
+        let is_wanted = self.introductions.supernodes.get(&supernode).is_some_and(|it| it.listener.is_none());
+        if is_wanted && self.links.values().any(|link| link.peer == supernode && self.can_introduce(link)) {
+            let listener = self.swarm.listen_on(circuits::through(&supernode)).ok();
+            self.introductions.supernodes.entry(supernode).or_default().listener = listener;
+        }
+    }
+
+    /// Catches up on the introductions that were impossible without a reservation.
+    pub(super) fn handle_reserved(&mut self, supernode: &NodeId) {
+        let Some(reservation) = self.introductions.supernodes.get_mut(supernode) else { return };
+        (reservation.is_accepted, reservation.refusals) = (true, 0);
+        self.offer_candidates();
+        for peer in std::mem::take(&mut self.introductions.lost) {
+            self.introductions.plan_after(peer, Duration::ZERO);
+        }
+        let dialled = self.dials.values().filter_map(|dial| dial.peer);
+        for peer in self.redials.peers().chain(dialled).collect::<Vec<_>>() {
+            self.introductions.plan(peer);
+        }
+    }
+
+    /// Tells DCUtR the addresses at which supernodes see this node. Identify replaces their ports by the listening ones, which is
+    /// wrong behind routers that change ports; and the reports of any other peer can displace them.
+    pub(super) fn offer_candidates(&mut self) {
+        if self.introductions.supernodes.values().all(|it| it.listener.is_none()) {
+            return;
+        }
+        let fitting =
+            self.links.values().filter(|it| self.introductions.is_supernode(&it.peer) && self.can_introduce(it));
+        for seen in fitting.filter_map(|link| link.seen_at.clone()).collect::<Vec<_>>() {
+            let candidate = FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr: &seen });
+            self.swarm.behaviour_mut().dcutr.on_swarm_event(candidate);
+        }
+    }
+
+    pub(super) fn handle_due(&mut self, due: Due) {
+        match due {
+            Due::Reservation(supernode) => self.reserve(supernode),
+            Due::Introduction(peer) => self.ask_for_introduction(peer),
+            Due::End(connection) => self.end_circuit(connection),
+            Due::PauseEnd(peer) => drop(self.introductions.failures.entry(peer).and_modify(|it| it.is_paused = false)),
+        }
+    }
+
+    fn ask_for_introduction(&mut self, peer: NodeId) {
+        let is_needless = self.is_connected(&peer) || self.is_blocked(&peer) || self.is_copy();
+        let state = &mut self.introductions;
+        state.planned.remove(&peer);
+        let is_paused = state.failures.get(&peer).is_some_and(|it| it.is_paused);
+        let relays = state.supernodes.iter().filter(|(node, it)| it.is_accepted && **node != peer);
+        let relays: Vec<_> = relays.map(|(node, _)| *node).collect();
+        let is_under_way = state.circuits.values().any(|it| it.peer == peer && it.stage != Stage::Done);
+        if is_needless || is_paused || relays.is_empty() || is_under_way {
+            return;
+        }
+        if state.circuits.values().filter(|it| it.is_own && it.stage != Stage::Done).count() >= circuits::MAX_OWN {
+            return state.plan(peer);
+        }
+        state.turn += 1;
+        // libp2p uses the first that leads to the peer, which may be connected to only one of them.
+        let addresses = relays.iter().cycle().skip(state.turn % relays.len()).take(relays.len().min(2));
+        let addresses = addresses.map(|relay| circuits::through(relay).with(Protocol::P2p(id::peer(&peer)))).collect();
+        let options = DialOpts::peer_id(id::peer(&peer)).addresses(addresses).condition(PeerCondition::Always).build();
+        state.add_circuit(options.connection_id(), Circuit { peer, is_own: true, stage: Stage::Asked });
+        if let Err(error) = self.swarm.dial(options) {
+            tracing::debug!(%peer, %error, "cannot ask for an introduction");
+        }
+    }
+
+    fn end_circuit(&mut self, connection: ConnectionId) {
+        let Some(Circuit { peer, stage, .. }) = self.introductions.circuits.remove(&connection) else { return };
+        self.swarm.close_connection(connection);
+        // Both may have asked at once, and the peer can ask at any time.
+        let is_paused = self.introductions.failures.get(&peer).is_some_and(|it| it.is_paused);
+        if stage == Stage::Open && !is_paused && !self.is_connected(&peer) {
+            tracing::debug!(%peer, "the routers allow no hole: traffic goes through a supernode");
+            let failures = &mut self.introductions.failures;
+            if failures.len() >= self.shared.config.limits.known_peers {
+                failures.pop_first();
+            }
+            let count = failures.get(&peer).map_or(0, |it| it.count.saturating_add(1));
+            failures.insert(peer, Failures { count, is_paused: true });
+            self.introductions.timers.insert(Due::PauseEnd(peer), doubled(HOLE_RETRY_PAUSE, count));
+        }
+    }
+}

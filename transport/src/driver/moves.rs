@@ -1,0 +1,152 @@
+//! Notices that this node has a new public address. Its connections then end without a sign, and pings would take half a minute.
+//!
+//! A node behind NAT checks its connections to its supernodes often. If a response is late, it opens a second connection. If the
+//! supernode sees that one at another address, the node closes the connections that came from the old one, and dials again.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use kernel::Reach;
+use libp2p::{Multiaddr, swarm::ConnectionId};
+use tokio::time::timeout;
+
+use super::{Connection, Driver, instances::QueryResult};
+use crate::{
+    listen,
+    node_instance::{Answer, Message},
+};
+
+/// Time between two checks.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(1500);
+/// Time after which a response is late, on a line that is not congested.
+const LATE_AFTER: Duration = Duration::from_secs(1);
+/// After a false alarm, a response is late only after this multiple of the round-trip time, or of [`LATE_AFTER`].
+const TOLERANCE: u32 = 4;
+
+/// The checks of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Check {
+    /// The next response may take this long.
+    Idle(Duration),
+    Open,
+    Late,
+}
+
+impl Check {
+    pub(super) const FIRST: Self = Self::Idle(LATE_AFTER);
+
+    /// Handles any response: a late connection was only congested.
+    pub(super) fn responded(&mut self, round_trip: Duration) {
+        if *self == Self::Late {
+            *self = Self::Idle(round_trip.max(LATE_AFTER) * TOLERANCE);
+        }
+    }
+}
+
+/// Returns whether two connections of this node come from different public addresses. Another port proves nothing.
+fn has_moved(old: &Multiaddr, new: &Multiaddr) -> bool {
+    listen::ip(old).zip(listen::ip(new)).is_some_and(|(old, new)| old != new && old.is_ipv4() == new.is_ipv4())
+}
+
+impl Driver {
+    /// Returns whether a connection leads over the internet to a supernode of this domain.
+    fn leads_out(&self, link: &Connection) -> bool {
+        let is_public = link.seen_at.as_ref().is_some_and(|seen| listen::reach(seen) == Reach::World);
+        is_public && link.dialled && self.introductions.is_supernode(&link.peer)
+    }
+
+    /// Returns whether any connection may need checks.
+    pub(super) fn may_move(&self) -> bool {
+        self.is_seen_in_public && self.introductions.has_supernodes()
+    }
+
+    pub(super) fn check_connections(&mut self) {
+        let is_own = |seen: &Multiaddr| self.swarm.listeners().any(|own| listen::ip(own) == listen::ip(seen));
+        let is_due = |link: &Connection| self.leads_out(link) && !link.seen_at.as_ref().is_some_and(is_own);
+        let due = self.links.iter().filter(|(_, link)| is_due(link)).map(|(id, link)| (*id, link.peer, link.check));
+        for (connection, peer, check) in due.collect::<Vec<_>>() {
+            let patience = match check {
+                Check::Idle(patience) => patience,
+                Check::Open => continue,
+                // The line may have been down during the last dial.
+                Check::Late => {
+                    self.dial_beside(connection);
+                    continue;
+                }
+            };
+            let Some(answer) = self.send_instance_message(peer, connection, Message::Query) else { continue };
+            self.links.entry(connection).and_modify(|link| link.check = Check::Open);
+            let results = self.query_results.0.clone();
+            self.serving.spawn(async move {
+                let check = match timeout(patience, answer).await {
+                    Ok(Answer::Instance(_) | Answer::Unknown) => Check::Idle((patience / 2).max(LATE_AFTER)),
+                    Ok(Answer::Silence) | Err(_) => Check::Late,
+                };
+                let _ = results.send(QueryResult::Checked { connection, check }).await;
+            });
+        }
+    }
+
+    pub(super) fn handle_checked(&mut self, connection: ConnectionId, check: Check) {
+        self.links.entry(connection).and_modify(|link| link.check = check);
+        if check == Check::Late {
+            self.dial_beside(connection);
+        }
+    }
+
+    /// Opens a second connection to the address of a late one. It closes again if both respond (`instances.rs`).
+    fn dial_beside(&mut self, late: ConnectionId) {
+        let Some((peer, address)) = self.links.get(&late).map(|link| (link.peer, link.address.clone())) else { return };
+        let has_newer = self.links.range(late..).skip(1).any(|(_, link)| link.peer == peer);
+        if !has_newer && !self.is_dialling(&peer) {
+            self.probe_addresses(peer, vec![address]);
+        }
+    }
+
+    /// Compares the address at which a supernode sees a connection with those of its late connections.
+    pub(super) fn notice_move(&mut self, connection: ConnectionId) {
+        let Some(new) = self.links.get(&connection).filter(|link| self.leads_out(link)) else { return };
+        let Some(seen) = new.seen_at.clone() else { return };
+        let mut late =
+            self.links.range(..connection).filter(|(_, old)| old.peer == new.peer && old.check == Check::Late);
+        if late.any(|(_, old)| old.seen_at.as_ref().is_some_and(|old| has_moved(old, &seen))) {
+            self.close_older(connection, &seen);
+        }
+    }
+
+    /// Closes the connections over the internet that are older than the first one from a new address.
+    fn close_older(&mut self, first: ConnectionId, address: &Multiaddr) {
+        tracing::info!(%address, "this node has a new public address: it connects to its peers again");
+        let version = |address: &Multiaddr| listen::ip(address).map(|ip| ip.is_ipv4());
+        let is_lost = |link: &Connection| {
+            // A name doesn't tell the version of IP.
+            let seen = link.seen_at.as_ref().unwrap_or(&link.address);
+            listen::reach(&link.address) == Reach::World && version(seen) == version(address)
+        };
+        let mut lost = BTreeSet::new();
+        for (connection, link) in self.links.range(..first).filter(|(_, link)| is_lost(link)) {
+            self.swarm.close_connection(*connection);
+            lost.insert(link.peer);
+        }
+        self.introductions.moved(lost);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    #[test]
+    fn only_another_address_of_the_same_version_of_ip_is_a_move() {
+        for (old, new, is_so) in [
+            ("/ip4/198.51.100.2/udp/1/quic-v1", "/ip4/198.51.100.9/udp/1/quic-v1", true),
+            ("/ip4/198.51.100.2/tcp/1", "/ip4/198.51.100.9/tcp/2", true),
+            ("/ip4/198.51.100.2/udp/1/quic-v1", "/ip4/198.51.100.2/udp/2/quic-v1", false),
+            ("/ip4/198.51.100.2/tcp/1", "/ip4/198.51.100.2/tcp/2", false),
+            ("/ip4/198.51.100.2/tcp/1", "/ip6/2001:db8::2/tcp/2", false),
+        ] {
+            assert_eq!(has_moved(&old.parse().unwrap(), &new.parse().unwrap()), is_so, "{old} {new}");
+        }
+    }
+}
