@@ -7,7 +7,7 @@ use libp2p::{
     upnp,
 };
 
-use crate::streams;
+use crate::{filtered::Filtered, streams};
 
 /// Behaviours of a node. Those that can refuse connections come first, so that later ones never see refused
 /// connections.
@@ -21,8 +21,8 @@ pub(crate) struct Behaviour {
     pub(crate) streams: streams::Behaviour,
     /// Measures round trips and detects dead connections.
     pub(crate) ping: ping::Behaviour,
-    /// Tells peers the program's name and version and their own address, but not those on which this node listens.
-    pub(crate) identify: identify::Behaviour,
+    /// Tells peers the program's name and version and their own address, but no addresses of this node.
+    pub(crate) identify: Filtered<identify::Behaviour>,
     /// Finds nodes on the local network.
     pub(crate) mdns: Toggle<mdns::tokio::Behaviour>,
     /// At a supernode, joins two members by a circuit.
@@ -30,7 +30,7 @@ pub(crate) struct Behaviour {
     /// Opens and accepts circuits.
     pub(crate) circuits: Toggle<relay::client::Behaviour>,
     /// Punches a hole for each circuit.
-    pub(crate) dcutr: Toggle<dcutr::Behaviour>,
+    pub(crate) dcutr: Toggle<Filtered<dcutr::Behaviour>>,
     /// Asks the router to forward the ports of this node.
-    pub(crate) upnp: Toggle<upnp::tokio::Behaviour>,
+    pub(crate) upnp: Toggle<Filtered<upnp::tokio::Behaviour>>,
 }

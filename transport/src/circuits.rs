@@ -7,15 +7,15 @@ use std::{
     time::Duration,
 };
 
-use kernel::NodeId;
+use kernel::{NodeId, Reach};
 use libp2p::{
-    Multiaddr, PeerId,
+    Multiaddr, PeerId, dcutr,
     multiaddr::Protocol,
     relay::{self, RateLimiter},
     swarm::{FromSwarm, NetworkBehaviour as _, behaviour::ExternalAddrConfirmed},
 };
 
-use crate::{config::Limits, id};
+use crate::{config::Limits, filtered::Filtered, id, listen, udp_buffers};
 
 /// Time after which the members close a circuit. The slowest holes take less than two seconds.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(4);
@@ -81,6 +81,17 @@ pub(crate) fn relay(me: PeerId, members: &Members, limits: &Limits) -> relay::Be
     relay
 }
 
+/// Returns DCUtR. It would take this node's addresses from any peer, so the driver names them; and dial any address of a member.
+pub(crate) fn dcutr(me: PeerId, least: Reach) -> Filtered<dcutr::Behaviour> {
+    Filtered::new(dcutr::Behaviour::new(me), |event| !matches!(event, FromSwarm::NewExternalAddrCandidate(_)))
+        .dialling(move |address| can_be_punched(address, least))
+}
+
+/// Returns whether an address is one of QUIC, by number, with at least this reach.
+pub(crate) fn can_be_punched(address: &Multiaddr, least: Reach) -> bool {
+    udp_buffers::is_quic(address) && listen::ip(address).is_some_and(|ip| Reach::of(ip) >= least)
+}
+
 /// Returns the address on which a node waits for circuits through a connected supernode.
 pub(crate) fn through(supernode: &NodeId) -> Multiaddr {
     nowhere().with(Protocol::P2p(id::peer(supernode))).with(Protocol::P2pCircuit)
@@ -91,7 +102,31 @@ pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
 }
 
-/// Stands for the address of a relay. libp2p would dial a real one by itself, and tell it to strangers by identify.
+/// Stands for the address of a relay. libp2p would dial a real one by itself.
 fn nowhere() -> Multiaddr {
     Protocol::Memory(0).into()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    #[test]
+    fn a_member_can_make_others_punch_only_public_addresses_of_quic() {
+        for (address, is_so) in [
+            ("/ip4/198.51.100.1/udp/1/quic-v1", true),
+            ("/ip4/198.51.100.1/tcp/1", false),
+            ("/ip4/192.168.1.1/udp/1/quic-v1", false),
+            ("/dns/localhost/udp/1/quic-v1", false),
+        ] {
+            assert_eq!(can_be_punched(&address.parse().unwrap(), Reach::World), is_so, "{address}");
+        }
+    }
+
+    #[test]
+    fn a_circuit_is_no_address_of_a_node() {
+        assert!(listen::parse("/ip4/198.51.100.1/tcp/1/p2p-circuit").is_err());
+    }
 }

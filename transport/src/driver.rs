@@ -223,6 +223,7 @@ impl Driver {
             ),
             requests: Arc::new(Semaphore::new(config.limits.requests - config.limits.untrusted_requests())),
             untrusted_requests: Arc::new(Semaphore::new(config.limits.untrusted_requests())),
+            introductions: Introductions::new(members, Rng::from_number(!config.chance)),
             swarm,
             commands,
             outbox,
@@ -245,7 +246,6 @@ impl Driver {
             original: None,
             has_dialled_itself: false,
             dialled_from: BTreeSet::new(),
-            introductions: Introductions::new(members),
             is_seen_in_public: false,
             checks,
             mapped: BTreeSet::new(),
@@ -421,12 +421,13 @@ impl Driver {
                 let listener = self.listen_on(&address, &[], listen::probe);
                 let _ = response.send(listener.map(|listener| self.listeners.push(listener)));
             }
+            Command::Mapped { response } => drop(response.send(self.mapped.iter().map(Multiaddr::to_string).collect())),
             Command::Listening { response } => {
                 let mut addresses: Vec<&Multiaddr> =
                     self.swarm.listeners().filter(|address| listen::is_dialable(address)).collect();
                 // libp2p returns them in no particular order; sort them, so that callers can compare them.
                 addresses.sort_by_cached_key(|address| listen::order(address));
-                let _ = response.send(self.mapped.iter().chain(addresses).map(Multiaddr::to_string).collect());
+                let _ = response.send(addresses.into_iter().map(Multiaddr::to_string).collect());
             }
         }
     }

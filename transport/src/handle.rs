@@ -67,6 +67,7 @@ pub(crate) enum Command {
     Open { peer: NodeId, kind: StreamKind, response: oneshot::Sender<Result<Outgoing, OpenError>> },
     Dial { address: Multiaddr, peer: Option<NodeId>, response: oneshot::Sender<Result<NodeId, DialError>> },
     Listen { address: Multiaddr, response: oneshot::Sender<Result<(), StartError>> },
+    Mapped { response: oneshot::Sender<Vec<String>> },
     Listening { response: oneshot::Sender<Vec<String>> },
 }
 
@@ -327,14 +328,20 @@ impl Handle {
         result.await.unwrap_or_else(|_| Err(StartError::Network(std::io::Error::other(OpenError::Stopped))))
     }
 
-    /// Returns the addresses on which this node listens, without its peer id, after those that its router forwards to it; empty
-    /// once it has stopped.
+    /// Returns the addresses on which this node listens, without its peer id; empty once it has stopped.
     pub async fn listening(&self) -> Vec<String> {
         let (response, addresses) = oneshot::channel();
         match self.command(Command::Listening { response }).await {
             Some(()) => addresses.await.unwrap_or_default(),
             None => Vec::new(),
         }
+    }
+
+    /// Returns the public addresses that the router forwards to this node.
+    pub async fn mapped(&self) -> Vec<String> {
+        let (response, addresses) = oneshot::channel();
+        self.command(Command::Mapped { response }).await;
+        addresses.await.unwrap_or_default()
     }
 
     /// Closes all connections, and waits until everything has ended. Open requests fail, both here and at the peers.

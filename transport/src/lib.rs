@@ -25,6 +25,7 @@ mod circuits;
 mod config;
 mod driver;
 mod event;
+mod filtered;
 mod frame;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;

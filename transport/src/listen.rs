@@ -3,7 +3,7 @@
 use std::{
     error::Error,
     io,
-    net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
 };
 
 use kernel::{NodeId, Reach};
@@ -48,6 +48,9 @@ pub enum StartError {
 pub(crate) fn parse(address: &str) -> Result<Multiaddr, StartError> {
     let wrong = |reason| StartError::Address { address: address.to_owned(), reason };
     let parsed: Multiaddr = address.parse().map_err(|error| wrong(root(&error)))?;
+    if circuits::is_circuit(&parsed) {
+        return Err(wrong("circuits only introduce nodes: use the node's own address".to_owned()));
+    }
     if parsed.is_empty() { Err(wrong("it is empty".to_owned())) } else { Ok(parsed) }
 }
 
@@ -165,6 +168,16 @@ pub(crate) fn is_served_by<'a>(address: &Multiaddr, mut listeners: impl Iterator
 /// Returns whether an address means all IPv6 addresses of the machine.
 pub(crate) fn is_all_of_ip6(address: &Multiaddr) -> bool {
     address.iter().next() == Some(Protocol::Ip6(Ipv6Addr::UNSPECIFIED))
+}
+
+/// Returns whether the machine sends from an address to the internet, and so through its router.
+pub(crate) fn is_on_default_route(address: &Multiaddr) -> bool {
+    // For UDP, this only looks up the route, here to an address for documentation.
+    let source = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|socket| {
+        socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9))?;
+        socket.local_addr()
+    });
+    source.is_ok_and(|source| ip(address) == Some(source.ip()))
 }
 
 /// Returns whether this machine has IPv6, and so an IPv6 loopback address.

@@ -12,9 +12,11 @@ use libp2p::{
         transport::{Boxed, timeout::TransportTimeout},
         upgrade::Version,
     },
-    dcutr, identify,
+    identify,
     identity::Keypair,
-    mdns, noise, ping, quic, relay, swarm, tcp, upnp, yamux,
+    mdns, noise, ping, quic, relay,
+    swarm::{self, FromSwarm},
+    tcp, upnp, yamux,
 };
 
 use crate::{
@@ -22,6 +24,8 @@ use crate::{
     carrier::{Carried, Carrier},
     circuits::{self, Members},
     config::Config,
+    filtered::Filtered,
+    listen,
     named::Named,
     proxy::WithProxy,
     quic_port::FromListeningPort,
@@ -65,14 +69,14 @@ pub(crate) fn build(
     members: &Members,
 ) -> io::Result<Swarm<Behaviour>> {
     let mut behaviour = behaviour(config, key)?;
-    if config.hole_punching.is_some() {
+    if let Some(least) = config.hole_punching {
         let me = key.public().to_peer_id();
         let (relayed, client) = relay::client::new(me);
         let relayed = TransportTimeout::new(upgraded(relayed, key)?, circuits::LIFETIME);
         network = relayed.or_transport(network).map(|either, _| either.into_inner()).boxed();
         behaviour.relay = Some(circuits::relay(me, members, &config.limits)).into();
         behaviour.circuits = Some(client).into();
-        behaviour.dcutr = Some(dcutr::Behaviour::new(me)).into();
+        behaviour.dcutr = Some(circuits::dcutr(me, least)).into();
     }
     let swarm_config = swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(config.idle_timeout.to_std())
@@ -184,12 +188,24 @@ fn behaviour(config: &Config, key: &Keypair) -> io::Result<Behaviour> {
                 .with_interval(config.ping_every.to_std())
                 .with_timeout(config.silence_timeout().to_std()),
         ),
-        identify: identify::Behaviour::new(identify),
+        identify: Filtered::new(identify::Behaviour::new(identify), |event| {
+            !matches!(event, FromSwarm::ExternalAddrConfirmed(_))
+        }),
         mdns: mdns.into(),
         relay: None.into(),
         circuits: None.into(),
         dcutr: None.into(),
-        upnp: config.map_ports.then(upnp::tokio::Behaviour::default).into(),
+        upnp: config.map_ports.then(port_mapping).into(),
+    })
+}
+
+/// Returns UPnP for the address in the router's network. The router would refuse others, such as Docker's, and libp2p would then
+/// forget the working mapping of the same port.
+fn port_mapping() -> Filtered<upnp::tokio::Behaviour> {
+    Filtered::new(upnp::tokio::Behaviour::default(), |event| match event {
+        FromSwarm::NewListenAddr(new) => listen::is_on_default_route(new.addr),
+        // The same would happen when any other address ends. The router removes a mapping after an hour.
+        _ => false,
     })
 }
 

@@ -119,7 +119,7 @@ impl Net {
     /// Returns the addresses at which others may reach this node: first those for other networks.
     pub async fn addresses(&self) -> Vec<String> {
         let mut addresses = self.external.borrow().clone();
-        let listening = self.handle.listening().await;
+        let listening = [self.handle.mapped().await, self.handle.listening().await].concat();
         addresses.extend(listening.into_iter().filter(|address| !self.external.borrow().contains(address)));
         addresses
     }

@@ -234,6 +234,8 @@ impl Driver {
         let (held, waiting) = (std::mem::take(&mut state.held), std::mem::take(&mut state.waiting));
         for link in self.links.values_mut().filter(|link| link.peer == peer) {
             link.is_settled = true;
+            // A probe beside a late connection (`moves.rs`) carries the new streams from now on, so it must stay.
+            link.is_probe &= !self.introductions.is_supernode(&peer);
         }
         for (connection, incoming) in held {
             self.handle_stream(connection, incoming);

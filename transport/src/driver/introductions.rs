@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use kernel::NodeId;
+use kernel::{NodeId, Reach, Rng};
 use libp2p::{
     core::transport::ListenerId,
     multiaddr::Protocol,
@@ -33,6 +33,10 @@ use crate::{
 
 /// The head start of a peer's own addresses.
 const DIRECT_FIRST: Duration = Duration::from_millis(500);
+/// The most milliseconds that are added to it at random: a relay passes on only ten circuits to one member at once.
+const JITTER: u64 = 500;
+/// Pause before the first dial of QUIC to a supernode that is connected by TCP.
+const QUIC_RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Pause after the first refused reservation: the supernode may not have read this node's certificate yet.
 const RESERVATION_RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after the first introduction that led to no connection.
@@ -41,7 +45,6 @@ const HOLE_RETRY_PAUSE: Duration = Duration::from_secs(10);
 const DOUBLINGS: u32 = 9;
 
 /// The state of hole punching.
-#[derive(Default)]
 pub(super) struct Introductions {
     members: Members,
     supernodes: BTreeMap<NodeId, Reservation>,
@@ -55,6 +58,7 @@ pub(super) struct Introductions {
     /// Number of circuits that this node has asked for; the supernodes take turns.
     turn: usize,
     timers: DelayQueue<Due>,
+    chance: Rng,
 }
 
 /// This node's place at the relay of a supernode.
@@ -63,6 +67,9 @@ struct Reservation {
     listener: Option<ListenerId>,
     is_accepted: bool,
     refusals: u32,
+    /// Dials of QUIC beside a connection of TCP, and whether another has a timer.
+    quic_dials: u32,
+    is_quic_planned: bool,
 }
 
 struct Circuit {
@@ -89,14 +96,25 @@ struct Failures {
 /// The work of a timer.
 pub(super) enum Due {
     Reservation(NodeId),
+    Quic(NodeId),
     Introduction(NodeId),
     End(ConnectionId),
     PauseEnd(NodeId),
 }
 
 impl Introductions {
-    pub(super) fn new(members: Members) -> Self {
-        Self { members, ..Self::default() }
+    pub(super) fn new(members: Members, chance: Rng) -> Self {
+        Self {
+            members,
+            supernodes: BTreeMap::new(),
+            circuits: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            planned: BTreeSet::new(),
+            lost: BTreeSet::new(),
+            turn: 0,
+            timers: DelayQueue::new(),
+            chance,
+        }
     }
 
     pub(super) async fn next_due(&mut self) -> Due {
@@ -133,7 +151,8 @@ impl Introductions {
 
     /// Plans an introduction for a peer that this node begins to dial.
     pub(super) fn plan(&mut self, peer: NodeId) {
-        self.plan_after(peer, DIRECT_FIRST);
+        let jitter = Duration::from_millis(self.chance.below(JITTER));
+        self.plan_after(peer, DIRECT_FIRST + jitter);
     }
 
     fn plan_after(&mut self, peer: NodeId, pause: Duration) {
@@ -166,7 +185,7 @@ impl Introductions {
             return;
         };
         self.timers.insert(Due::Reservation(*supernode), doubled(RESERVATION_RETRY_PAUSE, old.refusals));
-        *old = Reservation { refusals: old.refusals.saturating_add(1), ..Reservation::default() };
+        (old.listener, old.is_accepted, old.refusals) = (None, false, old.refusals.saturating_add(1));
     }
 }
 
@@ -195,7 +214,7 @@ impl Driver {
     /// Returns whether a supernode can tell others over this connection how to dial this node.
     fn can_introduce(&self, link: &Connection) -> bool {
         let (Some(least), Some(seen)) = (self.shared.config.hole_punching, &link.seen_at) else { return false };
-        link.has_relay && udp_buffers::is_quic(seen) && listen::reach(seen) >= least
+        link.has_relay && circuits::can_be_punched(seen, least)
     }
 
     /// Asks a supernode to pass on circuits of other members, if that can lead to holes.
@@ -204,6 +223,37 @@ impl Driver {
         if is_wanted && self.links.values().any(|link| link.peer == supernode && self.can_introduce(link)) {
             let listener = self.swarm.listen_on(circuits::through(&supernode)).ok();
             self.introductions.supernodes.entry(supernode).or_default().listener = listener;
+        }
+        let lacks_quic = self.lacks_quic(&supernode);
+        if let Some(state) =
+            self.introductions.supernodes.get_mut(&supernode).filter(|it| lacks_quic && !it.is_quic_planned)
+        {
+            state.is_quic_planned = true;
+            self.introductions.timers.insert(Due::Quic(supernode), doubled(QUIC_RETRY_PAUSE, state.quic_dials));
+        }
+    }
+
+    /// Returns whether a supernode with a relay is connected over the internet, but only by TCP: one lost packet lets TCP win a dial.
+    fn lacks_quic(&self, supernode: &NodeId) -> bool {
+        let links = || self.links.values().filter(|link| link.peer == *supernode);
+        let is_distant = |link: &Connection| link.has_relay && listen::reach(&link.address) == Reach::World;
+        self.shared.config.hole_punching.is_some()
+            && links().any(is_distant)
+            && !links().any(|link| udp_buffers::is_quic(&link.address))
+    }
+
+    fn dial_quic(&mut self, supernode: NodeId) {
+        let lacks_quic = self.lacks_quic(&supernode);
+        let Some(state) = self.introductions.supernodes.get_mut(&supernode) else { return };
+        (state.is_quic_planned, state.quic_dials) =
+            (false, if lacks_quic { state.quic_dials.saturating_add(1) } else { 0 });
+        if lacks_quic {
+            let mut addresses = self.book.of(&supernode);
+            addresses.retain(|address| udp_buffers::is_quic(address) && listen::reach(address) == Reach::World);
+            // Not among `dials`: where UDP is blocked, it would hold up a redial until its timeout.
+            let options = DialOpts::peer_id(id::peer(&supernode)).addresses(addresses).condition(PeerCondition::Always);
+            let _ = self.swarm.dial(options.allocate_new_port().build());
+            self.reserve(supernode);
         }
     }
 
@@ -221,23 +271,21 @@ impl Driver {
         }
     }
 
-    /// Tells DCUtR the addresses at which supernodes see this node. Identify replaces their ports by the listening ones, which is
-    /// wrong behind routers that change ports; and the reports of any other peer can displace them.
+    /// Tells DCUtR the addresses at which supernodes see this node. Identify would replace their ports by the listening ones,
+    /// which is wrong behind routers that change ports.
     pub(super) fn offer_candidates(&mut self) {
-        if self.introductions.supernodes.values().all(|it| it.listener.is_none()) {
-            return;
-        }
         let fitting =
             self.links.values().filter(|it| self.introductions.is_supernode(&it.peer) && self.can_introduce(it));
         for seen in fitting.filter_map(|link| link.seen_at.clone()).collect::<Vec<_>>() {
             let candidate = FromSwarm::NewExternalAddrCandidate(NewExternalAddrCandidate { addr: &seen });
-            self.swarm.behaviour_mut().dcutr.on_swarm_event(candidate);
+            self.swarm.behaviour_mut().dcutr.as_mut().into_iter().for_each(|it| it.inner.on_swarm_event(candidate));
         }
     }
 
     pub(super) fn handle_due(&mut self, due: Due) {
         match due {
             Due::Reservation(supernode) => self.reserve(supernode),
+            Due::Quic(supernode) => self.dial_quic(supernode),
             Due::Introduction(peer) => self.ask_for_introduction(peer),
             Due::End(connection) => self.end_circuit(connection),
             Due::PauseEnd(peer) => drop(self.introductions.failures.entry(peer).and_modify(|it| it.is_paused = false)),

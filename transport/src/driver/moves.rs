@@ -3,7 +3,7 @@
 //! A node behind NAT checks its connections to its supernodes often. If a response is late, it opens a second connection. If the
 //! supernode sees that one at another address, the node closes the connections that came from the old one, and dials again.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, time::Duration};
 
 use kernel::Reach;
 use libp2p::{Multiaddr, swarm::ConnectionId};
@@ -13,6 +13,7 @@ use super::{Connection, Driver, instances::QueryResult};
 use crate::{
     listen,
     node_instance::{Answer, Message},
+    udp_buffers::is_quic,
 };
 
 /// Time between two checks.
@@ -42,9 +43,12 @@ impl Check {
     }
 }
 
-/// Returns whether two connections of this node come from different public addresses. Another port proves nothing.
+/// Returns whether two connections to one address prove that the node has moved. Both of QUIC leave from one port, so a router
+/// treats them as one. Those of TCP may leave through different proxies or uplinks.
 fn has_moved(old: &Multiaddr, new: &Multiaddr) -> bool {
-    listen::ip(old).zip(listen::ip(new)).is_some_and(|(old, new)| old != new && old.is_ipv4() == new.is_ipv4())
+    let is_other =
+        listen::ip(old).zip(listen::ip(new)).is_some_and(|(old, new)| old != new && old.is_ipv4() == new.is_ipv4());
+    is_other && is_quic(old) && is_quic(new)
 }
 
 impl Driver {
@@ -93,11 +97,13 @@ impl Driver {
         }
     }
 
-    /// Opens a second connection to the address of a late one. It closes again if both respond (`instances.rs`).
+    /// Opens a second connection to the address of a late one. New streams take it, unless both respond at once.
     fn dial_beside(&mut self, late: ConnectionId) {
         let Some((peer, address)) = self.links.get(&late).map(|link| (link.peer, link.address.clone())) else { return };
-        let has_newer = self.links.range(late..).skip(1).any(|(_, link)| link.peer == peer);
-        if !has_newer && !self.is_dialling(&peer) {
+        let has_newer = self.links.range(late..).skip(1).any(|(_, link)| link.peer == peer && link.address == address);
+        // Beyond this, `make_room` would close a connection that may only be congested.
+        let has_room = self.connections_with(&peer) < self.shared.config.limits.connections_per_peer / 2;
+        if has_room && !has_newer && !self.is_dialling(&peer) {
             self.probe_addresses(peer, vec![address]);
         }
     }
@@ -106,24 +112,19 @@ impl Driver {
     pub(super) fn notice_move(&mut self, connection: ConnectionId) {
         let Some(new) = self.links.get(&connection).filter(|link| self.leads_out(link)) else { return };
         let Some(seen) = new.seen_at.clone() else { return };
-        let mut late =
-            self.links.range(..connection).filter(|(_, old)| old.peer == new.peer && old.check == Check::Late);
-        if late.any(|(_, old)| old.seen_at.as_ref().is_some_and(|old| has_moved(old, &seen))) {
-            self.close_older(connection, &seen);
+        let late = self.links.range(..connection).filter(|(_, old)| old.peer == new.peer && old.check == Check::Late);
+        let old = late.filter_map(|(_, old)| old.seen_at.as_ref()).find(|old| has_moved(old, &seen));
+        if let Some(old) = old.and_then(listen::ip) {
+            tracing::info!(address = %seen, "this node has a new public address: it connects to its peers again");
+            self.close_from(old);
         }
     }
 
-    /// Closes the connections over the internet that are older than the first one from a new address.
-    fn close_older(&mut self, first: ConnectionId, address: &Multiaddr) {
-        tracing::info!(%address, "this node has a new public address: it connects to its peers again");
-        let version = |address: &Multiaddr| listen::ip(address).map(|ip| ip.is_ipv4());
-        let is_lost = |link: &Connection| {
-            // A name doesn't tell the version of IP.
-            let seen = link.seen_at.as_ref().unwrap_or(&link.address);
-            listen::reach(&link.address) == Reach::World && version(seen) == version(address)
-        };
+    /// Closes the connections that peers see at a former address.
+    fn close_from(&mut self, old: IpAddr) {
+        let is_lost = |link: &Connection| link.seen_at.as_ref().and_then(listen::ip) == Some(old);
         let mut lost = BTreeSet::new();
-        for (connection, link) in self.links.range(..first).filter(|(_, link)| is_lost(link)) {
+        for (connection, link) in self.links.iter().filter(|(_, link)| is_lost(link)) {
             self.swarm.close_connection(*connection);
             lost.insert(link.peer);
         }
@@ -138,13 +139,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_another_address_of_the_same_version_of_ip_is_a_move() {
+    fn only_another_address_of_quic_with_the_same_version_of_ip_is_a_move() {
         for (old, new, is_so) in [
             ("/ip4/198.51.100.2/udp/1/quic-v1", "/ip4/198.51.100.9/udp/1/quic-v1", true),
-            ("/ip4/198.51.100.2/tcp/1", "/ip4/198.51.100.9/tcp/2", true),
+            ("/ip4/198.51.100.2/tcp/1", "/ip4/198.51.100.9/tcp/2", false),
             ("/ip4/198.51.100.2/udp/1/quic-v1", "/ip4/198.51.100.2/udp/2/quic-v1", false),
             ("/ip4/198.51.100.2/tcp/1", "/ip4/198.51.100.2/tcp/2", false),
-            ("/ip4/198.51.100.2/tcp/1", "/ip6/2001:db8::2/tcp/2", false),
+            ("/ip4/198.51.100.2/udp/1/quic-v1", "/ip6/2001:db8::2/udp/1/quic-v1", false),
         ] {
             assert_eq!(has_moved(&old.parse().unwrap(), &new.parse().unwrap()), is_so, "{old} {new}");
         }

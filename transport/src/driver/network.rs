@@ -126,9 +126,11 @@ impl Driver {
             link.seen_at = Some(info.observed_addr);
             let peer = link.peer;
             self.notice_move(connection);
-            self.reserve(peer);
+            if self.introductions.is_supernode(&peer) {
+                self.offer_candidates();
+                self.reserve(peer);
+            }
         }
-        self.offer_candidates();
     }
 
     fn handle_mapping(&mut self, event: upnp::Event) {
@@ -150,7 +152,7 @@ impl Driver {
     }
 
     /// Returns the number of connections with a peer, without circuits.
-    fn connections_with(&self, peer: &NodeId) -> u32 {
+    pub(super) fn connections_with(&self, peer: &NodeId) -> u32 {
         self.links.values().filter(|link| link.peer == *peer).map(|_| 1).sum()
     }
 
@@ -172,7 +174,8 @@ impl Driver {
         }
         let dialled = endpoint.is_dialer();
         let dial = self.dials.remove(&connection);
-        let is_punched = dial.is_none() && (dialled || self.introductions.is_introducing(&peer));
+        let is_punched = dial.is_none()
+            && (self.introductions.is_introducing(&peer) || dialled && !self.introductions.is_supernode(&peer));
         self.introductions.connected(&peer);
         let number = self.connections_with(&peer) + 1;
         // A hole closes with its connection.
