@@ -123,7 +123,7 @@ impl Ports {
             // The number alone is no valid name in Kubernetes, so no other port has it.
             let name = if taken.contains(&name) { number.to_string() } else { name };
             taken.insert(name.clone());
-            Port { name, port: *number }
+            Port::tcp(name, *number)
         });
         ports.collect()
     }

@@ -144,7 +144,7 @@ fn read_port(port: &Written, at: &At, members: &mut Vec<(usize, usize)>, ports: 
         }
         (Some(target_number), None) => {
             members.retain(|(template, _)| ports[*template].resolve(&target).is_some());
-            Some(ServicePort { port, target: target_number })
+            Some(ServicePort::tcp(port, target_number))
         }
     }
 }
@@ -190,7 +190,7 @@ impl Found {
         if !self.is_headless {
             return vec![(self.name.clone(), self.ports.iter().map(|(_, port)| *port).collect(), workloads)];
         }
-        let same = |number: u16| ServicePort { port: number, target: number };
+        let same = |number: u16| ServicePort::tcp(number, number);
         let is_common = |number: &u16| {
             self.members.iter().all(|(template, _)| ports[*template].numbers().any(|other| other == *number))
         };

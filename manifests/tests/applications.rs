@@ -38,7 +38,7 @@ spec: { type: LoadBalancer, selector: { app: web }, ports: [{ port: 80, targetPo
     assert_eq!(cache.workload.ports[0].port, 6379, "the target of a Service is a port of its workload");
     let service = |name: &str, port, target, workload: &str| Service {
         name: name.into(),
-        ports: vec![ServicePort { port, target }],
+        ports: vec![ServicePort::tcp(port, target)],
         workloads: vec![workload.into()],
         unready: false,
     };

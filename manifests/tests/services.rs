@@ -20,7 +20,7 @@ fn named(name: &str, container: &str) -> String {
 fn expected(name: &str, ports: &[(u16, u16)], workloads: &[&str]) -> Service {
     Service {
         name: name.into(),
-        ports: ports.iter().map(|&(port, target)| ServicePort { port, target }).collect(),
+        ports: ports.iter().map(|&(port, target)| ServicePort::tcp(port, target)).collect(),
         workloads: workloads.iter().map(|&name| name.into()).collect(),
         unready: false,
     }

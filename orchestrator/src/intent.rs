@@ -10,6 +10,7 @@
 mod calendar;
 mod check;
 mod forms;
+mod ports;
 mod schedule;
 mod services;
 mod uses;
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 use kernel::{Digest, IntentId, Resources, Span};
 use rear_proto::{
     library::Reference,
-    pod::Pod,
+    pod::{Container, Pod, Value, Variable},
     price::Rate,
     workload::{self as message, Restart},
 };
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 
 pub use calendar::Calendar;
 pub use check::InvalidIntent;
+pub use ports::{ALL_PORTS, Port, Protocol, UDP};
 pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
 pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
 pub use uses::UsedService;
@@ -129,6 +131,9 @@ pub struct Workload {
     pub resources: Resources,
     /// Ports that the workload serves.
     pub ports: Vec<Port>,
+    /// Whether the other workloads of the intent can open all its TCP ports, and each replica by its own name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub all_ports: bool,
     /// Command-line arguments.
     pub args: Vec<String>,
     /// Environment variables.
@@ -167,16 +172,6 @@ pub enum Image {
     Pod(Box<Pod>),
 }
 
-/// A port that a workload serves.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Port {
-    /// Name (`http`).
-    pub name: String,
-    /// Port number.
-    pub port: u16,
-}
-
 /// Constraints on where an intent may run; empty fields constrain nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -202,9 +197,14 @@ impl Intent {
         workloads + usize::from(self.capacity.is_some()) + self.uses.len()
     }
 
+    /// Returns the workload with a name.
+    pub(crate) fn component(&self, name: &str) -> Option<&Component> {
+        self.workloads.iter().find(|component| component.workload.name == name)
+    }
+
     /// Returns the images of a workload when it was submitted.
     pub(crate) fn images(&self, workload: &str) -> Option<Digest> {
-        self.workloads.iter().find(|component| component.workload.name == workload)?.workload.images
+        self.component(workload)?.workload.images
     }
 
     /// Returns the workload of each replica, with the name of its component and its number. Used services come last.
@@ -247,6 +247,7 @@ impl Workload {
             image,
             resources,
             ports: Vec::new(),
+            all_ports: false,
             args: Vec::new(),
             env: BTreeMap::new(),
             restart: Restart::default(),
@@ -256,6 +257,25 @@ impl Workload {
             images: None,
         }
     }
+
+    /// Turns a single container into a pod, and returns the pod; `None` for a component.
+    pub(crate) fn make_pod(&mut self) -> Option<&mut Pod> {
+        if let Image::Oci(image) = &mut self.image {
+            let variable = |(name, value)| Variable { name, value: Value::Text(value) };
+            let container = Container {
+                name: "main".to_owned(),
+                image: std::mem::take(image),
+                args: std::mem::take(&mut self.args),
+                env: std::mem::take(&mut self.env).into_iter().map(variable).collect(),
+                ..Container::default()
+            };
+            self.image = Image::Pod(Box::new(Pod::single(container)));
+        }
+        match &mut self.image {
+            Image::Pod(pod) => Some(&mut **pod),
+            Image::Wasm { .. } | Image::Oci(_) => None,
+        }
+    }
 }
 
 impl Component {
@@ -263,10 +283,5 @@ impl Component {
     pub fn replica_name(&self, number: u16) -> String {
         let name = &self.workload.name;
         if self.replicas == 1 { name.clone() } else { format!("{name}-{number}") }
-    }
-
-    /// Returns the workload message for the provider of a replica, under the replica's name.
-    pub fn replica(&self, number: u16) -> message::Workload {
-        message::Workload { name: self.replica_name(number), ..self.workload.clone().into() }
     }
 }

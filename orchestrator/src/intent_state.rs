@@ -1,5 +1,6 @@
 //! The life of one intent, from its arrival until everything is released.
 
+mod all_ports;
 mod capacity_intents;
 mod data;
 mod exit;
@@ -37,7 +38,7 @@ use self::{
 };
 use crate::{
     context::{Context, Owner, Timer, TimerKind},
-    intent::Intent,
+    intent::{Image, Intent},
     messages::Effect,
     story::{RecordedStep, Steps},
     view::{IntentView, Log, LogPlace, Obstacle, Phase, Times, WorkloadView},
@@ -137,6 +138,7 @@ impl IntentState {
         let replica = |(workload, component, number): (_, String, u16)| Replica {
             workload,
             origin: Key::derive("origin", &[id.as_bytes(), component.as_bytes(), &number.to_le_bytes()]),
+            is_pod: intent.component(&component).is_some_and(|it| matches!(it.workload.image, Image::Pod(_))),
             component,
             attempt: 0,
             losses: 0,

@@ -3,6 +3,7 @@
 //! This module opens no files: it returns the paths of components to its caller, who uploads them and passes the result
 //! to [`Parsed::resolve`]. It checks the syntax only; `intent/check.rs` validates the values.
 
+mod ports;
 mod reader;
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
@@ -10,14 +11,17 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 use kernel::{Digest, Quantity, Resources};
 use rear_proto::{
     library::Reference,
-    pod::{Container, Mount, Pod, Value, Variable, Volume, VolumeSource},
+    pod::{Mount, Pod, Volume, VolumeSource},
     price::{Currency, Money, Period, Rate},
     workload::Restart,
 };
 
-use self::reader::{MapReader, ValueReader};
+use self::{
+    ports::{Ports, read_ports},
+    reader::{MapReader, ValueReader},
+};
 use crate::{
-    intent::{Component, Constraints, DEFAULT_TERM, Image, Intent, MAX_REPLICAS, Port, UsedService, Workload},
+    intent::{Component, Constraints, DEFAULT_TERM, Image, Intent, MAX_REPLICAS, UsedService, Workload},
     yaml::{self, Limits, Node, SyntaxError},
 };
 
@@ -220,13 +224,14 @@ fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>),
         (Some(_), Some(image)) => return Err(image.fail("a workload cannot have both 'wasm' and 'image'")),
         (None, None) => return Err(item.fail("a workload needs either 'wasm' or 'image'")),
     };
-    let (ports, local): (Vec<_>, Vec<_>) = fields.each("ports", read_port)?.into_iter().unzip();
-    let local = ports.iter().zip(local).filter_map(|(port, local)| Some((port.name.clone(), local?))).collect();
+    let Ports { listed, local, all } =
+        fields.optional("ports").map_or_else(|| Ok(Ports::default()), |at| read_ports(&at))?;
     let mut workload = Workload {
         name,
         image,
         resources: read_resources(&fields.required("resources")?)?,
-        ports,
+        ports: listed,
+        all_ports: all,
         args: fields.each("args", |at| at.text().map(str::to_owned))?,
         env: fields.optional("env").map_or_else(|| Ok(BTreeMap::new()), |at| read_env(&at))?,
         restart: fields.optional("restart").map_or(Ok(Restart::default()), |at| read_restart(&at))?,
@@ -283,16 +288,6 @@ fn read_resources(at: &ValueReader<'_>) -> Result<Resources, ParseError> {
     Ok(Resources { cpu, memory, pods: Quantity::ZERO, storage: amount("storage")?, gpu: amount("gpu")? })
 }
 
-/// Reads a port, and the local port that the user chose for it.
-fn read_port(at: &ValueReader<'_>) -> Result<(Port, Option<u16>), ParseError> {
-    let fields = at.map(&["name", "port", "local"])?;
-    let number =
-        |at: ValueReader<'_>| Ok::<_, ParseError>(u16::try_from(at.whole(1, u64::from(u16::MAX))?).unwrap_or(0));
-    let name = fields.required("name")?.text()?.to_owned();
-    let port = number(fields.required("port")?)?;
-    Ok((Port { name, port }, fields.optional("local").map(number).transpose()?))
-}
-
 fn read_env(at: &ValueReader<'_>) -> Result<BTreeMap<String, String>, ParseError> {
     at.open()?.entries().map(|(name, at)| Ok((name.to_owned(), at.text()?.to_owned()))).collect()
 }
@@ -336,27 +331,16 @@ fn read_price(at: &ValueReader<'_>) -> Result<Rate, ParseError> {
 impl Workload {
     /// Adds files of the library, by their folders. A container becomes a pod; the daemon makes it a component if its image is one.
     fn mount(&mut self, files: BTreeMap<String, String>) {
-        let image = match &mut self.image {
-            Image::Wasm { mounts, .. } => return *mounts = files,
-            Image::Oci(image) => image,
-            Image::Pod(_) => return,
-        };
-        let (mut volumes, mut mounted) = (Vec::new(), Vec::new());
+        if let Image::Wasm { mounts, .. } = &mut self.image {
+            return *mounts = files;
+        }
+        let Some(Pod { containers, volumes, .. }) = self.make_pod() else { return };
         for (number, (path, reference)) in files.into_iter().enumerate() {
             let name = format!("files-{}", number + 1);
-            mounted.push(Mount { volume: name.clone(), path, sub_path: None, read_only: true });
+            let mount = Mount { volume: name.clone(), path, sub_path: None, read_only: true };
+            containers.iter_mut().for_each(|container| container.mounts.push(mount.clone()));
             volumes.push(Volume { name, source: VolumeSource::Library { reference } });
         }
-        let variable = |(name, value)| Variable { name, value: Value::Text(value) };
-        let container = Container {
-            name: "main".to_owned(),
-            image: std::mem::take(image),
-            args: std::mem::take(&mut self.args),
-            env: std::mem::take(&mut self.env).into_iter().map(variable).collect(),
-            mounts: mounted,
-            ..Container::default()
-        };
-        self.image = Image::Pod(Box::new(Pod { volumes, ..Pod::single(container) }));
     }
 }
 

@@ -38,6 +38,7 @@ pub(crate) struct IntentRecord {
     pub(crate) uses: Uses,
     pub(crate) contact: Contact,
     pub(crate) programs: Programs,
+    pub(crate) protocols: Protocols,
 }
 
 /// Fields added in version 2.
@@ -119,6 +120,30 @@ pub(crate) struct Program {
     pub(crate) images: Option<Digest>,
 }
 
+/// Fields added in version 9. Ports without an entry use TCP.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Protocols {
+    /// The workloads, and then those of each schedule.
+    pub(crate) workloads: Vec<WorkloadPorts>,
+    /// For each service: the protocols of its ports.
+    pub(crate) services: Vec<Vec<StoredProtocol>>,
+}
+
+/// Further parts of a workload's ports.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WorkloadPorts {
+    pub(crate) all: bool,
+    /// For each listed port: its protocol, and whether it is optional.
+    pub(crate) listed: Vec<(StoredProtocol, bool)>,
+}
+
+/// The protocol of a port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum StoredProtocol {
+    Tcp,
+    Udp,
+}
+
 /// The data of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredData {
@@ -177,7 +202,7 @@ pub(crate) struct StoredService {
 }
 
 impl Record for IntentRecord {
-    const VERSION: u16 = 8;
+    const VERSION: u16 = 9;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // The fields that each version added.
@@ -189,6 +214,7 @@ impl Record for IntentRecord {
             (6, codec::encode(&Uses::default())),
             (7, codec::encode(&Contact::default())),
             (8, codec::encode(&Programs::default())),
+            (9, codec::encode(&Protocols::default())),
         ];
         if version == 0 {
             return Err(format!("unknown version {version}"));

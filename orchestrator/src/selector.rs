@@ -9,10 +9,10 @@ use rear_proto::{
 
 use crate::intent::Constraints;
 
-/// Returns the selector of one replica.
+/// Returns the selector of one replica. `port_words` are the runtimes that the ports of its intent demand for containers.
 ///
 /// Leaves out the price: other nodes see the selector, and must not learn the most that the user would pay.
-pub(crate) fn selector(workload: &Workload, place: &Constraints) -> Selector {
+pub(crate) fn selector(workload: &Workload, place: &Constraints, port_words: &[&str]) -> Selector {
     if let Image::Service { name, .. } = &workload.image {
         return service(name, place);
     }
@@ -21,7 +21,9 @@ pub(crate) fn selector(workload: &Workload, place: &Constraints) -> Selector {
         Filter::Word(Field::Kind, WordTest::Is("K8Slice".to_owned())),
         Filter::Word(Field::Runtime, WordTest::Is(workload.image.runtime().to_owned())),
     ];
-    let words = workload.image.library_words().into_iter();
+    let is_container = matches!(workload.image, Image::Oci(_) | Image::Pod(_));
+    let library_words: Vec<&str> = workload.image.library_words();
+    let words = library_words.into_iter().chain(port_words.iter().copied().filter(|_| is_container));
     filters.extend(words.map(|word| Filter::Word(Field::Runtime, WordTest::Is(word.to_owned()))));
     let mut need = workload.resources;
     need.pods = need.pods.max(Quantity::units(1));
@@ -87,7 +89,7 @@ mod tests {
             wall: None,
             reach: Vec::new(),
         };
-        assert_eq!(selector(&workload, &place).to_string(), expected);
+        assert_eq!(selector(&workload, &place, &[crate::intent::UDP]).to_string(), expected);
     }
 
     #[test]

@@ -45,6 +45,7 @@ impl Intent {
         self.check_names()?;
         self.check_capacity()?;
         self.check_services()?;
+        self.check_protocols()?;
         self.check_schedules()?;
         self.check_uses()?;
         self.place.check()?;
@@ -82,7 +83,7 @@ impl Intent {
                     let why = format!("local port {number} cannot serve {replicas} replicas: omit it");
                     return wrong(path, why);
                 }
-                if !chosen.insert(*number) {
+                if !chosen.insert((workload.ports[port].protocol, *number)) {
                     return wrong(path, format!("local port {number} is already used for another port"));
                 }
             }
@@ -170,7 +171,7 @@ impl Constraints {
     }
 }
 
-fn check_image(path: &str, image: &Image) -> Checked {
+pub(super) fn check_image(path: &str, image: &Image) -> Checked {
     match image {
         Image::Wasm { size: 0, .. } => wrong(format!("{path}.wasm"), "the component is empty"),
         Image::Wasm { mounts, .. } => {
@@ -227,7 +228,7 @@ fn check_ports(path: &str, workload: &Workload) -> Checked {
         if !names.insert(&port.name) {
             return wrong(format!("{path}.name"), format!("the name '{}' is already used by another port", port.name));
         }
-        if !numbers.insert(port.port) {
+        if !numbers.insert((port.protocol, port.port)) {
             return wrong(format!("{path}.port"), format!("port number {} is already used by another port", port.port));
         }
     }

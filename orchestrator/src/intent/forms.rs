@@ -12,17 +12,17 @@ use kernel::{IntentId, Span};
 use rear_proto::{pod::Pod, record::stored, workload as message};
 
 use super::{
-    CAPACITY, Component, Constraints, Image, Intent, Overlap, Port, Run, Schedule, Service, ServicePort, UsedService,
-    Workload,
+    CAPACITY, Component, Constraints, Image, Intent, Overlap, Port, Protocol, Run, Schedule, Service, ServicePort,
+    UsedService, Workload,
 };
 use crate::record::{
-    Added, Names, Program, Programs, Scheduled, StoredComponent, StoredIntent, StoredOverlap, StoredPlace,
-    StoredSchedule, StoredService, StoredUse, Unready, Uses,
+    Added, Names, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent, StoredOverlap, StoredPlace,
+    StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
 };
 
 impl Intent {
-    /// Converts the intent to its row: the fields of version 1, and those added since, except for `within`, `away` and
-    /// [`Programs`].
+    /// Converts the intent to its row: the fields of version 1, and those added since, except for `within`, `away`,
+    /// [`Programs`] and [`Protocols`].
     pub(crate) fn to_stored(&self) -> (StoredIntent, Added, Names, Unready, Scheduled, Uses) {
         let Self {
             name,
@@ -132,6 +132,54 @@ impl Programs {
     }
 }
 
+impl Protocols {
+    /// Returns these parts of all ports of an intent.
+    pub(crate) fn of(intent: &Intent) -> Self {
+        let scheduled = intent.schedules.iter().flat_map(|schedule| &schedule.workloads);
+        let ports = |Component { workload, .. }: &Component| WorkloadPorts {
+            all: workload.all_ports,
+            listed: workload.ports.iter().map(|port| (port.protocol.into(), port.optional)).collect(),
+        };
+        let protocols = |service: &Service| service.ports.iter().map(|port| port.protocol.into()).collect();
+        Self {
+            workloads: intent.workloads.iter().chain(scheduled).map(ports).collect(),
+            services: intent.services.iter().map(protocols).collect(),
+        }
+    }
+
+    /// Adds them to the intent.
+    pub(crate) fn add_to(self, intent: &mut Intent) {
+        let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+        for (Component { workload, .. }, stored) in intent.workloads.iter_mut().chain(scheduled).zip(self.workloads) {
+            workload.all_ports = stored.all;
+            for (port, (protocol, optional)) in workload.ports.iter_mut().zip(stored.listed) {
+                (port.protocol, port.optional) = (protocol.into(), optional);
+            }
+        }
+        for (service, protocols) in intent.services.iter_mut().zip(self.services) {
+            service.ports.iter_mut().zip(protocols).for_each(|(port, protocol)| port.protocol = protocol.into());
+        }
+    }
+}
+
+impl From<Protocol> for StoredProtocol {
+    fn from(it: Protocol) -> Self {
+        match it {
+            Protocol::Tcp => Self::Tcp,
+            Protocol::Udp => Self::Udp,
+        }
+    }
+}
+
+impl From<StoredProtocol> for Protocol {
+    fn from(it: StoredProtocol) -> Self {
+        match it {
+            StoredProtocol::Tcp => Self::Tcp,
+            StoredProtocol::Udp => Self::Udp,
+        }
+    }
+}
+
 impl From<UsedService> for StoredUse {
     fn from(it: UsedService) -> Self {
         let UsedService { name, service, ceiling } = it;
@@ -203,13 +251,17 @@ impl From<StoredSchedule> for Schedule {
 impl From<Service> for StoredService {
     fn from(it: Service) -> Self {
         let Service { name, ports, workloads, unready: _ } = it;
-        Self { name, ports: ports.into_iter().map(|ServicePort { port, target }| (port, target)).collect(), workloads }
+        Self {
+            name,
+            ports: ports.into_iter().map(|ServicePort { port, target, protocol: _ }| (port, target)).collect(),
+            workloads,
+        }
     }
 }
 
 fn restored_service(it: StoredService, unready: &Unready) -> Service {
     let StoredService { name, ports, workloads } = it;
-    let ports = ports.into_iter().map(|(port, target)| ServicePort { port, target }).collect();
+    let ports = ports.into_iter().map(|(port, target)| ServicePort::tcp(port, target)).collect();
     Service { unready: unready.services.contains(&name), name, ports, workloads }
 }
 
@@ -242,23 +294,55 @@ impl From<Image> for message::Image {
 
 impl From<Workload> for message::Workload {
     fn from(it: Workload) -> Self {
-        // This node counts the failures.
-        let Workload { name, image, resources, ports, args, env, restart, wall, reach, retries: _, images: _ } = it;
-        let ports = ports.into_iter().map(|Port { name, port }| message::Port { name, port }).collect();
+        // This node counts the failures, and names the protocol in each stream. `Component::replica` opens all ports.
+        let Workload {
+            name,
+            image,
+            resources,
+            ports,
+            all_ports: _,
+            args,
+            env,
+            restart,
+            wall,
+            reach,
+            retries: _,
+            images: _,
+        } = it;
+        let ports = ports
+            .into_iter()
+            .map(|Port { name, port, protocol: _, optional: _ }| message::Port { name, port })
+            .collect();
         Self { name, image: image.into(), resources, ports, args, env, restart, wall, reach }
     }
 }
 
 impl From<Workload> for stored::Workload {
     fn from(it: Workload) -> Self {
-        let Workload { name, image, resources, ports, args, env, restart, wall, reach, retries: _, images: _ } = it;
+        let Workload {
+            name,
+            image,
+            resources,
+            ports,
+            all_ports: _,
+            args,
+            env,
+            restart,
+            wall,
+            reach,
+            retries: _,
+            images: _,
+        } = it;
         let image = match image {
             Image::Wasm { digest, size, mounts } if mounts.is_empty() => stored::Image::Wasm { digest, size },
             Image::Wasm { digest, size, mounts } => stored::Image::Component { digest, size, mounts },
             Image::Oci(reference) => stored::Image::Oci(reference),
             Image::Pod(pod) => stored::Image::Pod(pod.to_json()),
         };
-        let ports = ports.into_iter().map(|Port { name, port }| stored::Port { name, port }).collect();
+        let ports = ports
+            .into_iter()
+            .map(|Port { name, port, protocol: _, optional: _ }| stored::Port { name, port })
+            .collect();
         Self { name, image, resources: resources.into(), ports, args, env, restart, wall, reach }
     }
 }
@@ -275,12 +359,13 @@ impl From<stored::Workload> for Workload {
             // No row of an intent has these here. A provider refuses an image without a name.
             stored::Image::Capacity | stored::Image::Service(_) => Image::Oci(String::new()),
         };
-        let ports = ports.into_iter().map(|stored::Port { name, port }| Port { name, port }).collect();
+        let ports = ports.into_iter().map(|stored::Port { name, port }| Port::tcp(name, port)).collect();
         Self {
             name,
             image,
             resources: resources.into(),
             ports,
+            all_ports: false,
             args,
             env,
             restart,

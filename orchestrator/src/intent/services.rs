@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::check::{Checked, label, most, wrong};
-use super::{Intent, MAX_WORKLOADS};
+use super::{Intent, MAX_WORKLOADS, Port, Protocol};
 
 /// Namespace in the full names of services, unless the intent sets one.
 pub const DEFAULT_NAMESPACE: &str = "default";
@@ -37,6 +37,14 @@ pub struct ServicePort {
     pub port: u16,
     /// The port on which the workloads listen.
     pub target: u16,
+    #[serde(default, skip_serializing_if = "Protocol::is_tcp")]
+    pub protocol: Protocol,
+}
+
+impl ServicePort {
+    pub const fn tcp(port: u16, target: u16) -> Self {
+        Self { port, target, protocol: Protocol::Tcp }
+    }
 }
 
 impl Intent {
@@ -46,12 +54,14 @@ impl Intent {
             return Cow::Borrowed(&self.services);
         }
         let workloads = self.workloads.iter().map(|component| &component.workload);
-        let own_name = workloads.filter(|workload| !workload.ports.is_empty()).map(|workload| Service {
-            name: workload.name.clone(),
-            ports: workload.ports.iter().map(|port| ServicePort { port: port.port, target: port.port }).collect(),
-            workloads: vec![workload.name.clone()],
-            unready: false,
-        });
+        let same = |port: &Port| ServicePort { port: port.port, target: port.port, protocol: port.protocol };
+        let own_name =
+            workloads.filter(|workload| !workload.ports.is_empty() || workload.all_ports).map(|workload| Service {
+                name: workload.name.clone(),
+                ports: workload.ports.iter().map(same).collect(),
+                workloads: vec![workload.name.clone()],
+                unready: false,
+            });
         Cow::Owned(own_name.collect())
     }
 
@@ -78,8 +88,8 @@ impl Intent {
                 return wrong(format!("{path}.name"), format!("the name '{name}' is already in use"));
             }
             most(&format!("{path}.ports"), "ports", ports.len(), MAX_PORTS)?;
-            let numbers: BTreeSet<u16> = ports.iter().map(|port| port.port).collect();
-            if numbers.len() < ports.len() || numbers.contains(&0) {
+            let numbers: BTreeSet<_> = ports.iter().map(|port| (port.port, port.protocol)).collect();
+            if numbers.len() < ports.len() || ports.iter().any(|port| port.port == 0) {
                 return wrong(format!("{path}.ports"), "ports must differ, and be from 1 to 65535");
             }
             for workload in workloads {
@@ -90,8 +100,14 @@ impl Intent {
                         format!("there is no workload '{}'", workload.escape_debug()),
                     );
                 };
-                let has = |target: u16| served.workload.ports.iter().any(|port| port.port == target);
-                if let Some(port) = ports.iter().find(|port| !has(port.target)) {
+                let has = |wanted: &ServicePort| {
+                    served
+                        .workload
+                        .ports
+                        .iter()
+                        .any(|port| (port.port, port.protocol) == (wanted.target, wanted.protocol))
+                };
+                if let Some(port) = ports.iter().find(|port| !has(port)) {
                     return wrong(
                         format!("{path}.ports"),
                         format!("workload '{workload}' has no port {}", port.target),
@@ -118,7 +134,7 @@ mod tests {
         let mut intent = sample();
         let names = |intent: &Intent| intent.services().iter().map(|service| service.name.clone()).collect::<Vec<_>>();
         assert_eq!(names(&intent), ["web"], "a workload without ports has no name");
-        let ports = vec![ServicePort { port: 8000, target: 80 }];
+        let ports = vec![ServicePort::tcp(8000, 80)];
         intent.services = vec![Service { name: "shop".into(), ports, workloads: vec!["web".into()], unready: false }];
         assert_eq!(names(&intent), ["shop"]);
         intent.check().unwrap();
@@ -128,7 +144,7 @@ mod tests {
     fn services_name_existing_workloads_and_ports() {
         let refused = |name: &str, target: u16, workload: &str| {
             let mut intent = sample();
-            let ports = vec![ServicePort { port: 80, target }];
+            let ports = vec![ServicePort::tcp(80, target)];
             intent.services =
                 vec![Service { name: name.into(), ports, workloads: vec![workload.into()], unready: false }];
             intent.check().unwrap_err().why

@@ -10,7 +10,7 @@ use rear_proto::{
     RecordError, Row, Table,
     local::ToVfabric,
     record,
-    workload::{Cause, Image, LogLine, Reason, Restart, Status},
+    workload::{Cause, LogLine, Reason, Restart, Status},
 };
 
 use super::{
@@ -141,7 +141,7 @@ impl IntentState {
 
     /// Returns whether something of the intent goes on after a replica has failed for good: other pods, or schedules.
     fn goes_on_without(&self, index: usize) -> bool {
-        let goes_on = |replica: &Replica| matches!(replica.workload.image, Image::Pod(_)) && replica.exit.is_none();
+        let goes_on = |replica: &Replica| replica.is_pod && replica.exit.is_none();
         let is_any = self.replicas.iter().any(goes_on) || !self.intent.schedules.is_empty();
         let is_run = self.intent.run.is_some();
         self.target == TargetState::Live && self.replicas[index].is_ended_pod() && is_any && !is_run
@@ -250,7 +250,7 @@ impl IntentState {
 impl Replica {
     /// Returns whether it is a pod that has ended for good.
     pub(super) const fn is_ended_pod(&self) -> bool {
-        self.exit.is_some() && matches!(self.workload.image, Image::Pod(_))
+        self.exit.is_some() && self.is_pod
     }
 
     /// Returns why it has failed for good, if it has.

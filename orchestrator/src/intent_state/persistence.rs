@@ -19,9 +19,9 @@ use super::{
 use crate::{
     intent::Intent,
     record::{
-        Added, CapacityUse, Contact, ExitRecord, IntentRecord, Programs, ReleaseRecord, ReplicaRecord, Scheduled,
-        StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement, StoredStep, StoredTargetState,
-        StoredTimes, Uses,
+        Added, CapacityUse, Contact, ExitRecord, IntentRecord, Programs, Protocols, ReleaseRecord, ReplicaRecord,
+        Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement, StoredStep,
+        StoredTargetState, StoredTimes, Uses,
     },
     story::{RecordedStep, Steps},
     view::{Phase, Times},
@@ -48,6 +48,7 @@ impl IntentState {
             services,
         );
         kept.programs.add_to(&mut intent);
+        kept.protocols.add_to(&mut intent);
         let mut state = Self::new(id, intent, kept.arrived, kept.contract);
         if state.replicas.len() != kept.replicas.len() {
             let why = format!("intent {id} has {} replicas, not {}", state.replicas.len(), kept.replicas.len());
@@ -135,6 +136,7 @@ impl IntentState {
                 deletes_data: self.deletes_data,
             },
             programs: Programs::of(&self.intent),
+            protocols: Protocols::of(&self.intent),
             uses: Uses { accounts: self.stored_accounts().into_iter().map(Into::into).collect(), ..uses },
         }
     }

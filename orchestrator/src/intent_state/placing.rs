@@ -52,7 +52,7 @@ impl IntentState {
             context.emit(Effect::Rear(ToRear::Use { request, contract, trace: trace(request) }));
         } else {
             replica.state = State::LookingUp { request };
-            let selector = selector(&replica.workload, &self.intent.place);
+            let selector = selector(&replica.workload, &self.intent.place, &self.intent.port_words());
             context.emit(Effect::Rear(ToRear::LookUp {
                 request,
                 selector,
@@ -96,7 +96,7 @@ impl IntentState {
         context.record_step(request, Action::PassedToRear);
         context.emit(Effect::Rear(ToRear::Acquire {
             request,
-            selector: selector(&replica.workload, &self.intent.place),
+            selector: selector(&replica.workload, &self.intent.place, &self.intent.port_words()),
             mode,
             term: self.intent.term,
             away,
@@ -119,7 +119,7 @@ impl IntentState {
     pub(crate) fn needs(&self) -> impl Iterator<Item = Need> {
         self.replicas.iter().enumerate().map(|(index, replica)| Need {
             replica: replica.workload.name.clone(),
-            selector: selector(&replica.workload, &self.intent.place),
+            selector: selector(&replica.workload, &self.intent.place, &self.intent.port_words()),
             ceiling: self.ceiling(index),
         })
     }

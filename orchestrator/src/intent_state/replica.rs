@@ -18,6 +18,8 @@ pub(crate) struct Replica {
     pub(crate) workload: Workload,
     /// Name of the workload in the intent.
     pub(crate) component: String,
+    /// Whether the intent has it as a pod, which ends independently of the others.
+    pub(crate) is_pod: bool,
     /// Identifies the replica across restarts.
     pub(crate) origin: Key,
     /// Number of the latest attempt to find a place, from 0.

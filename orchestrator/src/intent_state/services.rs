@@ -4,14 +4,14 @@ use rear_proto::workload::Status;
 
 use super::{IntentState, Replica, State};
 use crate::{
-    intent::{Service, ServicePort},
+    intent::{Protocol, Service, ServicePort},
     services::{Backend, PortView, ServiceView, Services},
 };
 
 impl IntentState {
     /// Returns the services with the replicas that serve them.
     pub(crate) fn services(&self) -> Services {
-        let serving = |service: &Service, ServicePort { port, target }: ServicePort| {
+        let serving = |service: &Service, ServicePort { port, target, protocol }: ServicePort| {
             let may_serve = |status: &Status| match status {
                 Status::Running => true,
                 Status::Starting => service.unready,
@@ -25,7 +25,7 @@ impl IntentState {
                 }
                 _ => None,
             });
-            backend.chain(self.replaced(workloads, &service.name, port)).collect()
+            backend.chain(self.replaced(workloads, &service.name, (protocol, port))).collect()
         };
         let intent = self.intent();
         let namespace = intent.namespace().to_owned();
@@ -34,9 +34,12 @@ impl IntentState {
         }
         let service = |service: &Service| {
             let port = |port: &ServicePort| PortView { port: port.port, backends: serving(service, *port) };
-            ServiceView { name: service.name.clone(), ports: service.ports.iter().map(port).collect() }
+            let of = |protocol| service.ports.iter().filter(|port| port.protocol == protocol).map(port).collect();
+            ServiceView { udp_ports: of(Protocol::Udp), ..ServiceView::new(service.name.clone(), of(Protocol::Tcp)) }
         };
         let used = self.replicas().iter().filter(|replica| replica.is_service()).map(Replica::service_view);
-        Services { intent: self.id(), namespace, services: intent.services().iter().map(service).chain(used).collect() }
+        let mut services = intent.services().iter().map(service).chain(used).collect();
+        self.open_all_ports(&mut services);
+        Services { intent: self.id(), namespace, services }
     }
 }

@@ -7,7 +7,7 @@ use kernel::{Key, RequestId, Span};
 use rear_proto::{
     Code, Refusal, Row, Table,
     local::{Keep, Placement, ToRear, ToVfabric},
-    workload::{Restart, Status},
+    workload::{self as message, Restart, Status},
 };
 
 use super::{
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
-    intent::{Component, Image, Intent, Workload},
+    intent::{Component, Image, Intent, Protocol, Workload},
     messages::Effect,
     services::Backend,
     story::Steps,
@@ -40,7 +40,7 @@ pub(super) struct Replaced {
     /// Index of the replacement.
     pub(super) by: usize,
     /// Its ports, by service and port of the service.
-    targets: BTreeMap<(String, u16), u16>,
+    targets: BTreeMap<(String, (Protocol, u16)), u16>,
     endpoints: Vec<Endpoint>,
     /// Set if its provider is silent.
     pub(super) left: Option<SilentPlace>,
@@ -93,6 +93,9 @@ impl IntentState {
         self.check_data(&new)?;
         // A workload that had no names to follow doesn't learn the first ones.
         let learns_names = !self.intent.has_names() && new.intent.has_names();
+        // The providers of its containers may lack an ability that they need now.
+        let had = self.intent.port_words();
+        let needs_more = new.intent.port_words().iter().any(|word| !had.contains(word));
         let same_place = self.intent.place == new.intent.place;
         self.cancel_wait_timer(context);
         self.cancel_replica_timers(context);
@@ -109,14 +112,19 @@ impl IntentState {
         let mut kept = Vec::new();
         for (&before, &index) in &successors {
             let (old, replacement) = (&self.replicas[before], &mut new.replicas[index]);
-            let learns_names = learns_names && !old.workload.image.keeps_data();
+            let is_container = matches!(old.workload.image, message::Image::Oci(_) | message::Image::Pod(_));
+            let learns_names = (learns_names || needs_more && is_container) && !old.workload.image.keeps_data();
             let has_ended = old.is_service() && old.exit.is_some();
             let images = (self.intent.images(&old.component), new.intent.images(&replacement.component));
             // An image that was not on this machine yet says nothing.
             let has_images = images.0.is_none() || images.1.is_none() || images.0 == images.1;
             // It would lose its data.
             let has_images = has_images || old.workload.image.keeps_data();
-            let is_same = old.workload == replacement.workload && has_images && same_place && !learns_names;
+            let has_protocols = old.workload.ports.iter().all(|port| {
+                self.intent.protocol(&old.component, &port.name) == new.intent.protocol(&old.component, &port.name)
+            });
+            let is_same =
+                old.workload == replacement.workload && has_protocols && has_images && same_place && !learns_names;
             // A failed replica gets another try, and the others may need an ended service again.
             if is_same && old.failure().is_none() && !has_ended {
                 kept.push((before, index));
@@ -147,7 +155,8 @@ impl IntentState {
                 }
                 _ => {}
             }
-            new.replicas[index] = Replica { component: new.replicas[index].component.clone(), ..replica };
+            let Replica { component, is_pod, .. } = &new.replicas[index];
+            new.replicas[index] = Replica { component: component.clone(), is_pod: *is_pod, ..replica };
         }
         self.replicas = new.replicas;
         // A new schedule, or one with other times, applies from now on.
@@ -253,8 +262,9 @@ impl IntentState {
             && run.status == Status::Running
         {
             let services = self.intent.services();
-            let ports =
-                services.iter().flat_map(|it| it.ports.iter().map(|port| ((it.name.clone(), port.port), port.target)));
+            let ports = services.iter().flat_map(|it| {
+                it.ports.iter().map(|port| ((it.name.clone(), (port.protocol, port.port)), port.target))
+            });
             self.replaced.push(Replaced {
                 request: *request,
                 on: place.on,
@@ -270,7 +280,12 @@ impl IntentState {
     }
 
     /// Returns the old replicas that serve a port of a service, for one of these workloads.
-    pub(crate) fn replaced(&self, workloads: &[String], service: &str, port: u16) -> impl Iterator<Item = Backend> {
+    pub(crate) fn replaced(
+        &self,
+        workloads: &[String],
+        service: &str,
+        port: (Protocol, u16),
+    ) -> impl Iterator<Item = Backend> {
         let of = (service.to_owned(), port);
         self.replaced.iter().filter_map(move |it| {
             let is_meant = workloads.contains(&self.replicas.get(it.by)?.component);

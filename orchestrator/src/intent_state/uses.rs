@@ -56,7 +56,7 @@ impl Replica {
             .sold()
             .into_iter()
             .flat_map(|(on, run)| run.ports.iter().flatten().map(move |number| port(on, *number)));
-        ServiceView { name: self.workload.name.clone(), ports: ports.collect() }
+        ServiceView::new(self.workload.name.clone(), ports.collect())
     }
 }
 

@@ -10,7 +10,7 @@ use rear_proto::{
 
 use super::{Manager, applications};
 use crate::{
-    intent::Intent,
+    intent::{Intent, Protocol},
     intent_state::IntentState,
     services::Services,
     view::{IntentView, Log, LogPlace, Phase, Times, WorkloadView},
@@ -209,6 +209,15 @@ impl Manager {
     pub fn page_host(&self, request: RequestId) -> Option<String> {
         let owner = self.requests.owner(request)?;
         self.intents.get(&owner.intent)?.page_host(owner.replica)
+    }
+
+    /// Returns the protocol of a replica's port.
+    pub fn protocol(&self, request: RequestId, name: &str) -> Protocol {
+        let protocol = self.requests.owner(request).and_then(|owner| {
+            let state = self.intents.get(&owner.intent)?;
+            Some(state.intent().protocol(&state.replicas().get(owner.replica)?.component, name))
+        });
+        protocol.unwrap_or_default()
     }
 
     /// Returns the port of this machine on which a replica's port should be reachable.

@@ -256,7 +256,7 @@ fn a_workload_on_this_node_has_story_0() {
 fn a_replica_with_a_port_runs_once_the_port_can_be_reached() {
     let mut harness = Harness::new();
     let mut with_port = intent(&[("web", 1)]);
-    with_port.workloads[0].workload.ports = vec![Port { name: "http".to_owned(), port: 80 }];
+    with_port.workloads[0].workload.ports = vec![Port::tcp("http", 80)];
     harness.handle(Input::Submit { ticket: Ticket(1), id: ID, intent: with_port, contract: None });
     let request = RequestId(1);
     harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([3; 16])) }));

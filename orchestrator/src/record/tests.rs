@@ -7,7 +7,7 @@ use rear_proto::{Table, record, workload::Status};
 
 use super::*;
 use crate::{
-    intent::{Component, Intent, Overlap, Run, Schedule, Service, ServicePort, UsedService},
+    intent::{Component, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
     intent_state::{IntentState, ReplicaExit, TargetState},
     view::Phase,
 };
@@ -29,6 +29,8 @@ const VERSION_6: &str = include_str!("whole.v6.hex");
 const VERSION_7: &str = include_str!("whole.v7.hex");
 /// The same intent with limits for failures, written by version 8.
 const VERSION_8: &str = include_str!("whole.v8.hex");
+/// The same intent with a UDP port and with all ports, written by version 9.
+const VERSION_9: &str = include_str!("whole.v9.hex");
 /// A replica that succeeded and one that failed, written by version 1.
 const ENDED: &str = include_str!("ended.v1.hex");
 
@@ -112,15 +114,31 @@ fn a_record_of_version_7_is_read_whole() {
 }
 
 #[test]
+fn a_record_of_version_8_is_read_whole() {
+    let state = IntentState::restore(IntentId([9; 16]), &bytes(VERSION_8)).unwrap();
+    assert_eq!(state.intent(), &with_limits());
+}
+
+#[test]
 fn intent_record_encoding_is_stable() {
-    let whole = bytes(VERSION_8);
+    let whole = bytes(VERSION_9);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
     assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
+    let mut intent = with_limits();
+    intent.workloads[0].workload.all_ports = true;
+    let port = &mut intent.workloads[0].workload.ports[1];
+    (port.protocol, port.optional) = (Protocol::Udp, true);
+    intent.services[0].ports[0].protocol = Protocol::Udp;
+    assert_eq!(state.intent(), &intent);
+}
+
+/// Returns the intent that the record of version 8 holds.
+fn with_limits() -> Intent {
     let mut intent = with_time_away();
     intent.workloads[0].workload.retries = Some(6);
     intent.workloads[1].workload.images = Some(kernel::Digest([1; 32]));
     intent.schedules[0].workloads[0].workload.retries = Some(2);
-    assert_eq!(state.intent(), &intent);
+    intent
 }
 
 /// Returns the intent that the record of version 7 holds.
@@ -160,7 +178,7 @@ fn in_a_room() -> Intent {
 
 /// Returns the intent that the record of version 3 holds.
 fn with_services() -> Intent {
-    let ports = vec![ServicePort { port: 8000, target: 80 }];
+    let ports = vec![ServicePort::tcp(8000, 80)];
     let services =
         vec![Service { name: "shop.front".to_owned(), ports, workloads: vec!["web".to_owned()], unready: false }];
     Intent { services, namespace: Some("market".to_owned()), ..posted() }

@@ -202,7 +202,7 @@ impl Arrival {
             Program::Job => workload.restart = Restart::Never,
             Program::Schedule => workload.args = vec![ENDS.to_owned()],
             Program::Page | Program::Database | Program::Client => {
-                workload.ports = vec![Port { name: "http".to_owned(), port: 80 }];
+                workload.ports = vec![Port::tcp("http", 80)];
             }
         }
         let ceiling = |micros| Rate { amount: Money(micros), currency: Currency::EUR, period: Period::Hour };

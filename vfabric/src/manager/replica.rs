@@ -119,7 +119,10 @@ impl Manager {
             replica.room_may_free_up = room_may_free_up;
             replica.deployed_at_start = start_count.map(|start_count| (start_count, remembers));
         }
-        let workload = if knows_stdin { *workload } else { without_stdin(*workload) };
+        let mut workload = if knows_stdin { *workload } else { without_stdin(*workload) };
+        // A provider admits a number, for TCP and for UDP, and refuses a list that repeats one.
+        let mut numbers = std::collections::BTreeSet::new();
+        workload.ports.retain(|port| numbers.insert(port.port));
         let mut message = request_message(FabricRequest::Deploy(workload));
         message.extensions = version_clock::write(deploy_version);
         let deadline = self.config.answer_within;

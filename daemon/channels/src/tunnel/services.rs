@@ -103,7 +103,7 @@ impl Tunnels {
             port: *port,
             backends: backends.iter().filter_map(backend).collect(),
         };
-        let service = |ServiceView { name, ports }: &ServiceView| ListedService {
+        let service = |ServiceView { name, ports, .. }: &ServiceView| ListedService {
             name: name.clone(),
             ports: ports.iter().map(port).collect(),
         };

@@ -25,7 +25,7 @@ fn placed_replica_reclaims_place_after_restart() {
 fn local_port_is_chosen_or_stays_the_same() {
     let mut harness = Harness::new();
     let mut wanted = intent(&[("web", 1)]);
-    let port = |name: &str, port| Port { name: name.to_owned(), port };
+    let port = |name: &str, port| Port::tcp(name, port);
     wanted.workloads[0].workload.ports = vec![port("http", 80), port("admin", 81)];
     wanted.workloads[0].local = BTreeMap::from([("admin".to_owned(), 8081)]);
     wanted.wait = Some(Span::secs(7));

@@ -7,7 +7,7 @@ use crate::intent::{Overlap, Port, Run, Schedule, Service, ServicePort};
 fn site() -> Intent {
     let mut site = intent(&[("web", 1), ("backup", 1)]);
     let job = site.workloads.remove(1);
-    site.workloads[0].workload.ports = vec![Port { name: "http".to_owned(), port: 80 }];
+    site.workloads[0].workload.ports = vec![Port::tcp("http", 80)];
     site.schedules = vec![Schedule {
         name: "night".to_owned(),
         times: "30 2 * * *".to_owned(),
@@ -68,7 +68,7 @@ fn an_intent_of_schedules_alone_runs_until_it_is_deleted() {
 fn a_service_may_lead_to_replicas_that_are_not_ready() {
     for unready in [false, true] {
         let mut harness = Harness::new();
-        let ports = vec![ServicePort { port: 80, target: 80 }];
+        let ports = vec![ServicePort::tcp(80, 80)];
         let service = Service { name: "peers".to_owned(), ports, workloads: vec!["web".to_owned()], unready };
         let request = harness.submit_intent(Intent { services: vec![service], ..site() })[0];
         harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));

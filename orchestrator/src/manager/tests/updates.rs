@@ -182,7 +182,7 @@ fn end_of_an_old_replicas_place_starts_the_replacement_at_once() {
 fn a_changed_local_port_is_opened_while_the_replica_goes_on() {
     let with_port = |local: Option<u16>| {
         let mut intent = intent(&[("web", 1)]);
-        intent.workloads[0].workload.ports = vec![Port { name: "http".to_owned(), port: 80 }];
+        intent.workloads[0].workload.ports = vec![Port::tcp("http", 80)];
         intent.workloads[0].local = local.map(|local| ("http".to_owned(), local)).into_iter().collect();
         intent
     };

@@ -1,0 +1,121 @@
+//! Ports of workloads: their protocols, and the abilities that they demand from providers.
+
+use rear_proto::workload as message;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Component, Image, Intent, Workload,
+    check::{Checked, check_image, wrong},
+};
+
+/// The word among the runtimes of offers for nodes whose containers reach all TCP ports of each other.
+pub const ALL_PORTS: &str = "all-ports";
+/// The word for nodes whose containers serve and reach UDP ports.
+pub const UDP: &str = "udp";
+
+/// A port that a workload serves.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Port {
+    /// Name (`http`).
+    pub name: String,
+    /// Port number.
+    pub port: u16,
+    /// Its protocol.
+    #[serde(default, skip_serializing_if = "Protocol::is_tcp")]
+    pub protocol: Protocol,
+    /// Whether the intent may also run at providers that lack the protocol; the port is closed there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub optional: bool,
+}
+
+/// The transport protocol of a port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Protocol {
+    #[default]
+    Tcp,
+    Udp,
+}
+
+impl Protocol {
+    pub const fn is_tcp(&self) -> bool {
+        matches!(self, Self::Tcp)
+    }
+}
+
+impl Port {
+    pub fn tcp(name: impl Into<String>, port: u16) -> Self {
+        Self { name: name.into(), port, protocol: Protocol::Tcp, optional: false }
+    }
+}
+
+impl Intent {
+    /// Returns the words that the offers for its containers need among their runtimes. The providers of clients need them, too.
+    pub(crate) fn port_words(&self) -> Vec<&'static str> {
+        let workloads = || self.workloads.iter().map(|component| &component.workload);
+        let has_all = self.has_names() && workloads().any(|workload| workload.all_ports);
+        let mut ports = workloads().flat_map(|workload| &workload.ports);
+        let has_udp = ports.any(|port| port.protocol == Protocol::Udp && !port.optional);
+        has_all.then_some(ALL_PORTS).into_iter().chain(has_udp.then_some(UDP)).collect()
+    }
+
+    /// Returns the protocol of a workload's port.
+    pub(crate) fn protocol(&self, workload: &str, port: &str) -> Protocol {
+        let mut ports = self.component(workload).into_iter().flat_map(|component| &component.workload.ports);
+        ports.find(|known| known.name == port).map(|port| port.protocol).unwrap_or_default()
+    }
+
+    /// Checks that only containers ask for UDP or for all ports, and that the latter have their own names.
+    pub(super) fn check_protocols(&self) -> Checked {
+        for (at, component) in self.workloads.iter().enumerate() {
+            let (path, workload) = (format!("spec.workloads[{at}]"), &component.workload);
+            let has_udp = workload.ports.iter().any(|port| port.protocol == Protocol::Udp);
+            if matches!(workload.image, Image::Wasm { .. }) && (has_udp || workload.all_ports) {
+                return wrong(
+                    format!("{path}.ports"),
+                    "a WebAssembly component serves only HTTP on listed ports: remove 'all' and 'udp', or use an 'image'",
+                );
+            }
+            if !workload.all_ports {
+                continue;
+            }
+            if !self.services.is_empty() || !self.schedules.is_empty() || self.within.is_some() {
+                let why = "an intent with services, schedules or 'within' cannot open all ports: list them";
+                return wrong(format!("{path}.ports"), why);
+            }
+            let names = (1..=component.replicas).map(|number| component.replica_name(number));
+            let is_taken = |name: &String| {
+                *name != workload.name
+                    && (self.component(name).is_some() || self.uses.iter().any(|used| used.name == *name))
+            };
+            if let Some(name) = names.into_iter().find(is_taken) {
+                let why = format!("its replica '{name}' has the name of a workload or service: rename one of them");
+                return wrong(format!("{path}.name"), why);
+            }
+            check_image(&path, &component.open_replica(component.replicas).image)?;
+        }
+        Ok(())
+    }
+}
+
+impl Component {
+    /// Returns the workload message for the provider of a replica, under the replica's name.
+    pub fn replica(&self, number: u16) -> message::Workload {
+        let workload = if self.workload.all_ports { self.open_replica(number) } else { self.workload.clone() };
+        message::Workload { name: self.replica_name(number), ..workload.into() }
+    }
+
+    /// Returns a replica as a pod that admits all ports. Its host name is that of the replica, since its programs announce it.
+    fn open_replica(&self, number: u16) -> Workload {
+        let mut workload = self.workload.clone();
+        if let Some(pod) = workload.make_pod() {
+            pod.all_ports = true;
+            pod.hostname.get_or_insert_with(|| self.replica_name(number));
+        }
+        workload
+    }
+}
+
+#[cfg(test)]
+mod tests;

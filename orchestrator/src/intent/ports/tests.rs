@@ -1,0 +1,69 @@
+//! Intents with UDP ports and with all ports.
+
+#![allow(clippy::unwrap_used)]
+
+use kernel::{Digest, IntentId, Time};
+use rear_proto::{pod::Pod, record};
+
+use super::*;
+use crate::{intent_state::IntentState, parse::parse};
+
+fn intent(program: &str, more: &str) -> Result<Intent, String> {
+    let text = format!(
+        "apiVersion: tombolo/v1
+kind: Intent
+metadata: {{ name: app }}
+spec:
+  workloads:
+    - {{ name: node, {program}, resources: {{ cpu: 1, memory: 1Mi }}, {more} }}"
+    );
+    parse(&text).map_err(|error| error.why)?.resolve(|_| Ok((Digest([1; 32]), 1)))
+}
+
+const DNS: &str = "{ name: tcp, port: 53, local: 5353 }, { name: udp, port: 53, protocol: udp, local: 5353 }";
+
+#[test]
+fn one_number_serves_tcp_and_udp_once_each() {
+    let dns = intent("image: a", &format!("ports: [{DNS}]")).unwrap();
+    assert_eq!((dns.protocol("node", "tcp"), dns.protocol("node", "udp")), (Protocol::Tcp, Protocol::Udp));
+    assert_eq!(dns.port_words(), [UDP]);
+    let twice = intent("image: a", &format!("ports: [{DNS}, {{ name: more, port: 53, protocol: UDP }}]"));
+    assert!(twice.unwrap_err().contains("port number 53 is already used"));
+    let other = intent("image: a", "ports: [{ name: a, port: 1, protocol: sctp }]");
+    assert_eq!(other.unwrap_err(), "unknown protocol 'sctp': use tcp or udp");
+}
+
+#[test]
+fn replicas_with_all_ports_are_pods_with_their_own_host_names() {
+    for ports in ["all", "[all]", "[{ name: http, port: 80 }, all]"] {
+        let open = intent("image: a", &format!("args: [b], replicas: 2, ports: {ports}")).unwrap();
+        assert_eq!(open.port_words(), [ALL_PORTS]);
+        let message::Image::Pod(text) = open.workloads[0].replica(2).image else { unreachable!() };
+        let pod = Pod::from_json(&text).unwrap();
+        assert_eq!((pod.all_ports, pod.hostname.as_deref()), (true, Some("node-2")));
+        assert_eq!(pod.containers[0].args, ["b"]);
+    }
+    let listed = intent("image: a", "replicas: 2, ports: [{ name: http, port: 80 }]").unwrap();
+    assert_eq!(listed.workloads[0].replica(2).image, message::Image::Oci("a".to_owned()));
+    assert_eq!(listed.port_words(), [""; 0]);
+}
+
+#[test]
+fn components_get_neither_udp_nor_all_ports() {
+    for ports in ["all", "[{ name: a, port: 1, protocol: udp }]"] {
+        assert!(intent("wasm: a.wasm", &format!("ports: {ports}")).unwrap_err().contains("serves only HTTP"));
+    }
+}
+
+#[test]
+fn rows_keep_protocols_and_all_ports() {
+    let open = intent("image: a", &format!("ports: [all, {DNS}]")).unwrap();
+    let mut served = intent("image: a", &format!("ports: [{DNS}]")).unwrap();
+    served.services = served.services().into_owned();
+    served.workloads[0].workload.ports[1].optional = true;
+    for intent in [open, served] {
+        intent.check().unwrap();
+        let row = record::encode(&IntentState::new(IntentId([1; 16]), intent.clone(), Time(0), None).record());
+        assert_eq!(IntentState::restore(IntentId([1; 16]), &row).unwrap().intent(), &intent);
+    }
+}

@@ -1,0 +1,83 @@
+//! The names of workloads that have all TCP ports, and those of their replicas.
+
+use std::collections::BTreeSet;
+
+use kernel::Key;
+use rear_proto::workload::Status;
+
+use super::{IntentState, State};
+use crate::{
+    intent::{Component, Protocol},
+    services::{AllPorts, Backend, PortView, ServiceView},
+};
+
+/// The second byte of the addresses that pods have without all ports.
+const RESERVED: u8 = 77;
+
+impl IntentState {
+    /// Gives these workloads all ports, and adds a name for each of their replicas.
+    pub(super) fn open_all_ports(&self, services: &mut Vec<ServiceView>) {
+        let mut taken = BTreeSet::new();
+        for Component { workload, replicas, .. } in self.intent.workloads.iter().filter(|it| it.workload.all_ports) {
+            let own = || self.replicas.iter().enumerate().filter(|(_, replica)| replica.component == workload.name);
+            // The workload's name is that of a single replica. That of several leads only to running ones.
+            let backends = own().filter_map(|(index, _)| self.backend(index, *replicas == 1)).collect();
+            if let Some(service) = services.iter_mut().find(|service| service.name == workload.name) {
+                service.all_ports = Some(AllPorts { address: address(&workload.name, &mut taken), backends });
+            }
+            for (index, replica) in own().filter(|_| *replicas > 1) {
+                let (name, backend) = (replica.workload.name.clone(), self.backend(index, true));
+                let at = |port| backend.iter().map(|backend| Backend { port, ..backend.clone() }).collect();
+                let udp = workload.ports.iter().filter(|port| port.protocol == Protocol::Udp);
+                services.push(ServiceView {
+                    udp_ports: udp.map(|port| PortView { port: port.port, backends: at(port.port) }).collect(),
+                    all_ports: Some(AllPorts { address: address(&name, &mut taken), backends: at(0) }),
+                    ..ServiceView::new(name, Vec::new())
+                });
+            }
+        }
+    }
+
+    /// Returns the copy of a replica that gets connections. One that `may_start` counts before it is reported as running:
+    /// programs announce their ports to each other earlier than the report arrives.
+    fn backend(&self, index: usize, may_start: bool) -> Option<Backend> {
+        let replica = &self.replicas[index];
+        let with = |status: Status| match &replica.state {
+            State::Deployed { place, run, .. } if run.status == status && replica.exit.is_none() => {
+                Some((place.on, &replica.workload.name))
+            }
+            _ => None,
+        };
+        let old =
+            || self.replaced.iter().find(|it| it.by == index && it.left.is_none()).map(|it| (it.on, &it.workload));
+        let (on, name) = with(Status::Running).or_else(old).or_else(|| with(Status::Starting).filter(|_| may_start))?;
+        Some(Backend { on, workload: name.clone(), port: 0 })
+    }
+}
+
+/// Returns a free address of 10.0.0.0/8. It follows from the name, so it stays when the intent changes or its node restarts.
+fn address(name: &str, taken: &mut BTreeSet<[u8; 4]>) -> [u8; 4] {
+    let mut key = Key::derive("address of a name", &[name.as_bytes()]);
+    loop {
+        let [second, third, last, ..] = key.0;
+        let address = [10, second, third, last];
+        // Some programs take the others for the addresses of a network.
+        if second != RESERVED && (1..u8::MAX).contains(&last) && taken.insert(address) {
+            return address;
+        }
+        key = Key::derive("address of a name", &[&key.0]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Running pods keep their addresses when the intent's node is upgraded.
+    #[test]
+    fn address_follows_from_the_name_unless_it_is_taken() {
+        let mut taken = BTreeSet::new();
+        assert_eq!(address("head", &mut taken), [10, 194, 244, 98]);
+        assert_ne!(address("head", &mut taken), [10, 194, 244, 98]);
+    }
+}
