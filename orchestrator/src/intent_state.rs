@@ -134,7 +134,7 @@ struct PendingRelease {
 const NO_REPLICAS: &str = "it is stopped: it has 0 replicas";
 
 impl IntentState {
-    fn new(id: IntentId, intent: Intent, arrived: Time, contract: Option<ContractId>) -> Self {
+    pub(crate) fn new(id: IntentId, intent: Intent, arrived: Time, contract: Option<ContractId>) -> Self {
         let replica = |(workload, component, number): (_, String, u16)| Replica {
             workload,
             origin: Key::derive("origin", &[id.as_bytes(), component.as_bytes(), &number.to_le_bytes()]),
