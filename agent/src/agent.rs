@@ -266,7 +266,10 @@ impl Agent {
                 Destination::Output(output) => batch.outputs.push(output),
                 Destination::Expose { request, target, name, port } => {
                     let local = self.managers.orchestrator.local_port(request, &name);
-                    batch.outputs.push(Output::Expose { request, target, name, port, local });
+                    batch.outputs.push(match self.managers.orchestrator.protocol(request, &name) {
+                        orchestrator::intent::Protocol::Tcp => Output::Expose { request, target, name, port, local },
+                        orchestrator::intent::Protocol::Udp => Output::ExposeUdp { request, target, name, port, local },
+                    });
                 }
                 Destination::StepDone(trace, action) => {
                     batch.actions.push(action);
@@ -330,6 +333,7 @@ impl Agent {
                 | Output::NotifyPartner(_)
                 | Output::Runtime(_)
                 | Output::Expose { .. }
+                | Output::ExposeUdp { .. }
                 | Output::Unexpose { .. }
                 | Output::Respond { .. }
                 | Output::Changed(_) => {}

@@ -257,6 +257,19 @@ pub enum Output {
         /// The local port to use.
         local: LocalPort,
     },
+    /// Make a replica's UDP port reachable on this machine.
+    ExposeUdp {
+        /// The replica's request.
+        request: RequestId,
+        /// Where the replica runs.
+        target: Target,
+        /// The port's name.
+        name: String,
+        /// The port's number.
+        port: u16,
+        /// The local port to use.
+        local: LocalPort,
+    },
     /// Close the local ports of a replica.
     Unexpose {
         /// The replica's request.
@@ -367,6 +380,7 @@ impl Output {
             | Self::FetchAccount(_)
             | Self::AskLibrary(..)
             | Self::Expose { .. }
+            | Self::ExposeUdp { .. }
             | Self::Unexpose { .. }
             | Self::Changed(_) => false,
         }

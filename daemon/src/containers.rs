@@ -8,6 +8,7 @@ use daemon_files::{
     data_dir::DataDir,
 };
 use daemon_host::clock::Clock;
+use orchestrator::intent::{ALL_PORTS, UDP};
 use rear_proto::{Signer, library};
 use runtime::{
     ClusterError, Containers, ContainersConfig, Driver, Drivers, Event, Kubernetes, KubernetesConfig, Library, Network,
@@ -28,12 +29,12 @@ pub(crate) struct Environment {
     pub(crate) library: Arc<dyn Library>,
 }
 
-/// Says in the configured offers which parts of customers' libraries workloads can use on this node.
-pub(crate) fn announce_libraries(config: &mut Config, cluster: Option<&Kubernetes>) {
+/// Says in the configured offers which parts of customers' libraries, and which ports, workloads can use on this node.
+pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernetes>) {
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
     let words: &[&str] = match cluster {
         None if !has_containers => &[library::FILES],
-        None => &[library::IMAGES, library::FILES],
+        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP],
         Some(cluster) if cluster.receives_files() && config.runtime.kube_image_port > 0 => {
             &[library::IMAGES, library::FILES]
         }

@@ -13,6 +13,7 @@ use daemon_host::host::{AgentHandle, Executor};
 use daemon_http::partners::tls::GatewayIdentity;
 use daemon_library::Library;
 use futures::future::BoxFuture;
+use orchestrator::intent::Protocol;
 use rear_proto::workload::Image;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::RuntimeCommand;
@@ -98,7 +99,10 @@ impl Executor for Executors {
             }
             Output::Runtime(RuntimeCommand::Sweep { keep }) => self.workloads.sweep(&keep),
             Output::Expose { request, target, name, port, local } => {
-                self.expose.expose(request, target, name, port, local);
+                self.expose.expose(request, target, name, Protocol::Tcp, port, local);
+            }
+            Output::ExposeUdp { request, target, name, port, local } => {
+                self.expose.expose(request, target, name, Protocol::Udp, port, local);
             }
             Output::Unexpose { request } => self.expose.unexpose(request),
             // The host handles these itself.

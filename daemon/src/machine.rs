@@ -55,7 +55,7 @@ pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<
     let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
     let (driver, cluster) =
         containers::add_driver(components, config, data, &signer, &run.clock, events, environment).await?;
-    containers::announce_libraries(config, cluster.as_deref());
+    containers::announce_abilities(config, cluster.as_deref());
     if config.name.is_empty() {
         config.name = measure::host_name();
     }

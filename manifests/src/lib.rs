@@ -190,6 +190,14 @@ fn convert_objects(
             }
         }
     }
+    if !conditions.needs_udp {
+        for (component, owner) in workloads.iter_mut().zip(&owners) {
+            ports::make_udp_optional(&mut component.workload.ports, owner);
+        }
+        for (schedule, owner) in schedules.iter_mut().zip(&schedule_owners) {
+            schedule.workloads.iter_mut().for_each(|it| ports::make_udp_optional(&mut it.workload.ports, owner));
+        }
+    }
     values.report_missing();
     let (service_owners, services): (Vec<_>, Vec<_>) = services.into_iter().unzip();
     let intent = Intent {

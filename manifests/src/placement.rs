@@ -51,6 +51,8 @@ pub(crate) struct Conditions {
     pub(crate) ceiling: Option<Rate>,
     pub(crate) away: Option<Span>,
     pub(crate) uses: Vec<UsedService>,
+    /// Whether its UDP ports must work.
+    pub(crate) needs_udp: bool,
 }
 
 impl Conditions {
@@ -215,6 +217,11 @@ impl Conditions {
             Filter::Word(Field::Domain, WordTest::NotIn(words)) => add_words(&mut place.not_domains, words),
             Filter::Word(Field::Domain, WordTest::Is(word)) => self.add_domains(vec![word], at),
             Filter::Word(Field::Domain, WordTest::In(words)) => self.add_domains(words, at),
+            Filter::Word(Field::Runtime, WordTest::Is(word))
+                if word.eq_ignore_ascii_case(orchestrator::intent::UDP) =>
+            {
+                self.needs_udp = true
+            }
             // Each workload asks for these by itself.
             Filter::Word(Field::Kind, WordTest::Is(word)) if word.eq_ignore_ascii_case("K8Slice") => {}
             Filter::Word(Field::Runtime, WordTest::Is(word)) if word.eq_ignore_ascii_case("oci") => {}

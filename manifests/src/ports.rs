@@ -6,15 +6,18 @@ use k8s_openapi::{
     api::core::v1::{Container, ContainerPort, PodSpec},
     apimachinery::pkg::util::intstr::IntOrString,
 };
-use orchestrator::intent::Port;
+use orchestrator::intent::{Port, Protocol};
 use rear_proto::limits::MAX_PORTS;
 
 use crate::report::At;
 
 /// The note on ports of other protocols.
-pub(crate) const ONLY_TCP: &str = "ports of UDP and SCTP are left out: only those of TCP can be reached";
+pub(crate) const NO_SCTP: &str = "ports of SCTP are left out: only those of TCP and UDP can be reached";
+/// The note on UDP ports that an application doesn't demand. Many have some that they can do without.
+const OPTIONAL_UDP: &str = "UDP works only between providers with the runtime udp, which clusters and earlier versions lack: to \
+                            use no others, add the annotation tombolo.io/selector: runtime=udp";
 
-/// The TCP ports of a pod.
+/// The ports of a pod.
 #[derive(Debug, Default)]
 pub(crate) struct Ports(Vec<Listed>);
 
@@ -22,6 +25,7 @@ pub(crate) struct Ports(Vec<Listed>);
 struct Listed {
     name: Option<String>,
     number: u16,
+    protocol: Protocol,
     /// Whether a Service leads to it.
     is_served: bool,
 }
@@ -49,35 +53,38 @@ impl Ports {
                 if host_port.is_some_and(|port| port != 0) {
                     list.note("hostPort is left out: the port is reachable on this machine anyway");
                 }
-                if !is_tcp(protocol.as_deref()) {
-                    list.note(ONLY_TCP);
+                let Some(protocol) = protocol_of(protocol.as_deref()) else {
+                    list.note(NO_SCTP);
                     continue;
-                }
+                };
                 match number(*container_port) {
-                    Some(number) => ports.add(number, name.as_deref()),
+                    Some(number) => ports.add(number, protocol, name.as_deref()),
                     None => at.field("containerPort").refuse("ports are numbers from 1 to 65535"),
                 }
             }
         }
-        if ports.0.is_empty() {
+        if !ports.0.iter().any(|port| port.protocol.is_tcp()) {
             // Nothing else tells where a program without declared ports listens.
-            spec.containers.iter().flat_map(probed).for_each(|port| ports.add(port, None));
+            spec.containers.iter().flat_map(probed).for_each(|port| ports.add(port, Protocol::Tcp, None));
         }
         ports
     }
 
-    fn add(&mut self, number: u16, name: Option<&str>) {
+    fn add(&mut self, number: u16, protocol: Protocol, name: Option<&str>) {
         let name = name.filter(|name| !name.is_empty()).map(str::to_owned);
-        match self.0.iter_mut().find(|port| port.number == number) {
+        match self.0.iter_mut().find(|port| (port.number, port.protocol) == (number, protocol)) {
             Some(port) => port.name = port.name.take().or(name),
-            None => self.0.push(Listed { name, number, is_served: false }),
+            None => self.0.push(Listed { name, number, protocol, is_served: false }),
         }
     }
 
     /// Marks a port as served by a Service, whose port has this name.
-    pub(crate) fn serve(&mut self, number: u16, name: Option<&str>) {
-        self.add(number, name);
-        self.0.iter_mut().filter(|port| port.number == number).for_each(|port| port.is_served = true);
+    pub(crate) fn serve(&mut self, number: u16, protocol: Protocol, name: Option<&str>) {
+        self.add(number, protocol, name);
+        self.0
+            .iter_mut()
+            .filter(|port| (port.number, port.protocol) == (number, protocol))
+            .for_each(|port| port.is_served = true);
     }
 
     /// Returns the number of a port, which a text can name or contain; `None` if no container has the name.
@@ -91,19 +98,23 @@ impl Ports {
         }
     }
 
-    /// Returns all numbers.
-    pub(crate) fn numbers(&self) -> impl Iterator<Item = u16> {
-        self.0.iter().map(|port| port.number)
+    /// Returns all numbers with their protocols.
+    pub(crate) fn numbers(&self) -> impl Iterator<Item = (u16, Protocol)> {
+        self.0.iter().map(|port| (port.number, port.protocol))
     }
 
-    /// Removes ports beyond the limit; those of Services stay.
+    /// Removes ports beyond the limit, those of UDP first; the TCP ports of Services stay.
     pub(crate) fn limit(&mut self, at: &At) {
+        // The first port is the one that users open, and those of TCP keep their names.
+        self.0.sort_by_key(|port| port.protocol);
         if self.0.len() <= MAX_PORTS {
             return;
         }
-        self.0.sort_by_key(|port| !port.is_served);
+        if self.0[MAX_PORTS].protocol.is_tcp() {
+            self.0.sort_by_key(|port| (port.protocol, !port.is_served));
+        }
         let left_out: Vec<_> = self.0.iter().skip(MAX_PORTS).map(|port| port.number.to_string()).collect();
-        if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served) {
+        if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served && port.protocol.is_tcp()) {
             at.refuse(format!("Services lead to more than {MAX_PORTS} of its ports: remove some"));
         }
         at.note(format!("left out: the ports {}, since a workload has at most {MAX_PORTS}", left_out.join(", ")));
@@ -113,17 +124,18 @@ impl Ports {
     /// Returns the ports of the workload, with unique names.
     pub(crate) fn named(&self) -> Vec<Port> {
         let mut taken = BTreeSet::new();
-        let ports = self.0.iter().map(|Listed { name, number, .. }| {
+        let ports = self.0.iter().map(|Listed { name, number, protocol, .. }| {
             let is_label = |name: &String| {
                 let is_inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
                 name.chars().all(is_inner) && !name.starts_with('-') && !name.ends_with('-')
             };
             let name = name.clone().filter(is_label).filter(|name| !taken.contains(name));
-            let name = name.unwrap_or_else(|| format!("port-{number}"));
+            let suffix = if protocol.is_tcp() { "" } else { "-udp" };
+            let name = name.unwrap_or_else(|| format!("port-{number}{suffix}"));
             // The number alone is no valid name in Kubernetes, so no other port has it.
-            let name = if taken.contains(&name) { number.to_string() } else { name };
+            let name = if taken.contains(&name) { format!("{number}{suffix}") } else { name };
             taken.insert(name.clone());
-            Port::tcp(name, *number)
+            Port { name, port: *number, protocol: *protocol, optional: false }
         });
         ports.collect()
     }
@@ -139,9 +151,21 @@ fn probed(container: &Container) -> Vec<u16> {
     ports.collect()
 }
 
-/// Returns whether a port's protocol is TCP, the default.
-pub(crate) fn is_tcp(protocol: Option<&str>) -> bool {
-    matches!(protocol, None | Some("" | "TCP"))
+/// Returns the protocol of a port; `None` for one that workloads can't use.
+pub(crate) fn protocol_of(protocol: Option<&str>) -> Option<Protocol> {
+    match protocol {
+        None | Some("" | "TCP") => Some(Protocol::Tcp),
+        Some("UDP") => Some(Protocol::Udp),
+        Some(_) => None,
+    }
+}
+
+/// Lets a workload run at providers without UDP, too, and says so.
+pub(crate) fn make_udp_optional(ports: &mut [Port], at: &At) {
+    ports.iter_mut().for_each(|port| port.optional = !port.protocol.is_tcp());
+    if ports.iter().any(|port| port.optional) {
+        at.note(OPTIONAL_UDP);
+    }
 }
 
 /// Returns a valid port number.

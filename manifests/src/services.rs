@@ -6,13 +6,13 @@ use k8s_openapi::{
     api::core::v1::{ServicePort as Written, ServiceSpec},
     apimachinery::pkg::util::intstr::IntOrString,
 };
-use orchestrator::intent::{Service, ServicePort};
+use orchestrator::intent::{Protocol, Service, ServicePort};
 use rear_proto::pod::{Value, Variable};
 
 use crate::{
     kinds::Kind,
     objects::Object,
-    ports::{ONLY_TCP, Ports, is_tcp, number},
+    ports::{NO_SCTP, Ports, number, protocol_of},
     report::At,
     workloads::{Instance, Template, spec},
 };
@@ -103,15 +103,15 @@ fn find(object: &Object, namespace: &str, templates: &[Template], ports: &mut [P
     let mut found = Vec::new();
     let list = at.field("ports");
     for (index, port) in written.iter().flatten().enumerate() {
-        if !is_tcp(port.protocol.as_deref()) {
-            list.note(ONLY_TCP);
+        let Some(protocol) = protocol_of(port.protocol.as_deref()) else {
+            list.note(NO_SCTP);
             continue;
-        }
+        };
         let at = list.item(index);
-        found.extend(read_port(port, &at, &mut members, ports).map(|found| (port.name.clone(), found)));
+        found.extend(read_port(port, protocol, &at, &mut members, ports).map(|found| (port.name.clone(), found)));
     }
     for (name, port) in &found {
-        members.iter().for_each(|(template, _)| ports[*template].serve(port.target, name.as_deref()));
+        members.iter().for_each(|(template, _)| ports[*template].serve(port.target, port.protocol, name.as_deref()));
     }
     let is_headless = cluster_ip.as_deref() == Some("None");
     let is_unready = publish_not_ready_addresses == Some(true);
@@ -120,7 +120,13 @@ fn find(object: &Object, namespace: &str, templates: &[Template], ports: &mut [P
 }
 
 /// Finds the number behind a Service's port, and removes the members without it.
-fn read_port(port: &Written, at: &At, members: &mut Vec<(usize, usize)>, ports: &[Ports]) -> Option<ServicePort> {
+fn read_port(
+    port: &Written,
+    protocol: Protocol,
+    at: &At,
+    members: &mut Vec<(usize, usize)>,
+    ports: &[Ports],
+) -> Option<ServicePort> {
     let Written { port, protocol: _, target_port, name: _, node_port: _, app_protocol: _ } = port;
     let Some(port) = number(*port) else {
         at.field("port").refuse("ports are numbers from 1 to 65535");
@@ -143,8 +149,9 @@ fn read_port(port: &Written, at: &At, members: &mut Vec<(usize, usize)>, ports: 
             None
         }
         (Some(target_number), None) => {
-            members.retain(|(template, _)| ports[*template].resolve(&target).is_some());
-            Some(ServicePort::tcp(port, target_number))
+            // A workload that lacks a UDP port still serves the others.
+            members.retain(|(template, _)| !protocol.is_tcp() || ports[*template].resolve(&target).is_some());
+            Some(ServicePort { port, target: target_number, protocol })
         }
     }
 }
@@ -158,7 +165,7 @@ pub(crate) fn entries(found: &[Found], namespace: &str, templates: &[Template], 
     for service in main.into_iter().chain(others) {
         for (name, numbers, workloads) in service.names(templates, ports) {
             if numbers.is_empty() {
-                service.at.field("ports").note("left out: there is no TCP port");
+                service.at.field("ports").note("left out: there is no port of TCP or UDP");
                 continue;
             }
             let own = &service.namespace;
@@ -187,13 +194,19 @@ impl Found {
     fn names(&self, templates: &[Template], ports: &[Ports]) -> Vec<(String, Vec<ServicePort>, Vec<String>)> {
         let name_of = |(template, instance): &(usize, usize)| templates[*template].instances[*instance].name.clone();
         let workloads = self.members.iter().map(name_of).collect();
-        if !self.is_headless {
-            return vec![(self.name.clone(), self.ports.iter().map(|(_, port)| *port).collect(), workloads)];
-        }
-        let same = |number: u16| ServicePort::tcp(number, number);
-        let is_common = |number: &u16| {
+        let is_common = |number: &(u16, Protocol)| {
             self.members.iter().all(|(template, _)| ports[*template].numbers().any(|other| other == *number))
         };
+        if !self.is_headless {
+            // UDP ports beyond a workload's limit are left out.
+            let is_kept = |port: &ServicePort| port.protocol.is_tcp() || is_common(&(port.target, port.protocol));
+            return vec![(
+                self.name.clone(),
+                self.ports.iter().map(|(_, port)| *port).filter(is_kept).collect(),
+                workloads,
+            )];
+        }
+        let same = |(number, protocol)| ServicePort { port: number, target: number, protocol };
         let first = self.members.first().map(|(template, _)| &ports[*template]);
         let common = first.into_iter().flat_map(Ports::numbers).filter(is_common).map(same).collect();
         let mut names = vec![(self.name.clone(), common, workloads)];
@@ -221,10 +234,12 @@ pub(crate) fn variables(found: &[Found], template: &Template, main: &str) -> Vec
     let mut variables = Vec::new();
     let containers = template.spec.containers.len();
     // Programs seldom use the variables of named ports.
-    let count = |service: &Found| 2 + service.ports.len();
+    let count = |service: &Found| 2 + service.ports.iter().filter(|(_, port)| port.protocol.is_tcp()).count();
     let has_names = containers * found.iter().map(count).sum::<usize>() <= MAX_VARIABLES;
     let own = found.iter().filter(|service| service.namespace == *namespace && !service.is_headless);
     for Found { name, ports, .. } in own {
+        // Variables for UDP would change the pods of applications that earlier versions have started.
+        let ports: Vec<_> = ports.iter().filter(|(_, port)| port.protocol.is_tcp()).collect();
         let Some((_, first)) = ports.first() else { continue };
         let prefix = format!("{}_SERVICE", name.to_uppercase().replace('-', "_"));
         let mut add = |suffix: &str, value: String| {

@@ -1,6 +1,6 @@
 //! Services, ports and the variables with their addresses.
 
-use orchestrator::intent::{Service, ServicePort};
+use orchestrator::intent::{Port, Protocol, Service, ServicePort};
 
 use crate::sample::{component, converted, deployment, documents, notes, refused, variable};
 
@@ -62,23 +62,46 @@ fn services_without_a_workload_are_left_out() {
 }
 
 #[test]
-fn only_tcp_ports_are_kept() {
+fn ports_of_tcp_and_udp_are_kept() {
     let container = "ports:
   - { containerPort: 53, protocol: UDP }
   - { containerPort: 53, name: dns }
+  - { containerPort: 99, protocol: SCTP }
   - { containerPort: 9000, hostPort: 9000 }";
     let application = converted(&with(
         container,
-        "selector: { app: web }, ports: [{ name: a, port: 53, protocol: UDP }, { name: b, port: 54, targetPort: 53 }]",
+        "selector: { app: web }, ports: [{ name: a, port: 53, protocol: UDP }, { name: b, port: 53 }]",
     ));
-    assert_eq!(application.intent.services, [expected("back", &[(54, 53)], &["web"])]);
-    let ports: Vec<_> =
-        component(&application, "web").workload.ports.iter().map(|port| (port.name.as_str(), port.port)).collect();
-    assert_eq!(ports, [("dns", 53), ("port-9000", 9000)]);
-    assert!(
-        notes(&application).contains("ports of UDP and SCTP are left out")
-            && notes(&application).contains("hostPort is left out")
+    let udp = ServicePort { protocol: Protocol::Udp, ..ServicePort::tcp(53, 53) };
+    assert_eq!(application.intent.services[0].ports, [udp, ServicePort::tcp(53, 53)]);
+    let udp = Port { protocol: Protocol::Udp, optional: true, ..Port::tcp("a", 53) };
+    let ports = &component(&application, "web").workload.ports;
+    assert_eq!(*ports, [Port::tcp("dns", 53), Port::tcp("port-9000", 9000), udp]);
+    for note in ["ports of SCTP are left out", "hostPort is left out", "tombolo.io/selector: runtime=udp"] {
+        assert!(notes(&application).contains(note), "{note}");
+    }
+}
+
+#[test]
+fn selector_demands_udp() {
+    let application = converted(
+        "apiVersion: v1
+kind: Pod
+metadata: { name: web, annotations: { tombolo.io/selector: runtime=udp } }
+spec: { containers: [{ name: dns, image: dns, ports: [{ containerPort: 53, protocol: UDP }] }] }",
     );
+    let udp = Port { protocol: Protocol::Udp, ..Port::tcp("port-53-udp", 53) };
+    assert_eq!(component(&application, "web").workload.ports, [udp]);
+    assert!(!notes(&application).contains("UDP"));
+}
+
+#[test]
+fn udp_ports_displace_none_of_tcp() {
+    let ports: Vec<_> = (1..=16).map(|port| format!("{{ containerPort: {port} }}")).collect();
+    let service = "selector: { app: web }, ports: [{ name: a, port: 53, protocol: UDP }, { name: b, port: 1 }]";
+    let application = converted(&with(&format!("ports: [{}]", ports.join(", ")), service));
+    assert_eq!(application.intent.services, [expected("back", &[(1, 1)], &["web"])]);
+    assert!(notes(&application).contains("left out: the ports 53,"));
 }
 
 #[test]

@@ -30,6 +30,7 @@ mod metrics;
 mod node_loss;
 mod overload;
 mod partners;
+mod ports;
 mod registry;
 mod relay_failover;
 #[allow(deprecated, unused_imports, reason = "it only names them")]

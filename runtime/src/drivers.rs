@@ -61,6 +61,10 @@ impl Driver for Drivers {
         self.of(id).connect(id, port).await
     }
 
+    async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        self.of(id).connect_udp(id, port).await
+    }
+
     async fn logs(&self, id: &str, from: u64) -> LogChunk {
         self.of(id).logs(id, from).await
     }

@@ -16,9 +16,10 @@ pub use containers::{
     Containers, ContainersConfig, EngineError, EngineProblem, check_engine, create_image, find_engine, image_ids,
     judge_engine, open_engine, registry_of, remove_containers, remove_image, serve_sockets, start_remedy,
 };
+pub use driver::datagrams::Senders;
 pub use driver::library::{Library, NoLibrary, StoredImage};
 pub use driver::logs::{Clock, LogChunk, LogLine, LogStream};
-pub use driver::network::{Isolated, Name, NamedPort, Names, Network};
+pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Network};
 pub use driver::pod::{Place, PodSpec, Pull};
 pub use driver::spec::{Allow, Digest, Limits, Restart, Spec};
 pub use driver::{CallError, Cause, ConnectError, Driver, Event, Reason, StartError, Status, Stream, Usage};

@@ -344,7 +344,7 @@ pub(crate) async fn offer(
     if let (Some(access), Some(around)) = (&offer.access, state.0.surroundings.as_ref()) {
         accounts::check(&access.account, &around.data).map_err(Problem::malformed)?;
     }
-    let words = [library::IMAGES, library::FILES];
+    let words = [library::IMAGES, library::FILES, orchestrator::intent::ALL_PORTS, orchestrator::intent::UDP];
     let known = state.0.agent.read(move |managers, _| words.map(|word| managers.vfabric.runs(word).then_some(word)));
     add_runtimes(&mut offer, &known.await?.into_iter().flatten().collect::<Vec<_>>());
     let mut answer = deal(state.0.agent.command(Command::Offer(Box::new(offer))).await?)?;

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `opening.rs` | opens the local port |
 //! | `handover.rs` | passes an open port to the replica that replaces another |
+//! | `udp.rs` | UDP ports, whose senders count as connections |
 //! | `client.rs` | wraps the client's connection |
 //! | `navigation.rs` | gives each workload's page its own host name in browsers |
 
@@ -14,17 +15,19 @@ mod client;
 mod handover;
 mod navigation;
 mod opening;
+mod udp;
 
 use std::{
     collections::BTreeMap,
     net::{IpAddr, SocketAddr},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, Once, PoisonError},
     time::Duration,
 };
 
 use agent::Event;
 use daemon_host::host::AgentHandle;
 use kernel::RequestId;
+use orchestrator::intent::Protocol;
 use rear_proto::local::LocalPort;
 use runtime::Stream;
 use tokio::{io, net::TcpListener, sync::watch};
@@ -52,6 +55,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub trait PortBinder: Send + Sync + 'static {
     /// Starts to listen on a port; 0 stands for any free one.
     async fn listen(&self, port: u16) -> io::Result<Box<dyn PortListener>>;
+
+    /// Starts to receive on a UDP port, whose connections are the streams of its [`Senders`](runtime::Senders). By default, there
+    /// is no UDP.
+    async fn listen_udp(&self, _port: u16) -> io::Result<Box<dyn PortListener>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 /// One open port.
@@ -72,6 +81,10 @@ pub struct HostPorts(pub IpAddr);
 impl PortBinder for HostPorts {
     async fn listen(&self, port: u16) -> io::Result<Box<dyn PortListener>> {
         Ok(Box::new(TcpListener::bind(SocketAddr::new(self.0, port)).await?))
+    }
+
+    async fn listen_udp(&self, port: u16) -> io::Result<Box<dyn PortListener>> {
+        udp::listen(SocketAddr::new(self.0, port)).await
     }
 }
 
@@ -94,7 +107,18 @@ impl PortListener for TcpListener {
 pub trait Opener: Send + Sync + 'static {
     /// Opens a stream to a port of a replica. Retries for up to `max_wait` while the replica is overloaded or doesn't
     /// respond.
-    async fn open(&self, target: &Target, port: u16, max_wait: Duration) -> io::Result<Box<dyn Stream>>;
+    async fn open_with(
+        &self,
+        protocol: Protocol,
+        target: &Target,
+        port: u16,
+        max_wait: Duration,
+    ) -> io::Result<Box<dyn Stream>>;
+
+    /// Opens a stream to a TCP port in the same way.
+    async fn open(&self, target: &Target, port: u16, max_wait: Duration) -> io::Result<Box<dyn Stream>> {
+        self.open_with(Protocol::Tcp, target, port, max_wait).await
+    }
 }
 
 /// The tokens that close the ports of a request: all of them, or one by its name.
@@ -123,21 +147,29 @@ impl Expose {
 
     /// Makes a replica's port reachable at a port of this machine, and tells the agent the address. If it had another one, that
     /// closes.
-    pub fn expose(&self, request: RequestId, target: Target, name: String, port: u16, local: LocalPort) {
+    pub fn expose(
+        &self,
+        request: RequestId,
+        target: Target,
+        name: String,
+        protocol: Protocol,
+        port: u16,
+        local: LocalPort,
+    ) {
         let stop = self.stop_of(request, &name);
         let this = self.clone();
         // At once: the replica before this one may close its ports next.
         let claim = match local {
-            LocalPort::Chosen(port) | LocalPort::Last(port) => self.ports.claim(port),
+            LocalPort::Chosen(port) | LocalPort::Last(port) => self.ports.claim((protocol, port)),
             LocalPort::Free => None,
         };
         self.tasks.spawn(async move {
-            let destination = Destination { target: Arc::new(target), port };
+            let destination = Destination { target: Arc::new(target), protocol, port };
             let opening = async {
                 if let Some(opened) = this.take_over(request, claim, &destination).await {
                     return Some(opened);
                 }
-                let (listener, local) = this.open(request, &name, local).await?;
+                let (listener, local) = this.open(request, &name, protocol, local).await?;
                 Some((OpenPort::new(listener, destination), local))
             };
             let opened = tokio::select! {
@@ -146,9 +178,12 @@ impl Expose {
                 opened = opening => opened,
             };
             let Some((port, local)) = opened else { return };
-            let served = this.ports.serve(local.port(), request);
+            let served = this.ports.serve((protocol, local.port()), request);
             let host = this.agent.read(move |managers, _| managers.orchestrator.page_host(request)).await;
-            let url = format!("http://{local}/");
+            let url = match protocol {
+                Protocol::Tcp => format!("http://{local}/"),
+                Protocol::Udp => format!("udp://{local}"),
+            };
             if this.agent.send_event(Event::Exposed { request, port: name, url }).await.is_err() {
                 return;
             }
@@ -182,6 +217,8 @@ impl Expose {
 
     async fn serve(self, mut port: OpenPort, mut served: ServedPort, stop: CancellationToken, host: Option<String>) {
         let host = host.map(Arc::from);
+        let protocol = port.destination.borrow().protocol;
+        let warning = Arc::new(Once::new());
         loop {
             let accepting = async {
                 let permit = Arc::clone(&port.connections).acquire_owned().await;
@@ -213,10 +250,15 @@ impl Expose {
             };
             let (opener, destinations, cut) =
                 (Arc::clone(&self.opener), port.destination.subscribe(), port.cut.clone());
-            let client = Client::new(local).with_host(host.clone());
+            let (host, warning) = (host.clone(), Arc::clone(&warning));
             self.tasks.spawn(async move {
                 let _permit = permit;
-                let carrying = carry(&*opener, destinations, client);
+                let carrying = async {
+                    match protocol {
+                        Protocol::Tcp => carry(&*opener, destinations, Client::new(local).with_host(host)).await,
+                        Protocol::Udp => udp::carry(&*opener, destinations, local, &warning).await,
+                    }
+                };
                 tokio::select! {
                     biased;
                     () = cut.cancelled() => {}
@@ -258,14 +300,14 @@ async fn carry(
 /// Connects to the replica that serves the port, or to its successor if there is one before the connection is open.
 async fn connect(opener: &dyn Opener, mut destinations: watch::Receiver<Destination>) -> io::Result<Box<dyn Stream>> {
     loop {
-        let Destination { target, port } = destinations.borrow_and_update().clone();
+        let Destination { target, protocol, port } = destinations.borrow_and_update().clone();
         let moved = async {
             if destinations.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
         };
         tokio::select! {
-            opened = opener.open(&target, port, OPEN_TIMEOUT) => return opened,
+            opened = opener.open_with(protocol, &target, port, OPEN_TIMEOUT) => return opened,
             () = moved => {}
         }
     }

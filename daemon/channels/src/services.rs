@@ -11,15 +11,16 @@ use agent::{Managers, Watch};
 use daemon_host::host::AgentHandle;
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key, Time};
-use orchestrator::services::Services;
+use orchestrator::{intent::Protocol, services::Services};
 use rear_proto::{Refusal, local::Placement};
-use runtime::{Driver, Name, NamedPort, Names, Network, Stream};
+use runtime::{Driver, MorePorts, Name, NamedPort, Names, Network, Stream};
 use tokio::sync::{broadcast::error::RecvError, watch};
 use vfabric::messages::Instance;
 
 use crate::tunnel::{
     Tunnels,
     messages::ServicePort,
+    more_ports::{ListedMore, MoreList},
     services::{ListedBackend, ListedPort, Rotation, ServiceList},
 };
 
@@ -51,8 +52,19 @@ type Known = watch::Receiver<Option<Arc<KnownServices>>>;
 /// The services of an intent.
 struct KnownServices {
     list: ServiceList,
+    more: MoreList,
     /// Replicas of the list that run on this node, by token.
     here: BTreeMap<Key, String>,
+}
+
+impl KnownServices {
+    /// Returns the replicas behind a port of a name.
+    fn backends(&self, name: &str, protocol: Protocol, port: u16) -> Option<Vec<ListedBackend>> {
+        self.more.backends(name, protocol, port).or_else(|| {
+            let service = self.list.services.iter().find(|service| service.name == name && protocol.is_tcp())?;
+            Some(service.ports.iter().find(|listed| listed.port == port)?.backends.clone())
+        })
+    }
 }
 
 /// The user of a workload on this node.
@@ -106,7 +118,8 @@ impl ServiceNetwork {
                     let mut seen = None;
                     while let Some(services) = of(&parts.agent, Placement::Local(allocation), &workload, seen).await {
                         let (list, here) = (parts.tunnels.list(&services, None), BTreeMap::new());
-                        known.send_replace(Some(Arc::new(KnownServices { list, here })));
+                        let more = MoreList::from_extensions(&list.extensions);
+                        known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
                         (seen, pause) = (Some(services), PAUSES.0);
                     }
                 }
@@ -135,8 +148,9 @@ impl ServiceNetwork {
         };
         let store = |list: ServiceList| {
             let storing = async move {
-                let here = parts.find_here(contract, &list).await;
-                known.send_replace(Some(Arc::new(KnownServices { list, here })));
+                let more = MoreList::from_extensions(&list.extensions);
+                let here = parts.find_here(contract, &list, &more).await;
+                known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
             };
             storing.boxed()
         };
@@ -176,13 +190,14 @@ impl Parts {
     }
 
     /// Returns the replicas of a list for a workload under `recipient` that run on this node.
-    async fn find_here(&self, recipient: ContractId, list: &ServiceList) -> BTreeMap<Key, String> {
+    async fn find_here(&self, recipient: ContractId, list: &ServiceList, more: &MoreList) -> BTreeMap<Key, String> {
         let all = self.agent.read(|managers, _| managers.vfabric.customers_instances().collect::<Vec<_>>()).await;
         let tokens = all.unwrap_or_default().into_iter().filter_map(|(contract, instance)| {
             Some((self.tunnels.token(contract, recipient, &instance.workload)?, instance.to_string()))
         });
         let ports = list.services.iter().flat_map(|service| &service.ports);
-        let listed: BTreeSet<Key> = ports.flat_map(|port| &port.backends).map(|backend| backend.token).collect();
+        let backends = ports.flat_map(|port| &port.backends).chain(more.all_backends());
+        let listed: BTreeSet<Key> = backends.map(|backend| backend.token).collect();
         tokens.filter(|(token, _)| listed.contains(token)).collect()
     }
 }
@@ -240,6 +255,29 @@ impl Network for WorkloadNetwork {
     }
 
     async fn open(&self, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+        self.open_with(Protocol::Tcp, id, name, port).await
+    }
+
+    async fn open_udp(&self, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+        self.open_with(Protocol::Udp, id, name, port).await
+    }
+
+    fn more_ports(&self, id: &str, name: &str) -> MorePorts {
+        let known = self.known(id);
+        let more = known.as_ref().and_then(|known| known.more.0.get(name));
+        more.map_or_else(MorePorts::default, |ListedMore { udp, all }| MorePorts {
+            address: all.as_ref().map(|all| all.address.into()),
+            udp: udp.iter().map(|listed| listed.port).collect(),
+        })
+    }
+}
+
+impl WorkloadNetwork {
+    fn known(&self, id: &str) -> Option<Arc<KnownServices>> {
+        lock(&self.0.workloads).get(id).and_then(|known| known.borrow().clone())
+    }
+
+    async fn open_with(&self, protocol: Protocol, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
         let refused = |refusal: Refusal| io::Error::new(io::ErrorKind::ConnectionRefused, refusal.to_string());
         let parts = self.0.parts.get().ok_or(io::ErrorKind::NotConnected)?;
         let mut to = ServicePort { service: name.to_owned(), port, backend: None };
@@ -247,23 +285,23 @@ impl Network for WorkloadNetwork {
             User::Own(Instance { allocation, workload }) => {
                 let services = of(&parts.agent, Placement::Local(allocation), &workload, None).await;
                 let services = services.ok_or(io::ErrorKind::NotConnected)?;
-                parts.tunnels.open_own_service(&services, None, &to).await.map_err(refused)
+                parts.tunnels.open_own_service(&services, None, protocol, &to).await.map_err(refused)
             }
             User::Customer(contract, Instance { workload, .. }) => {
-                let known = lock(&self.0.workloads).get(id).and_then(|known| known.borrow().clone());
-                let known = known.ok_or(io::ErrorKind::NotConnected)?;
-                let service = known.list.services.iter().find(|service| service.name == name);
-                let listed = service.and_then(|service| service.ports.iter().find(|listed| listed.port == port));
-                let backends = listed.map_or(&[][..], |listed| &listed.backends);
-                let backend = self.0.rotation.next(backends).ok_or(io::ErrorKind::ConnectionRefused)?;
+                let known = self.known(id).ok_or(io::ErrorKind::NotConnected)?;
+                let backends = known.backends(name, protocol, port).unwrap_or_default();
+                let backend = self.0.rotation.next(&backends).ok_or(io::ErrorKind::ConnectionRefused)?;
                 let ListedBackend { token, port } = *backend;
                 if let Some(instance) = known.here.get(&token)
-                    && let Ok(stream) = parts.driver.connect(instance, port).await
+                    && let Ok(stream) = match protocol {
+                        Protocol::Tcp => parts.driver.connect(instance, port).await,
+                        Protocol::Udp => parts.driver.connect_udp(instance, port).await,
+                    }
                 {
                     return Ok(stream);
                 }
                 to.backend = Some(token);
-                parts.tunnels.open_service(contract, &workload, to).await.map_err(refused)
+                parts.tunnels.open_service(contract, &workload, protocol, to).await.map_err(refused)
             }
         }
     }

@@ -22,6 +22,7 @@
 //! | `connect.rs`, `carry.rs` | opening an encrypted stream; copying data between it and a workload |
 //! | `spare.rs`, `standby.rs` | streams that are ready before they are needed |
 //! | `services.rs` | connections between the workloads of one intent |
+//! | `more_ports.rs` | UDP ports and all TCP ports in the lists of services |
 //! | `library.rs` | requests of providers to the library of their customer |
 //! | `accounts.rs` | accounts at offered services, for the workloads that use them |
 //! | `pods.rs` | the state of a customer's pods, and calls to their containers |
@@ -46,6 +47,7 @@ mod limits;
 pub(crate) mod messages;
 mod meter;
 mod metered;
+pub(crate) mod more_ports;
 mod pods;
 mod relay;
 mod remote;
@@ -69,6 +71,7 @@ use std::{
 use daemon_library::Library;
 use kernel::{ContractId, Digest, NodeId, Span};
 use network::messages::{RelayRoute, Route};
+use orchestrator::intent::Protocol;
 use rear_proto::{
     Refusal,
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
@@ -107,6 +110,16 @@ struct TunnelState {
     library: OnceLock<Library>,
     tasks: TaskTracker,
     stop: CancellationToken,
+}
+
+impl TunnelState {
+    /// Opens a stream to a port of a local instance.
+    async fn connect(&self, protocol: Protocol, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {
+        match protocol {
+            Protocol::Tcp => self.environment.connect(instance, port).await,
+            Protocol::Udp => self.environment.connect_udp(instance, port).await,
+        }
+    }
 }
 
 impl Tunnels {
@@ -246,6 +259,7 @@ impl Tunnels {
     /// contract's connection slots, and as long again for the remote end.
     async fn open_port(
         &self,
+        protocol: Protocol,
         contract: ContractId,
         workload: &str,
         port: u16,
@@ -266,7 +280,7 @@ impl Tunnels {
                 biased;
                 // The stream that was being opened leads to the old process.
                 () = run_token.cancelled() => Err(Failure::Unreachable("the remote end has restarted".to_owned())),
-                stream = dial::port(&self.0, &router, workload, port, Arc::clone(&slot)) => stream,
+                stream = dial::port(&self.0, &router, protocol, workload, port, Arc::clone(&slot)) => stream,
             }
         };
         Ok(Box::new(retry(max_wait, attempt).await?))

@@ -16,7 +16,7 @@ use daemon::{
 };
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
-use orchestrator::intent::{Component, DEFAULT_WAIT, Image, UsedService};
+use orchestrator::intent::{Component, DEFAULT_WAIT, Image, ServicePort, UsedService};
 use serde_json::{Value, json};
 
 use super::{
@@ -281,7 +281,12 @@ fn show(global: &Global, described: &Described) -> anyhow::Result<()> {
         schedule.workloads.iter().try_for_each(print_component)?;
     }
     for service in intent.services().iter() {
-        let ports: Vec<_> = service.ports.iter().map(|port| format!("{}:{}", service.name, port.port)).collect();
+        let port = |port: &ServicePort| {
+            format!("{}:{}{}", service.name, port.port, if port.protocol.is_tcp() { "" } else { "/udp" })
+        };
+        let has_all = intent.workloads.iter().any(|it| it.workload.all_ports && it.workload.name == service.name);
+        let all = has_all.then(|| format!("{}:*", service.name));
+        let ports: Vec<_> = service.ports.iter().map(port).chain(all).collect();
         let workloads =
             if service.workloads.is_empty() { "no workload".to_owned() } else { service.workloads.join(", ") };
         terminal::print_line(&format!("  {} leads to {}", ports.join(", ").cell(), workloads.cell()))?;

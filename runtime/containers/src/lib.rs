@@ -13,6 +13,7 @@
 //! | `library_images.rs` | loads images from the libraries of customers |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
+//! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
 //! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
 //! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
@@ -29,6 +30,7 @@ mod finding;
 mod images;
 mod leftovers;
 mod library_images;
+mod more_ports;
 mod names;
 mod namespace;
 mod own_image;
@@ -171,6 +173,24 @@ impl Containers {
     pub fn with_library(self, library: Arc<dyn Library>) -> Self {
         Self { library, ..self }
     }
+
+    /// Returns a pod that accepts streams now, if it `has` the port.
+    fn serving(&self, id: &str, port: u16, has: impl Fn(&PodSpec) -> bool) -> Result<Arc<Workload>, ConnectError> {
+        let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
+        if !has(&workload.spec) {
+            return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
+        }
+        // The consumer decides whether connections may arrive before the pod is ready.
+        if !matches!(workload.lifecycle.status(), Status::Starting | Status::Running) {
+            return Err(ConnectError::NotServing(id.to_owned()));
+        }
+        Ok(workload)
+    }
+}
+
+fn not_serving(id: &str, port: u16, error: &io::Error) -> ConnectError {
+    tracing::debug!(id, port, %error, "cannot connect to a pod");
+    ConnectError::NotServing(id.to_owned())
 }
 
 #[async_trait]
@@ -246,21 +266,16 @@ impl Driver for Containers {
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
-        if !workload.spec.accepts(port) {
-            return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
-        }
-        // The consumer decides whether connections may arrive before the pod is ready.
-        if !matches!(workload.lifecycle.status(), Status::Starting | Status::Running) {
-            return Err(ConnectError::NotServing(id.to_owned()));
-        }
-        match sockets::dial(&workload.folder, port).await {
-            Ok(socket) => Ok(Box::new(socket)),
-            Err(error) => {
-                tracing::debug!(id, port, %error, "cannot connect to a pod");
-                Err(ConnectError::NotServing(id.to_owned()))
-            }
-        }
+        let workload = self.serving(id, port, |spec| spec.accepts(port))?;
+        let socket = sockets::dial(&workload.folder, port).await.map_err(|error| not_serving(id, port, &error))?;
+        Ok(Box::new(socket))
+    }
+
+    async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        // A pod that asks for all ports means those of TCP.
+        let workload = self.serving(id, port, |spec| spec.ports.contains(&port))?;
+        let socket = sockets::dial_udp(&workload.folder, port).await.map_err(|error| not_serving(id, port, &error))?;
+        Ok(driver::datagrams::stream_of(socket))
     }
 
     async fn logs(&self, id: &str, from: u64) -> LogChunk {

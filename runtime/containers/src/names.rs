@@ -11,13 +11,15 @@ use std::time::Duration;
 use std::{fs, io};
 
 use driver::links::{MAX_CONNECTIONS, Target, carry, outside_name, serve};
-use driver::network::{Name, NamedPort, Names, Network};
+use driver::logs::Logs;
+use driver::network::{MorePorts, Name, NamedPort, Names, Network};
 use driver::pod::{POD_ADDRESS, PodSpec};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::more_ports::Carriers;
 use super::namespace::NAME_SERVER;
-use super::sockets::{self, Command, Published};
+use super::sockets::{self, Command, MorePublished, Published};
 
 /// Pause before the program in the namespace is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -36,15 +38,20 @@ pub(super) struct PodNames {
     addresses: BTreeMap<String, Ipv4Addr>,
     accepting: BTreeMap<(Ipv4Addr, u16), AbortOnDropHandle<()>>,
     connections: Arc<Semaphore>,
+    carriers: Carriers,
+    /// Whether the program in the namespace can open further ports; `None` until a name has some.
+    knows_more_ports: Option<bool>,
+    logs: Arc<Logs>,
 }
 
 impl PodNames {
     /// Waits until the names are known.
-    pub(super) async fn new(spec: Arc<PodSpec>, network: Arc<dyn Network>, folder: PathBuf) -> Self {
+    pub(super) async fn new(spec: Arc<PodSpec>, network: Arc<dyn Network>, folder: PathBuf, logs: Arc<Logs>) -> Self {
         let names = network.names(&spec.id).await;
         let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let (addresses, accepting) = (BTreeMap::new(), BTreeMap::new());
-        Self { spec, network, folder, names, addresses, accepting, connections }
+        let carriers = Carriers::new(spec.id.clone(), Arc::clone(&network), Arc::clone(&connections));
+        Self { spec, network, folder, names, addresses, accepting, connections, carriers, knows_more_ports: None, logs }
     }
 
     /// Publishes all later changes; never ends.
@@ -67,24 +74,61 @@ impl PodNames {
         let outside = self.spec.reach.iter().filter_map(|entry| outside_name(entry));
         let all: Vec<_> =
             names.0.iter().map(|name| (name.clone(), false)).chain(outside.map(|it| (it, true))).collect();
-        let mut published = Published::default();
+        let (mut published, mut more) = (Published::default(), MorePublished::default());
+        let mut more_ports = self.more_ports(&names).await?;
         for (Name { forms, ports }, is_outside) in &all {
             let Some(first) = forms.first() else { continue };
+            // Hosts outside come last, so an entry is never theirs.
+            let MorePorts { address: shared, udp } = more_ports.remove(first).unwrap_or_default();
+            let mut name =
+                |address| published.names.extend(forms.iter().map(|form| (form.to_ascii_lowercase(), address)));
             if !is_outside && self.is_own(first) {
-                published.names.extend(forms.iter().map(|form| (form.to_ascii_lowercase(), POD_ADDRESS)));
+                name(POD_ADDRESS);
                 continue;
             }
-            let Some(address) = self.address_of(first) else { continue };
-            published.names.extend(forms.iter().map(|form| (form.to_ascii_lowercase(), address)));
-            for NamedPort { port, .. } in ports.iter().filter(|port| port.is_ready) {
+            let Some(address) = shared.or_else(|| self.address_of(first)) else { continue };
+            name(address);
+            if shared.is_some() {
+                self.carriers.accept_all(&self.folder, address, first).await?;
+                more.own.get_or_insert(POD_ADDRESS);
+                if *first == self.spec.name {
+                    more.own = Some(address);
+                    continue;
+                }
+            }
+            // These are open without a replica, too: the kernel would go on refusing a sender that it has refused once.
+            for port in udp {
+                self.carriers.accept_udp(&self.folder, (address, port), first).await?;
+                more.udp.push((address, port));
+            }
+            for NamedPort { port, .. } in ports.iter().filter(|port| port.is_ready && shared.is_none()) {
                 let target = if *is_outside { Target::Outside(first.clone()) } else { Target::Workload(first.clone()) };
                 self.accept(address, *port, target).await?;
                 published.open.push((address, *port));
             }
         }
-        self.write_files(&published.names)?;
-        sockets::send(&self.folder, Command::Publish(published)).await?;
+        self.write_files(&published.names, more.own.unwrap_or(POD_ADDRESS))?;
+        let is_plain = more == MorePublished::default();
+        let command = if is_plain { Command::Publish(published) } else { Command::PublishMore(published, more) };
+        sockets::send(&self.folder, command).await?;
         Ok(())
+    }
+
+    /// Returns the further ports of names, by first form; none if an earlier version has started the pod.
+    async fn more_ports(&mut self, names: &Names) -> io::Result<BTreeMap<String, MorePorts>> {
+        let firsts = names.0.iter().filter_map(|name| name.forms.first());
+        let all = firsts.map(|first| (first.clone(), self.network.more_ports(&self.spec.id, first)));
+        let all: BTreeMap<_, _> = all.filter(|(_, ports)| *ports != MorePorts::default()).collect();
+        if !all.is_empty() && self.knows_more_ports.is_none() {
+            let knows = sockets::knows_more_ports(&self.folder).await?;
+            if !knows {
+                self.logs.note(
+                    "this pod reaches only listed TCP ports, since an earlier version of its node started it: start it again",
+                );
+            }
+            self.knows_more_ports = Some(knows);
+        }
+        Ok(if self.knows_more_ports == Some(true) { all } else { BTreeMap::new() })
     }
 
     /// Returns whether a name is that of this pod in a headless service, as `db-0.db`. Members of a cluster listen on the
@@ -116,13 +160,13 @@ impl PodNames {
         Ok(())
     }
 
-    fn write_files(&self, names: &[(String, Ipv4Addr)]) -> io::Result<()> {
+    fn write_files(&self, names: &[(String, Ipv4Addr)], own_address: Ipv4Addr) -> io::Result<()> {
         let host = self.spec.hostname();
         // The first name of the pod's own address is its full one: `hostname -f` prints it.
-        let (mut own, others): (Vec<_>, Vec<_>) = names.iter().partition(|(_, address)| *address == POD_ADDRESS);
+        let (mut own, others): (Vec<_>, Vec<_>) = names.iter().partition(|(_, address)| *address == own_address);
         own.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
         let own: String = own.iter().map(|(name, _)| format!("{name} ")).collect();
-        let mut hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost\n{POD_ADDRESS} {own}{host}\n");
+        let mut hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost\n{own_address} {own}{host}\n");
         for (name, address) in others {
             let _ = writeln!(hosts, "{address} {name}");
         }

@@ -5,7 +5,7 @@
 //! their own; packet rules lead connections to them to sockets that the daemon holds. The program also fills and measures
 //! the pod's volumes, whose files may belong to any user.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
@@ -22,10 +22,12 @@ use driver::pod::POD_ADDRESS;
 use rustix::process::WaitOptions;
 
 use super::rules::{self, Protocol, Redirect};
-use super::sockets::{self, Command, Preparation, Published, Reply, SOCKET};
+use super::sockets::{self, ALL_PORTS, Command, MorePublished, Preparation, Published, Reply, SOCKET};
 
 /// The address of the name server.
 pub(super) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
+/// The bits that the addresses of names with all ports share with [`POD_ADDRESS`].
+const SHARED_PREFIX: u8 = 8;
 /// The folder with all volumes in the program's container.
 pub(super) const VOLUMES: &str = "/volumes";
 /// Longest time for a connection: only a program that accepts none needs longer.
@@ -67,10 +69,15 @@ pub fn serve_sockets(folder: &Path) -> io::Result<()> {
 }
 
 struct Namespace {
+    /// The address at which the pod gets connections.
+    address: Mutex<Ipv4Addr>,
     names: Mutex<BTreeMap<String, Ipv4Addr>>,
     name_server: UdpSocket,
     /// Sockets for the ports of names. They stay while the daemon restarts, so connections wait for it.
     listeners: Mutex<BTreeMap<(Ipv4Addr, u16), TcpListener>>,
+    udp_sockets: Mutex<BTreeMap<(Ipv4Addr, u16), UdpSocket>>,
+    /// A port that refuses datagrams, since it is connected to itself.
+    closed_udp: UdpSocket,
     /// A port that refuses connections, since nothing ever listens on it.
     closed_port: u16,
     _closed: OwnedFd,
@@ -78,14 +85,19 @@ struct Namespace {
 
 impl Namespace {
     fn new() -> io::Result<Self> {
-        rules::add_address(POD_ADDRESS)?;
+        rules::add_address(POD_ADDRESS, 32)?;
         let closed = rustix::net::socket(rustix::net::AddressFamily::INET, rustix::net::SocketType::STREAM, None)?;
         rustix::net::bind(&closed, &SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let closed_port = SocketAddr::try_from(rustix::net::getsockname(&closed)?).map_err(io::Error::other)?.port();
+        let closed_udp = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
+        closed_udp.connect(closed_udp.local_addr()?)?;
         Ok(Self {
+            address: Mutex::new(POD_ADDRESS),
             names: Mutex::default(),
             name_server: UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?,
             listeners: Mutex::default(),
+            udp_sockets: Mutex::default(),
+            closed_udp,
             closed_port,
             _closed: closed,
         })
@@ -104,21 +116,22 @@ impl Namespace {
 
     fn carry_out(&self, command: Command) -> io::Result<(u64, Option<OwnedFd>)> {
         match command {
-            Command::Dial(port) => {
-                let stream = TcpStream::connect_timeout(&(POD_ADDRESS, port).into(), CONNECT_TIMEOUT)?;
-                Ok((0, Some(stream.into())))
+            Command::Greet => Ok((0, None)),
+            Command::Dial(port) => Ok((0, Some(self.dial(port)?.into()))),
+            Command::DialUdp(port) => {
+                let own = *lock(&self.address);
+                let socket = UdpSocket::bind((own, 0))?;
+                socket.connect((own, port))?;
+                Ok((0, Some(socket.into())))
             }
             Command::Listen(address, port) => {
-                let mut listeners = lock(&self.listeners);
-                let listener = match listeners.entry((address, port)) {
-                    std::collections::btree_map::Entry::Occupied(known) => known.into_mut(),
-                    std::collections::btree_map::Entry::Vacant(new) => {
-                        new.insert(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?)
-                    }
-                };
-                Ok((0, Some(listener.try_clone()?.into())))
+                Ok((0, Some(socket_for(&self.listeners, (address, port), TcpListener::bind)?)))
             }
-            Command::Publish(published) => self.publish(published).map(|()| (0, None)),
+            Command::ListenUdp(address, port) => {
+                Ok((0, Some(socket_for(&self.udp_sockets, (address, port), UdpSocket::bind)?)))
+            }
+            Command::Publish(published) => self.publish(published, None).map(|()| (0, None)),
+            Command::PublishMore(published, more) => self.publish(published, Some(more)).map(|()| (0, None)),
             Command::Prepare(volumes) => volumes.into_iter().try_for_each(prepare).map(|()| (0, None)),
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
             Command::Reap => {
@@ -128,35 +141,57 @@ impl Namespace {
         }
     }
 
-    fn publish(&self, Published { names, open }: Published) -> io::Result<()> {
-        let mut redirects = vec![Redirect {
-            protocol: Protocol::Udp,
-            to: (NAME_SERVER, Some(53)),
-            prefix: 32,
-            port: self.name_server.local_addr()?.port(),
-        }];
+    /// Connects to a port of the pod. A program may listen on only one of the pod's addresses.
+    fn dial(&self, port: u16) -> io::Result<TcpStream> {
+        let connect = |address: Ipv4Addr| TcpStream::connect_timeout(&(address, port).into(), CONNECT_TIMEOUT);
+        let own = *lock(&self.address);
+        connect(own).or_else(|error| if own == POD_ADDRESS { Err(error) } else { connect(POD_ADDRESS) })
+    }
+
+    fn publish(&self, Published { names, open }: Published, more: Option<MorePublished>) -> io::Result<()> {
+        let mut redirects =
+            vec![Redirect::one(Protocol::Udp, (NAME_SERVER, 53), self.name_server.local_addr()?.port())];
         let listeners = lock(&self.listeners);
-        for (address, port) in open {
-            if let Some(listener) = listeners.get(&(address, port)) {
-                let to = (address, Some(port));
-                redirects.push(Redirect {
-                    protocol: Protocol::Tcp,
-                    to,
-                    prefix: 32,
-                    port: listener.local_addr()?.port(),
-                });
+        for to in open {
+            if let Some(listener) = listeners.get(&to) {
+                redirects.push(Redirect::one(Protocol::Tcp, to, listener.local_addr()?.port()));
             }
         }
         // Without this, the other ports of names would lead to the pod itself.
-        redirects.push(Redirect {
-            protocol: Protocol::Tcp,
-            to: (NAME_SERVER, None),
-            prefix: 16,
-            port: self.closed_port,
-        });
+        redirects.push(Redirect::all(Protocol::Tcp, NAME_SERVER, 16, self.closed_port));
+        if let Some(MorePublished { own, udp }) = more {
+            let sockets = lock(&self.udp_sockets);
+            for to in udp {
+                if let Some(socket) = sockets.get(&to) {
+                    redirects.push(Redirect::one(Protocol::Udp, to, socket.local_addr()?.port()));
+                }
+            }
+            let closed = self.closed_udp.local_addr()?.port();
+            redirects.push(Redirect::all(Protocol::Udp, NAME_SERVER, 16, closed));
+            if let (Some(own), Some(listener)) = (own, listeners.get(&ALL_PORTS)) {
+                rules::add_address(own, SHARED_PREFIX)?;
+                *lock(&self.address) = own;
+                let except = Some([own, POD_ADDRESS]);
+                for (protocol, port) in [(Protocol::Tcp, listener.local_addr()?.port()), (Protocol::Udp, closed)] {
+                    redirects.push(Redirect { except, ..Redirect::all(protocol, own, SHARED_PREFIX, port) });
+                }
+            }
+        }
         rules::replace(&redirects)?;
         *lock(&self.names) = names.into_iter().collect();
         Ok(())
+    }
+}
+
+/// Returns the socket for a port of a name's address; `bind` creates a missing one.
+fn socket_for<S: AsFd>(
+    sockets: &Mutex<BTreeMap<(Ipv4Addr, u16), S>>,
+    to: (Ipv4Addr, u16),
+    bind: fn((Ipv4Addr, u16)) -> io::Result<S>,
+) -> io::Result<OwnedFd> {
+    match lock(sockets).entry(to) {
+        Entry::Occupied(known) => known.get().as_fd().try_clone_to_owned(),
+        Entry::Vacant(new) => new.insert(bind((Ipv4Addr::LOCALHOST, 0))?).as_fd().try_clone_to_owned(),
     }
 }
 

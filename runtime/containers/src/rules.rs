@@ -38,6 +38,8 @@ pub(super) struct Redirect {
     pub(super) to: (Ipv4Addr, Option<u16>),
     /// Bits of the address that count; a multiple of 8.
     pub(super) prefix: u8,
+    /// Addresses with this prefix that it leaves out.
+    pub(super) except: Option<[Ipv4Addr; 2]>,
     /// The port of 127.0.0.1 that gets them.
     pub(super) port: u16,
 }
@@ -74,6 +76,16 @@ pub(super) fn replace(redirects: &[Redirect]) -> io::Result<()> {
 }
 
 impl Redirect {
+    /// Creates the rule for one port of one address.
+    pub(super) const fn one(protocol: Protocol, to: (Ipv4Addr, u16), port: u16) -> Self {
+        Self { protocol, to: (to.0, Some(to.1)), prefix: 32, except: None, port }
+    }
+
+    /// Creates the rule for all ports of the addresses with a prefix.
+    pub(super) const fn all(protocol: Protocol, address: Ipv4Addr, prefix: u8, port: u16) -> Self {
+        Self { protocol, to: (address, None), prefix, except: None, port }
+    }
+
     fn write<P: Pusher>(&self, mut list: PushExprListAttrs<P>) -> PushExprListAttrs<P> {
         list = list
             .nested_elem()
@@ -85,6 +97,9 @@ impl Redirect {
         list = is_equal(list, &[self.protocol as u8]);
         let address = &self.to.0.octets()[..usize::from(self.prefix / 8)];
         list = is_equal(load(list, PayloadBase::NetworkHeader, 16, address.len()), address);
+        for address in self.except.iter().flatten() {
+            list = compare(load(list, PayloadBase::NetworkHeader, 16, 4), CmpOps::Neq, &address.octets());
+        }
         if let Some(port) = self.to.1 {
             list = is_equal(load(list, PayloadBase::TransportHeader, 2, 2), &port.to_be_bytes());
         }
@@ -101,7 +116,7 @@ impl Redirect {
     }
 }
 
-/// Loads bytes of the packet for [`is_equal`].
+/// Loads bytes of the packet for [`compare`].
 fn load<P: Pusher>(list: PushExprListAttrs<P>, base: PayloadBase, offset: u32, length: usize) -> PushExprListAttrs<P> {
     list.nested_elem()
         .nested_data_payload()
@@ -115,10 +130,15 @@ fn load<P: Pusher>(list: PushExprListAttrs<P>, base: PayloadBase, offset: u32, l
 
 /// Ends the rule unless the loaded bytes are these.
 fn is_equal<P: Pusher>(list: PushExprListAttrs<P>, bytes: &[u8]) -> PushExprListAttrs<P> {
+    compare(list, CmpOps::Eq, bytes)
+}
+
+/// Ends the rule unless the comparison of the loaded bytes with these holds.
+fn compare<P: Pusher>(list: PushExprListAttrs<P>, operator: CmpOps, bytes: &[u8]) -> PushExprListAttrs<P> {
     list.nested_elem()
         .nested_data_cmp()
         .push_sreg(Registers::Reg1 as u32)
-        .push_op(CmpOps::Eq as u32)
+        .push_op(operator as u32)
         .nested_data()
         .push_value(bytes)
         .end_nested()
@@ -137,13 +157,13 @@ fn set<P: Pusher>(list: PushExprListAttrs<P>, register: Registers, bytes: &[u8])
         .end_nested()
 }
 
-/// Gives the namespace's loopback interface another address.
+/// Gives the namespace's loopback interface another address. Its packets to all addresses with the prefix come from it.
 ///
 /// # Errors
 /// If the kernel refuses it.
-pub(super) fn add_address(address: Ipv4Addr) -> io::Result<()> {
+pub(super) fn add_address(address: Ipv4Addr, prefix: u8) -> io::Result<()> {
     use netlink_bindings::rt_addr::{Ifaddrmsg, Request};
-    let header = Ifaddrmsg { ifa_family: IPV4, ifa_index: 1, ifa_prefixlen: 32, ..Ifaddrmsg::default() };
+    let header = Ifaddrmsg { ifa_family: IPV4, ifa_index: 1, ifa_prefixlen: prefix, ..Ifaddrmsg::default() };
     let mut request = Request::new().set_change().op_newaddr_do(&header);
     request.encode().push_local(address.into());
     NetlinkSocket::new().request(&request)?.recv_ack().map_err(io::Error::other)

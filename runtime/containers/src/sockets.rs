@@ -5,7 +5,7 @@
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -27,7 +27,10 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time until the response to a request that reads or writes many files.
 const FILES_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A request to the program.
+/// The address and port in [`Command::Listen`] for all ports of the names that have them.
+pub(super) const ALL_PORTS: (Ipv4Addr, u16) = (Ipv4Addr::UNSPECIFIED, 0);
+
+/// A request to the program. New ones go at the end: the program in a pod may be that of an earlier version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Command {
     /// Connect to a port of the pod, and pass the socket.
@@ -42,6 +45,23 @@ pub(super) enum Command {
     Measure(Vec<usize>),
     /// Remove ended processes that nobody waits for: the containers share the program's process namespace.
     Reap,
+    /// Do nothing. A program that knows this request knows the next three, too.
+    Greet,
+    /// Pass a UDP socket that is connected to a port of the pod.
+    DialUdp(u16),
+    /// Pass a socket that gets the datagrams to a port of a name's address, once that port is open.
+    ListenUdp(Ipv4Addr, u16),
+    /// Replace the names, some of which have further ports.
+    PublishMore(Published, MorePublished),
+}
+
+/// The ports of names besides their listed TCP ports.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(super) struct MorePublished {
+    /// Set if names with addresses of 10.0.0.0/8 have all TCP ports: the pod's own address among them.
+    pub(super) own: Option<Ipv4Addr>,
+    /// The open UDP ports; all others refuse datagrams.
+    pub(super) udp: Vec<(Ipv4Addr, u16)>,
 }
 
 /// The names that the pod can open.
@@ -157,6 +177,32 @@ pub(super) async fn listen(folder: &Path, address: Ipv4Addr, port: u16) -> io::R
     let listener = TcpListener::from(passed(folder, Command::Listen(address, port)).await?);
     listener.set_nonblocking(true)?;
     tokio::net::TcpListener::from_std(listener)
+}
+
+/// Returns a socket that is connected to a UDP port of the pod.
+pub(super) async fn dial_udp(folder: &Path, port: u16) -> io::Result<tokio::net::UdpSocket> {
+    udp_socket(passed(folder, Command::DialUdp(port)).await?)
+}
+
+/// Returns a socket that gets the pod's datagrams to a port of a name.
+pub(super) async fn listen_udp(folder: &Path, address: Ipv4Addr, port: u16) -> io::Result<tokio::net::UdpSocket> {
+    udp_socket(passed(folder, Command::ListenUdp(address, port)).await?)
+}
+
+fn udp_socket(socket: OwnedFd) -> io::Result<tokio::net::UdpSocket> {
+    let socket = UdpSocket::from(socket);
+    socket.set_nonblocking(true)?;
+    tokio::net::UdpSocket::from_std(socket)
+}
+
+/// Returns whether the program knows [`Command::PublishMore`].
+pub(super) async fn knows_more_ports(folder: &Path) -> io::Result<bool> {
+    match send(folder, Command::Greet).await {
+        Ok(_) => Ok(true),
+        // The program has responded, and could not read the request.
+        Err(error) if error.kind() == io::ErrorKind::Other => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 async fn passed(folder: &Path, command: Command) -> io::Result<OwnedFd> {

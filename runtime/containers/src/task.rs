@@ -292,10 +292,11 @@ impl PodTask {
 
     /// Runs the pod in one namespace; `Err` if that could not be created, or has ended.
     async fn run_once(&self, members: &Members) -> Result<Status, Ended> {
-        let Workload { spec, engine, folder, .. } = &*self.workload;
+        let Workload { spec, engine, folder, logs, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
         let volumes = Arc::new(self.start_namespace(members, is_adopted).await?);
-        let mut names = PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone()).await;
+        let mut names =
+            PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs)).await;
         names.publish().await.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot set the names of a pod");
             Ended::Failure(Reason::new(

@@ -8,10 +8,12 @@
 //! | `lifecycle.rs`, `logs.rs`, `clock.rs` | status, restarts and output of workloads |
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
+//! | `datagrams.rs` | UDP in streams |
 //! | `outside.rs`, `tls.rs` | connections to hosts outside of this node |
 #![warn(missing_docs)]
 
 pub mod clock;
+pub mod datagrams;
 pub mod dns;
 pub mod library;
 pub mod lifecycle;
@@ -88,6 +90,11 @@ pub trait Driver: Send + Sync {
 
     /// Opens a stream to a port of a running workload.
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError>;
+
+    /// Opens a stream for the [`datagrams`] of one sender to a UDP port of a running workload. By default, there is no such port.
+    async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        Err(ConnectError::UnknownPort { id: id.to_owned(), port })
+    }
 
     /// Returns the stored lines from sequence number `from` on, as many as fit one chunk. Empty for an unknown id.
     async fn logs(&self, id: &str, from: u64) -> LogChunk;

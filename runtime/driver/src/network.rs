@@ -1,6 +1,7 @@
 //! Connections of workloads to each other, as the caller of the drivers provides them.
 
 use std::io;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -30,6 +31,15 @@ pub struct NamedPort {
     pub is_ready: bool,
 }
 
+/// The ports of a name besides its listed TCP ports.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct MorePorts {
+    /// Set if the name has all TCP ports: its address of 10.0.0.0/8, which is the same for all workloads of the intent.
+    pub address: Option<Ipv4Addr>,
+    /// Its UDP ports.
+    pub udp: Vec<u16>,
+}
+
 /// Connects workloads to each other.
 #[async_trait]
 pub trait Network: Send + Sync {
@@ -41,6 +51,19 @@ pub trait Network: Send + Sync {
     /// # Errors
     /// If the workload has no such name, or nothing accepts connections there.
     async fn open(&self, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>>;
+
+    /// Returns the further ports of one of a workload's names, by its first form. They change together with the names.
+    fn more_ports(&self, _id: &str, _name: &str) -> MorePorts {
+        MorePorts::default()
+    }
+
+    /// Opens a stream for the [`datagrams`](crate::datagrams) of one sender in a workload to a UDP port of a name.
+    ///
+    /// # Errors
+    /// If the workload has no such name, or no replica serves the port.
+    async fn open_udp(&self, _id: &str, _name: &str, _port: u16) -> io::Result<Box<dyn Stream>> {
+        Err(io::ErrorKind::ConnectionRefused.into())
+    }
 }
 
 /// A network without other workloads.

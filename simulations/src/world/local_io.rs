@@ -114,7 +114,7 @@ impl World {
                 let data = self.node(node).volumes.get(&instance).filter(|_| keeps_data).map(|_| 1);
                 self.send_local(node, 1, 8, Event::Runtime(RuntimeEvent::Gone { instance, data }))
             }
-            Output::Expose { request, name, port, .. } => {
+            Output::Expose { request, name, port, .. } | Output::ExposeUdp { request, name, port, .. } => {
                 let url = format!("http://127.0.0.1:{port}/");
                 self.send_local(node, 1, 5, Event::Exposed { request, port: name, url });
             }

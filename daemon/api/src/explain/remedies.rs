@@ -3,6 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{Quantity, Resource, Resources};
+use orchestrator::intent::{ALL_PORTS, UDP};
 use rear_proto::{
     Code, Flavour, Selector,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
@@ -231,6 +232,11 @@ fn runtime(selector: &Selector, offers: &[Offer]) -> Option<String> {
     Some(match missing {
         Filter::Word(_, WordTest::Is(word)) if word == "oci" => {
             "add a node that runs containers: `tombolo init --runtime docker --join TOKEN`".to_owned()
+        }
+        Filter::Word(_, WordTest::Is(word)) if [ALL_PORTS, UDP].contains(&word.as_str()) => {
+            format!(
+                "upgrade or add a node with Docker or Podman: clusters and earlier versions lack the runtime {word}"
+            )
         }
         other => format!("add a node with {other}"),
     })

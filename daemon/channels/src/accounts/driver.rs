@@ -123,6 +123,10 @@ impl Driver for AccountDriver {
         }
     }
 
+    async fn connect_udp(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
+        self.workloads.connect_udp(id, port).await
+    }
+
     async fn logs(&self, id: &str, from: u64) -> LogChunk {
         self.workloads.logs(id, from).await
     }

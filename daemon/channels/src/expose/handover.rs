@@ -9,6 +9,7 @@ use std::{
 };
 
 use kernel::RequestId;
+use orchestrator::intent::Protocol;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use vfabric::messages::Target;
@@ -18,9 +19,12 @@ use super::{MAX_CONNECTIONS, PortListener};
 /// Maximum number of undecided claims of one port. Further claimants open the port themselves.
 const CLAIMS: usize = 4;
 
+/// A port of this machine.
+type Number = (Protocol, u16);
+
 /// The ports that replicas serve.
 #[derive(Clone, Default)]
-pub(super) struct OpenPorts(Arc<Mutex<BTreeMap<u16, Holder>>>);
+pub(super) struct OpenPorts(Arc<Mutex<BTreeMap<Number, Holder>>>);
 
 struct Holder {
     request: RequestId,
@@ -45,6 +49,7 @@ pub(super) struct OpenPort {
 #[derive(Debug, Clone)]
 pub(super) struct Destination {
     pub(super) target: Arc<Target>,
+    pub(super) protocol: Protocol,
     pub(super) port: u16,
 }
 
@@ -65,25 +70,25 @@ pub(super) struct Claim {
 /// A served port, which is registered until this is dropped.
 pub(super) struct ServedPort {
     ports: OpenPorts,
-    number: u16,
+    number: Number,
     request: RequestId,
     claims: mpsc::Receiver<oneshot::Receiver<Successor>>,
 }
 
 impl OpenPorts {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u16, Holder>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Number, Holder>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Registers the replica that serves a port from now on.
-    pub(super) fn serve(&self, number: u16, request: RequestId) -> ServedPort {
+    pub(super) fn serve(&self, number: Number, request: RequestId) -> ServedPort {
         let (sender, claims) = mpsc::channel(CLAIMS);
         self.lock().insert(number, Holder { request, claims: sender });
         ServedPort { ports: self.clone(), number, request, claims }
     }
 
     /// Claims a port for another replica; `None` if this node doesn't serve it.
-    pub(super) fn claim(&self, number: u16) -> Option<Claim> {
+    pub(super) fn claim(&self, number: Number) -> Option<Claim> {
         let ports = self.lock();
         let holder = ports.get(&number)?;
         let (decision, decided) = oneshot::channel();
@@ -92,7 +97,7 @@ impl OpenPorts {
     }
 
     /// Returns whether a replica on this node serves the port.
-    pub(super) fn has(&self, number: u16) -> bool {
+    pub(super) fn has(&self, number: Number) -> bool {
         self.lock().contains_key(&number)
     }
 }

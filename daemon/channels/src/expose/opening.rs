@@ -4,6 +4,7 @@ use std::{io, net::SocketAddr, time::Duration};
 
 use agent::Event;
 use kernel::RequestId;
+use orchestrator::intent::Protocol;
 use rear_proto::local::LocalPort;
 
 use super::{
@@ -47,6 +48,7 @@ impl Expose {
         &self,
         request: RequestId,
         name: &str,
+        protocol: Protocol,
         wanted: LocalPort,
     ) -> Option<(Box<dyn PortListener>, SocketAddr)> {
         let mut reported = String::new();
@@ -57,11 +59,15 @@ impl Expose {
                 LocalPort::Last(port) if tries < TRIES_OF_LAST => port,
                 LocalPort::Last(_) | LocalPort::Free => 0,
             };
-            let error = match self.binder.listen(port).await.and_then(|listener| Ok((listener.address()?, listener))) {
+            let listening = match protocol {
+                Protocol::Tcp => self.binder.listen(port).await,
+                Protocol::Udp => self.binder.listen_udp(port).await,
+            };
+            let error = match listening.and_then(|listener| Ok((listener.address()?, listener))) {
                 Ok((address, listener)) => return Some((listener, address)),
                 Err(error) => error,
             };
-            let why = explain(port, &error, self.ports.has(port));
+            let why = explain(port, &error, self.ports.has((protocol, port)));
             // Falling back from the previous port to a free one is not worth a report.
             let gives_way = matches!(wanted, LocalPort::Last(_)) && port != 0;
             if !gives_way && why != reported {

@@ -139,7 +139,10 @@ impl Chain {
     /// Opens a connection, and returns the user's end and the workload's end.
     pub async fn connect(&self) -> (Box<dyn Stream>, DuplexStream) {
         let consumer = &self.nodes.first().expect("a consumer").tunnels;
-        let user = consumer.open_port(contract(0), "web", 80, Duration::ZERO).await.expect("the connection must open");
+        let user = consumer
+            .open_port(orchestrator::intent::Protocol::Tcp, contract(0), "web", 80, Duration::ZERO)
+            .await
+            .expect("the connection must open");
         let workload = self.accepted.lock().await.recv().await.expect("the workload must accept the connection");
         (user, workload)
     }

@@ -5,7 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use agent::Event;
 use daemon_host::host::AgentHandle;
 use kernel::{ContractId, Digest, NodeId};
-use orchestrator::services::Services;
+use orchestrator::{intent::Protocol, services::Services};
 use rear_proto::{
     Code, Refusal,
     account::{self, NamedAccount},
@@ -65,6 +65,15 @@ async fn write_log(driver: Arc<dyn Driver>, instance: String, lines: LogLines, m
     }
 }
 
+fn refusal_of(error: &ConnectError) -> Refusal {
+    let code = match error {
+        ConnectError::UnknownWorkload(_) | ConnectError::UnknownPort { .. } => Code::NotFound,
+        ConnectError::NotServing(_) => Code::Unavailable,
+        ConnectError::Busy(_) => Code::Overloaded,
+    };
+    Refusal::new(code, error.to_string())
+}
+
 /// The surroundings of the tunnel in a daemon.
 struct Daemon {
     handle: Handle,
@@ -107,14 +116,20 @@ impl TunnelAcceptor for Tunnels {
 
 #[async_trait::async_trait]
 impl Opener for Tunnels {
-    async fn open(&self, target: &Target, port: u16, max_wait: Duration) -> io::Result<Box<dyn Stream>> {
+    async fn open_with(
+        &self,
+        protocol: Protocol,
+        target: &Target,
+        port: u16,
+        max_wait: Duration,
+    ) -> io::Result<Box<dyn Stream>> {
         match target {
             Target::Here(instance) => {
                 let instance = instance.to_string();
-                let connect = || async { self.0.environment.connect(&instance, port).await.map_err(Failure::Refused) };
+                let connect = || async { self.0.connect(protocol, &instance, port).await.map_err(Failure::Refused) };
                 Ok(retry(max_wait, connect).await?)
             }
-            Target::There { contract, workload } => self.open_port(*contract, workload, port, max_wait).await,
+            Target::There { contract, workload } => self.open_port(protocol, *contract, workload, port, max_wait).await,
         }
     }
 }
@@ -161,17 +176,11 @@ impl Environment for Daemon {
     }
 
     async fn connect(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {
-        match self.driver.connect(instance, port).await {
-            Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => {
-                let code = match &error {
-                    ConnectError::UnknownWorkload(_) | ConnectError::UnknownPort { .. } => Code::NotFound,
-                    ConnectError::NotServing(_) => Code::Unavailable,
-                    ConnectError::Busy(_) => Code::Overloaded,
-                };
-                Err(Refusal::new(code, error.to_string()))
-            }
-        }
+        self.driver.connect(instance, port).await.map_err(|error| refusal_of(&error))
+    }
+
+    async fn connect_udp(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal> {
+        self.driver.connect_udp(instance, port).await.map_err(|error| refusal_of(&error))
     }
 
     fn containers(&self, instance: &str) -> Option<watch::Receiver<PodReport>> {

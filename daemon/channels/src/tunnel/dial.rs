@@ -6,6 +6,7 @@ use std::{
 };
 
 use kernel::Digest;
+use orchestrator::intent::Protocol;
 use rear_proto::{
     fabric::{FabricRequest, FabricRequestMessage, FabricResponseMessage},
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
@@ -87,11 +88,17 @@ pub(super) async fn send_module(state: &Arc<TunnelState>, router: &Arc<Router>, 
 pub(super) async fn port(
     state: &Arc<TunnelState>,
     router: &Arc<Router>,
+    protocol: Protocol,
     workload: &str,
     port: u16,
     slot: Arc<OwnedSemaphorePermit>,
 ) -> Result<Secure<MeteredStream>, Failure> {
-    accepted(state, router, Purpose::Port { workload: workload.to_owned(), port }, Some(slot)).await
+    let workload = workload.to_owned();
+    let purpose = match protocol {
+        Protocol::Tcp => Purpose::Port { workload, port },
+        Protocol::Udp => Purpose::UdpPort { workload, port },
+    };
+    accepted(state, router, purpose, Some(slot)).await
 }
 
 /// Opens a stream, and waits until the remote end has accepted it. The stream is cut when the remote end restarts.
@@ -138,9 +145,11 @@ async fn open(
     permit: Option<Arc<OwnedSemaphorePermit>>,
 ) -> Result<Secure<MeteredStream>, Failure> {
     let mut stream = match purpose {
-        Purpose::Call { .. } | Purpose::Refresh { .. } | Purpose::Service { .. } | Purpose::Library { .. } => {
-            connect(state, router, permit).await?
-        }
+        Purpose::Call { .. }
+        | Purpose::Refresh { .. }
+        | Purpose::Service { .. }
+        | Purpose::UdpService { .. }
+        | Purpose::Library { .. } => connect(state, router, permit).await?,
         _ => take_or_connect(state, router, permit).await?,
     };
     write_purpose(state, &mut stream, purpose, false).await?;

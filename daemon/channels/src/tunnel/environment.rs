@@ -50,6 +50,11 @@ pub(super) trait Environment: Send + Sync + 'static {
     /// Opens a stream to a port of a local instance.
     async fn connect(&self, instance: &str, port: u16) -> Result<Box<dyn Stream>, Refusal>;
 
+    /// Opens a stream for datagrams to a UDP port of a local instance. By default, there is none.
+    async fn connect_udp(&self, _instance: &str, _port: u16) -> Result<Box<dyn Stream>, Refusal> {
+        Err(Code::NotFound.into())
+    }
+
     /// Follows the containers of a local pod; `None` if there is none, or its driver doesn't report them.
     fn containers(&self, _instance: &str) -> Option<watch::Receiver<PodReport>> {
         None

@@ -104,6 +104,20 @@ pub(super) enum Purpose {
         /// The replica's name.
         workload: String,
     },
+    /// As [`Self::Port`], for the datagrams of one sender to a UDP port.
+    UdpPort {
+        /// The replica's name.
+        workload: String,
+        /// The port's number.
+        port: u16,
+    },
+    /// As [`Self::Service`], for the datagrams of one sender to a UDP port.
+    UdpService {
+        /// The name of the replica that sends.
+        workload: String,
+        /// The service.
+        to: ServicePort,
+    },
 }
 
 /// A port of a service, for a new connection.

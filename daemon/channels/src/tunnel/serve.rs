@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use kernel::{Digest, NodeId, Span};
+use orchestrator::intent::Protocol;
 use rear_proto::{
     Code, Refusal,
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
@@ -126,10 +127,18 @@ impl Admitted {
         let serving = async {
             match purpose {
                 Purpose::Module { digest, size } => module(state, &router, stream, digest, size).await,
-                Purpose::Port { workload, port } => connection(state, &router, permit, stream, workload, port).await,
+                Purpose::Port { workload, port } => {
+                    connection(state, &router, permit, stream, Protocol::Tcp, workload, port).await
+                }
+                Purpose::UdpPort { workload, port } => {
+                    connection(state, &router, permit, stream, Protocol::Udp, workload, port).await
+                }
                 Purpose::Services { workload } => services::follow(state, &router, stream, workload).await,
                 Purpose::Service { workload, to } => {
-                    services::connect(state, &router, permit, stream, workload, to).await
+                    services::connect(state, &router, permit, stream, Protocol::Tcp, workload, to).await
+                }
+                Purpose::UdpService { workload, to } => {
+                    services::connect(state, &router, permit, stream, Protocol::Udp, workload, to).await
                 }
                 Purpose::Pods => {
                     // There is one for each contract, which must not take the place of a request.
@@ -252,6 +261,7 @@ async fn connection(
     router: &Router,
     permit: OwnedSemaphorePermit,
     mut stream: Secure<MeteredStream>,
+    protocol: Protocol,
     workload: String,
     port: u16,
 ) -> Result<(), Failure> {
@@ -267,7 +277,7 @@ async fn connection(
         }
         let connecting = async {
             let instance = state.environment.instance(router.contract, workload).await?;
-            state.environment.connect(&instance, port).await
+            state.connect(protocol, &instance, port).await
         };
         let local = timeout(state.timeouts.opening, connecting).await.unwrap_or_else(|_| Err(Code::Timeout.into()));
         Ok((connection, local.map_err(Failure::Refused)?))

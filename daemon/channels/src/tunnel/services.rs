@@ -14,7 +14,10 @@ use std::{
 };
 
 use kernel::{ContractId, Key};
-use orchestrator::services::{Backend, PortView, ServiceView, Services};
+use orchestrator::{
+    intent::Protocol,
+    services::{AllPorts, Backend, PortView, ServiceView, Services},
+};
 use rear_proto::{Code, Extensions, Refusal, limits::MAX_WORD, local::Placement, tunnel};
 use runtime::Stream;
 use serde::{Deserialize, Serialize};
@@ -34,6 +37,7 @@ use super::{
     limits::TRANSFER_TIMEOUT,
     messages::{self, Purpose, ServicePort, Verdict},
     metered::MeteredStream,
+    more_ports::{ListedAll, ListedMore, MoreList},
     router::Router,
     secure::Secure,
 };
@@ -50,7 +54,7 @@ pub(crate) struct ServiceList {
     /// The namespace in their full names.
     pub(crate) namespace: String,
     pub(crate) services: Vec<ListedService>,
-    /// For future fields.
+    /// Has the [`MoreList`].
     pub(crate) extensions: Extensions,
 }
 
@@ -107,10 +111,18 @@ impl Tunnels {
             name: name.clone(),
             ports: ports.iter().map(port).collect(),
         };
+        let all = |AllPorts { address, backends }: &AllPorts| ListedAll {
+            address: *address,
+            backends: backends.iter().filter_map(backend).collect(),
+        };
+        let more = services.services.iter().filter(|it| !it.udp_ports.is_empty() || it.all_ports.is_some()).map(|it| {
+            let more = ListedMore { udp: it.udp_ports.iter().map(port).collect(), all: it.all_ports.as_ref().map(all) };
+            (it.name.clone(), more)
+        });
         ServiceList {
             namespace: services.namespace.clone(),
             services: services.services.iter().map(service).collect(),
-            extensions: Extensions::new(),
+            extensions: MoreList(more.collect()).to_extensions(),
         }
     }
 
@@ -158,11 +170,16 @@ impl Tunnels {
         &self,
         contract: ContractId,
         workload: &str,
+        protocol: Protocol,
         to: ServicePort,
     ) -> Result<Box<dyn Stream>, Refusal> {
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
         let slot = Arc::clone(&router.connections).try_acquire_owned().map_err(|_| router.full())?;
-        let purpose = Purpose::Service { workload: workload.to_owned(), to };
+        let workload = workload.to_owned();
+        let purpose = match protocol {
+            Protocol::Tcp => Purpose::Service { workload, to },
+            Protocol::Udp => Purpose::UdpService { workload, to },
+        };
         Ok(Box::new(dial::accepted(&self.0, &router, purpose, Some(Arc::new(slot))).await?))
     }
 
@@ -175,12 +192,12 @@ impl Tunnels {
         &self,
         services: &Services,
         recipient: Option<ContractId>,
+        protocol: Protocol,
         to: &ServicePort,
     ) -> Result<Box<dyn Stream>, Refusal> {
         let unknown = || Refusal::new(Code::NotFound, format!("there is no port {} of '{}'", to.port, to.service));
         let service = services.services.iter().find(|service| service.name == to.service);
-        let port = service.and_then(|service| service.ports.iter().find(|port| port.port == to.port));
-        let backends = &port.ok_or_else(unknown)?.backends;
+        let backends = &service.and_then(|service| service.backends(protocol, to.port)).ok_or_else(unknown)?;
         let is_preferred = |backend: &&Backend| match (backend.on, recipient) {
             (Placement::Remote(contract), Some(recipient)) => {
                 self.token(contract, recipient, &backend.workload) == to.backend
@@ -197,7 +214,7 @@ impl Tunnels {
             Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
             Placement::Remote(contract) => Target::There { contract, workload },
         };
-        let opened = self.open(&target, backend.port, OPEN_TIMEOUT).await;
+        let opened = self.open_with(protocol, &target, backend.port, OPEN_TIMEOUT).await;
         opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))
     }
 }
@@ -312,6 +329,7 @@ pub(super) async fn connect(
     router: &Router,
     permit: OwnedSemaphorePermit,
     mut stream: Secure<MeteredStream>,
+    protocol: Protocol,
     workload: String,
     to: ServicePort,
 ) -> Result<(), Failure> {
@@ -320,14 +338,16 @@ pub(super) async fn connect(
         if to.service.len() > MAX_WORD {
             return Err(Refusal::from(Code::NotFound));
         }
-        if let Some((cluster_services, namespace)) = cluster_services_of(state, router.contract, &workload) {
+        if protocol.is_tcp()
+            && let Some((cluster_services, namespace)) = cluster_services_of(state, router.contract, &workload)
+        {
             let opened = cluster_services.connect(&namespace, &to.service, to.port).await;
             let stream = opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))?;
             return Ok((_slot, stream));
         }
         let services = state.environment.services(router.contract, &workload, None).await;
         let services = services.ok_or_else(|| Refusal::from(Code::NotFound))?;
-        Ok((_slot, Tunnels(Arc::clone(state)).open_own_service(&services, Some(router.contract), &to).await?))
+        Ok((_slot, Tunnels(Arc::clone(state)).open_own_service(&services, Some(router.contract), protocol, &to).await?))
     };
     let (_slot, mut replica) = match opened.await {
         Ok(opened) => opened,

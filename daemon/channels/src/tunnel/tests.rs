@@ -26,6 +26,7 @@ use std::{
 
 use kernel::{ContractId, Digest, NodeId, Span};
 use network::messages::{RelayRoute, Route};
+use orchestrator::intent::Protocol;
 use rear_proto::{
     Code, Refusal,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},

@@ -6,11 +6,11 @@ use rear_proto::{flavour::Kind, library};
 /// The name of containers among the runtimes of nodes and offers.
 pub const RUNTIME: &str = "oci";
 
-/// Adds the uses of customers' libraries to an offer. Only containers have images.
+/// Adds further abilities of a node to an offer. All but files are those of containers.
 pub fn add_runtimes(offer: &mut Offer, words: &[&str]) {
     let Kind::K8Slice(slice) = &mut offer.kind else { return };
     let has = |word: &str| slice.runtimes.iter().any(|known| known == word);
-    let new = words.iter().filter(|word| !has(word) && (**word != library::IMAGES || has(RUNTIME)));
+    let new = words.iter().filter(|word| !has(word) && (**word == library::FILES || has(RUNTIME)));
     let new: Vec<_> = new.map(|word| (*word).to_owned()).collect();
     slice.runtimes.extend(new);
 }

@@ -59,7 +59,7 @@ async fn check(listen: &str) {
     assert_eq!(provider.fake.modules.lock().unwrap().get(&digest), Some(&bytes));
 
     // A connection whose directions end one after the other.
-    let mut user = soon(consumer.tunnels.open_port(CONTRACT, "web", 80, PATIENCE)).await.unwrap();
+    let mut user = soon(consumer.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
     let mut workload = soon(provider.accepted.recv()).await.unwrap();
     let requesting = async {
         user.write_all(&bytes).await.unwrap();
@@ -78,7 +78,7 @@ async fn check(listen: &str) {
     drop((user, workload));
 
     // The user disconnects in the middle of a request.
-    let mut user = soon(consumer.tunnels.open_port(CONTRACT, "web", 80, PATIENCE)).await.unwrap();
+    let mut user = soon(consumer.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
     let mut workload = soon(provider.accepted.recv()).await.unwrap();
     user.write_all(b"half").await.unwrap();
     user.flush().await.unwrap();
@@ -87,7 +87,7 @@ async fn check(listen: &str) {
     assert_eq!(soon(workload.read(&mut [0])).await.unwrap(), 0);
 
     // The provider's router is removed.
-    let mut user = soon(consumer.tunnels.open_port(CONTRACT, "web", 80, PATIENCE)).await.unwrap();
+    let mut user = soon(consumer.tunnels.open_port(Protocol::Tcp, CONTRACT, "web", 80, PATIENCE)).await.unwrap();
     let _workload = soon(provider.accepted.recv()).await.unwrap();
     provider.tunnels.remove(CONTRACT);
     assert!(soon(user.read(&mut [0])).await.is_err(), "the stream must end with an error");

@@ -11,7 +11,7 @@ impl End {
 
     /// Tries only once if `max_wait` is zero.
     pub(super) async fn opens_within(&self, max_wait: Duration) -> std::io::Result<Box<dyn Stream>> {
-        soon(self.tunnels.open_port(self.fake.contract, "web", 80, max_wait)).await
+        soon(self.tunnels.open_port(Protocol::Tcp, self.fake.contract, "web", 80, max_wait)).await
     }
 
     /// Returns the workload's end of the next connection.
@@ -77,7 +77,8 @@ async fn closing_either_end_of_a_stream_closes_the_other() {
 #[tokio::test]
 async fn failed_connections_have_a_reason() {
     let (consumer, provider) = pair();
-    let opening = |contract, port| soon(consumer.tunnels.open_port(contract, "web", port, Duration::ZERO));
+    let opening =
+        |contract, port| soon(consumer.tunnels.open_port(Protocol::Tcp, contract, "web", port, Duration::ZERO));
     let error = opening(CONTRACT, 81).await.err().unwrap();
     assert!(error.to_string().contains("allocation/web does not serve port 81"), "{error}");
     let error = opening(ContractId([0; 16]), 80).await.err().unwrap();

@@ -206,7 +206,7 @@ async fn a_relay_with_a_key_of_its_own_gets_no_stream_from_either_end() {
     chain.far.tunnels.request(2, LAST, message(FabricRequest::Close), Span::secs(600));
     assert_eq!(chain.far.refusal(2).await.code(), Code::Unavailable);
     assert!(chain.consumer.opens_within(Duration::ZERO).await.is_err());
-    assert!(soon(chain.far.tunnels.open_port(LAST, "web", 80, Duration::ZERO)).await.is_err());
+    assert!(soon(chain.far.tunnels.open_port(Protocol::Tcp, LAST, "web", 80, Duration::ZERO)).await.is_err());
     for end in [&mut chain.consumer, &mut chain.far, &mut chain.provider] {
         assert!(end.has_heard_nothing());
     }

@@ -97,6 +97,7 @@ fn messages_keep_their_wire_format() {
     let digest = Digest([0xab; 32]);
     check(opening(Purpose::Module { digest, size: 1000 }), &format!("01{}fbe80300", "ab".repeat(32)));
     check(opening(Purpose::Port { workload: "web".into(), port: 80 }), "02037765625000");
+    check(opening(Purpose::UdpPort { workload: "web".into(), port: 80 }), "0a037765625000");
     check(codec::encode(&Answer::from(Verdict::Go)), "0000");
     check(codec::encode(&Answer::from(Verdict::Done)), "0100");
     let refused = Verdict::Refused(Refusal::new(Code::TooLarge, "big"));

@@ -1,0 +1,67 @@
+//! Workloads with UDP ports and with all ports: their providers, and their names.
+
+use super::*;
+use crate::intent::{Image, Protocol};
+
+/// Returns an intent of containers.
+fn containers(replicas: &[(&str, u16)]) -> Intent {
+    let mut intent = intent(replicas);
+    intent.workloads.iter_mut().for_each(|component| component.workload.image = Image::Oci("ray".to_owned()));
+    intent
+}
+
+/// Returns the selectors with which the manager looks for places.
+fn selectors(out: &[Effect]) -> Vec<String> {
+    let selector = |effect: &Effect| match effect {
+        Effect::Rear(ToRear::LookUp { selector, .. }) => Some(selector.to_string()),
+        _ => None,
+    };
+    out.iter().filter_map(selector).collect()
+}
+
+#[test]
+fn clients_need_the_runtime_udp_too_unless_the_port_is_optional() {
+    for optional in [false, true] {
+        let mut intent = containers(&[("dns", 1), ("client", 1)]);
+        intent.workloads[0].workload.ports = vec![Port { protocol: Protocol::Udp, optional, ..Port::tcp("dns", 53) }];
+        let out = Harness::new().handle(Input::Submit { ticket: Ticket(1), id: ID, intent, contract: None });
+        let needs: Vec<_> = selectors(&out).iter().map(|selector| selector.contains("runtime=udp")).collect();
+        assert_eq!(needs, [!optional; 2]);
+    }
+}
+
+#[test]
+fn client_gets_a_new_place_when_its_intent_gets_all_ports() {
+    let mut intent = containers(&[("server", 1), ("client", 1)]);
+    intent.workloads[0].workload.ports = vec![Port::tcp("http", 80)];
+    let mut harness = Harness::new();
+    harness.submit_intent(intent.clone());
+    intent.workloads[0].workload.all_ports = true;
+    let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent });
+    let needs: Vec<_> = selectors(&out).iter().map(|selector| selector.contains("runtime=all-ports")).collect();
+    assert_eq!(needs, [true; 2]);
+}
+
+#[test]
+fn name_of_a_replica_leads_to_it_from_its_start_and_that_of_its_workload_to_running_ones() {
+    let mut intent = containers(&[("worker", 2), ("plain", 1)]);
+    intent.workloads[0].workload.all_ports = true;
+    intent.workloads[1].workload.ports = vec![Port::tcp("http", 80)];
+    let mut harness = Harness::new();
+    let requests = harness.submit_intent(intent);
+    for (number, &request) in (1..).zip(&requests) {
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+        harness.handle(ready(request, number));
+    }
+    for (&request, status) in requests.iter().zip([Status::Running, Status::Starting, Status::Running]) {
+        harness.handle(Input::Manager(ToOrchestrator::Status { request, status }));
+    }
+    let services = harness.manager.services(requests[0]).unwrap().services;
+    let behind = |name: &str, protocol| {
+        let backends = services.iter().find(|service| service.name == name).unwrap().backends(protocol, 4711)?;
+        Some(backends.iter().map(|it| format!("{}:{}", it.workload, it.port)).collect::<String>())
+    };
+    assert_eq!(behind("worker", Protocol::Tcp).unwrap(), "worker-1:4711");
+    assert_eq!(behind("worker-2", Protocol::Tcp).unwrap(), "worker-2:4711");
+    assert_eq!((behind("worker", Protocol::Udp), behind("plain", Protocol::Tcp)), (None, None));
+}

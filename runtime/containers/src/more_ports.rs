@@ -1,0 +1,88 @@
+//! Carries a pod's traffic to the further ports of names: UDP ports, and any TCP port.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use driver::datagrams::Senders;
+use driver::links::{Target, carry, serve};
+use driver::logs::lock;
+use driver::network::Network;
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::sockets::{self, ALL_PORTS};
+
+/// The tasks of one pod, which end when this is dropped.
+pub(super) struct Carriers {
+    /// The id of the pod.
+    id: String,
+    network: Arc<dyn Network>,
+    /// Limits the connections of the pod; each sender of datagrams counts as one.
+    connections: Arc<Semaphore>,
+    /// The names that have all TCP ports, by address.
+    names: Arc<Mutex<BTreeMap<Ipv4Addr, String>>>,
+    all_ports: Option<AbortOnDropHandle<()>>,
+    udp: BTreeMap<(Ipv4Addr, u16), AbortOnDropHandle<()>>,
+}
+
+impl Carriers {
+    pub(super) fn new(id: String, network: Arc<dyn Network>, connections: Arc<Semaphore>) -> Self {
+        Self { id, network, connections, names: Arc::default(), all_ports: None, udp: BTreeMap::new() }
+    }
+
+    /// Carries the connections to any port of a name's address. One socket gets those of all names, and the kernel knows the
+    /// destination of each.
+    pub(super) async fn accept_all(&mut self, folder: &Path, address: Ipv4Addr, name: &str) -> io::Result<()> {
+        lock(&self.names).insert(address, name.to_owned());
+        if self.all_ports.is_some() {
+            return Ok(());
+        }
+        let listener = sockets::listen(folder, ALL_PORTS.0, ALL_PORTS.1).await?;
+        let (id, network, names) = (self.id.clone(), Arc::clone(&self.network), Arc::clone(&self.names));
+        let accepting = serve(listener, Arc::clone(&self.connections), move |stream: TcpStream| {
+            let (id, network, names) = (id.clone(), Arc::clone(&network), Arc::clone(&names));
+            async move {
+                let to = rustix::net::sockopt::ip_original_dst(&stream)?;
+                let Some(name) = lock(&names).get(to.ip()).cloned() else { return stream.set_zero_linger() };
+                carry(stream, &id, &*network, &Target::Workload(name), to.port()).await
+            }
+        });
+        self.all_ports = Some(AbortOnDropHandle::new(tokio::spawn(accepting)));
+        Ok(())
+    }
+
+    /// Carries the datagrams to a port of a name's address.
+    pub(super) async fn accept_udp(&mut self, folder: &Path, to: (Ipv4Addr, u16), name: &str) -> io::Result<()> {
+        if self.udp.contains_key(&to) {
+            return Ok(());
+        }
+        let mut senders = Senders::new(sockets::listen_udp(folder, to.0, to.1).await?)?;
+        let (id, name) = (self.id.clone(), name.to_owned());
+        let (network, connections) = (Arc::clone(&self.network), Arc::clone(&self.connections));
+        let accepting = async move {
+            let mut open = JoinSet::new();
+            while let Ok(mut near) = senders.accept().await {
+                while open.try_join_next().is_some() {}
+                let Ok(permit) = Arc::clone(&connections).try_acquire_owned() else { continue };
+                let (id, name, network) = (id.clone(), name.clone(), Arc::clone(&network));
+                open.spawn(async move {
+                    let _permit = permit;
+                    let carrying = async {
+                        let mut far = network.open_udp(&id, &name, to.1).await?;
+                        tokio::io::copy_bidirectional(&mut near, &mut far).await
+                    };
+                    if let Err(error) = carrying.await {
+                        tracing::debug!(%error, "datagrams between workloads are lost");
+                    }
+                });
+            }
+        };
+        self.udp.insert(to, AbortOnDropHandle::new(tokio::spawn(accepting)));
+        Ok(())
+    }
+}
