@@ -112,6 +112,15 @@ pub enum OperatorCommand {
     UnshareAll(String),
     /// Stop sharing a zone with a partner.
     Unshare { zone: ZoneId, partner: String },
+    /// Share a zone with all members of a federation that are partners, also later ones. They register it without a command.
+    ShareWithFederation {
+        zone: ZoneId,
+        federation: FederationId,
+        /// The limit of each member; by default the previous one, or else the whole zone.
+        limit: Option<Resources>,
+    },
+    /// Stop sharing a zone with the members of a federation, even if they use it.
+    UnshareFromFederation { zone: ZoneId, federation: FederationId },
     /// Request the use of a partner's zone.
     RegisterZone { zone: ZoneId, partner: String },
     /// Give up the use of a partner's zone.

@@ -10,9 +10,11 @@
 mod decision_log;
 mod error;
 mod membership;
+mod network;
 mod state;
 
 pub use decision_log::{AddOutcome, DecisionLog};
 pub use error::GovernanceError;
 pub use membership::{FederationStatus, FormerMember, Member, Membership};
+pub use network::Network;
 pub use state::{ActingIssuer, EndedFederation, GRACE, GovernanceChanges, GovernanceState, State};

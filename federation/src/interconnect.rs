@@ -13,6 +13,7 @@
 //! blocks it, in the order in which it must be removed.
 
 mod changes;
+mod federation_zones;
 mod http_partner;
 mod obstacle;
 mod partner_link;
@@ -23,6 +24,7 @@ use kernel::DomainKey;
 use rear_proto::operator::{Federator, Zone, ZoneId};
 
 pub use changes::ContractLookup;
+pub(crate) use federation_zones::FederationShares;
 pub use http_partner::{GatewayReport, HttpMessage, HttpPartner, Notification};
 pub use obstacle::{CommandError, Obstacle, Side};
 pub use partner_link::{PartnerContact, PartnerLink, Phase, Role, StatementOutcome};

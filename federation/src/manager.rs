@@ -3,6 +3,7 @@
 mod clock;
 mod connections;
 mod duplicates;
+mod federation_zones;
 mod federations;
 mod foreign_nodes;
 mod guarantees;
@@ -13,6 +14,7 @@ mod issuer_commands;
 mod issuing;
 mod members;
 mod names;
+mod networks;
 mod partner_links;
 mod partner_records;
 mod partner_requests;
@@ -59,6 +61,7 @@ use crate::{
 pub use duplicates::Duplicate;
 pub use introductions::IntroducedDomain;
 pub use names::is_node_name;
+pub use networks::NetworkAccess;
 pub use partner_requests::PartnerRequestView;
 pub use status::Status;
 

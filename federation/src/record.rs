@@ -15,7 +15,11 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{governance::EndedFederation, interconnect::PartnerLink, quota_use::QuotaUse};
+use crate::{
+    governance::EndedFederation,
+    interconnect::{FederationShares, PartnerLink},
+    quota_use::QuotaUse,
+};
 
 /// Keys of table `membership`.
 pub(crate) const OWN: &[u8] = b"own";
@@ -37,6 +41,8 @@ pub(crate) const FEDERATOR: &[u8] = b"self";
 pub(crate) const ZONE: &[u8] = b"zone/";
 pub(crate) const PARTNER_LINK: &[u8] = b"edge/";
 pub(crate) const QUOTA_USE: &[u8] = b"stake/";
+/// Key of the zones that are shared with federations.
+pub(crate) const FEDERATION_SHARES: &[u8] = b"federation-shares";
 
 /// Prefix for the id of a forgotten federation.
 pub(crate) const FORGOTTEN: &[u8] = b"forgotten/";
@@ -99,6 +105,16 @@ pub(crate) struct FederatorRecord {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ZoneRecord {
     pub(crate) zone: Zone,
+}
+
+/// The zones that are shared with federations.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct FederationSharesRecord {
+    pub(crate) shares: FederationShares,
+}
+
+impl Record for FederationSharesRecord {
+    const VERSION: u16 = 1;
 }
 
 /// A partner link.

@@ -19,16 +19,16 @@ use rear_proto::{
 const NAMES: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
 
 /// The supernode of a domain.
-fn at(domain: usize) -> u8 {
+pub(crate) fn at(domain: usize) -> u8 {
     u8::try_from(domain * 10 + 1).unwrap()
 }
 
-fn domain(number: usize) -> Domain {
+pub(crate) fn domain(number: usize) -> Domain {
     Domain { key: key(NAMES[number]), name: NAMES[number].to_owned() }
 }
 
 /// Creates domains in a chain, each a partner of the next: messages between the ends pass through the others.
-fn row(count: usize) -> Net {
+pub(crate) fn row(count: usize) -> Net {
     let mut net = net();
     for (number, name) in NAMES.iter().enumerate().take(count) {
         net.found_as(at(number), name, Role::Supernode, Default::default());
@@ -40,13 +40,13 @@ fn row(count: usize) -> Net {
     net
 }
 
-fn partners(net: &mut Net, one: usize, other: usize) {
+pub(crate) fn partners(net: &mut Net, one: usize, other: usize) {
     let token = net.partner_invite(at(one), NAMES[other], DAY).unwrap();
     net.connect(at(one), at(other));
     net.partner_accept(at(other), &token, NAMES[one]).unwrap();
 }
 
-const fn statute(policy: Policy) -> FederationRules {
+pub(crate) const fn statute(policy: Policy) -> FederationRules {
     FederationRules { policy, closed: false, least_term: Span::ZERO, extensions: Extensions::new() }
 }
 
@@ -56,24 +56,24 @@ fn creation(members: &[usize], statute: FederationRules) -> Change {
     Change::CreateFederation { name: "islands".to_owned(), description: String::new(), statute, members }
 }
 
-fn propose(net: &mut Net, by: usize, federation: Option<FederationId>, purpose: Change) -> Digest {
+pub(crate) fn propose(net: &mut Net, by: usize, federation: Option<FederationId>, purpose: Change) -> Digest {
     let digest =
         net.govern(at(by), FederationAction::Propose { federation, purpose, lasts: Span::secs(3600) }).unwrap();
     net.advance(Span::secs(2));
     digest
 }
 
-fn vote(net: &mut Net, by: usize, proposal: Digest, decision: bool) {
+pub(crate) fn vote(net: &mut Net, by: usize, proposal: Digest, decision: bool) {
     net.govern(at(by), FederationAction::Vote { proposal, decision, remark: String::new() }).unwrap();
     net.advance(Span::secs(2));
 }
 
-fn membership(net: &Net, number: usize, id: FederationId) -> &Membership {
+pub(crate) fn membership(net: &Net, number: usize, id: FederationId) -> &Membership {
     net.nodes[&at(number)].manager.governance().unwrap().chronicle(&id).unwrap().membership()
 }
 
 /// Creates a federation of the first `count` domains.
-fn founded(net: &mut Net, count: usize, statute: FederationRules) -> FederationId {
+pub(crate) fn founded(net: &mut Net, count: usize, statute: FederationRules) -> FederationId {
     let members: Vec<usize> = (0..count).collect();
     let proposal = propose(net, 0, None, creation(&members, statute));
     (1..count).for_each(|number| vote(net, number, proposal, true));

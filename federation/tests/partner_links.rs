@@ -14,11 +14,11 @@ use rear_proto::{
     operator::{Federator, Nodes, Quota, Zone, ZoneId, ZoneInfo},
 };
 
-fn zone_id(n: u8) -> ZoneId {
+pub(crate) fn zone_id(n: u8) -> ZoneId {
     format!("zone-{n:04}").parse().unwrap()
 }
 
-fn zone(n: u8) -> OperatorCommand {
+pub(crate) fn zone(n: u8) -> OperatorCommand {
     let info = ZoneInfo {
         id: zone_id(n),
         geo: None,
@@ -36,11 +36,11 @@ fn cores(cores: u64) -> Resources {
     Resources { cpu: Quantity::units(cores), ..Resources::default() }
 }
 
-fn quota(limit: u64, guaranteed: u64) -> Quota {
+pub(crate) fn quota(limit: u64, guaranteed: u64) -> Quota {
     Quota { limit: Resources { cpu: Quantity::units(limit), ..Quota::whole().limit }, guaranteed: cores(guaranteed) }
 }
 
-fn share(n: u8, partner: &str, quota: Option<Quota>) -> OperatorCommand {
+pub(crate) fn share(n: u8, partner: &str, quota: Option<Quota>) -> OperatorCommand {
     OperatorCommand::Share { zone: zone_id(n), partner: partner.to_owned(), quota }
 }
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use daemon::api::schema::{Amounts, FederationState, Limits, Rate, ZoneUser};
+use daemon::api::schema::{Amounts, FederationState, Limits, OwnZone, Rate, ZoneUser};
 use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId};
 use serde_json::Value;
 
@@ -152,8 +152,15 @@ pub(crate) fn limits(limits: &Limits) -> String {
     parts.join(", ")
 }
 
+/// Returns the federations and the partners with which a zone is shared.
+pub(crate) fn shared_with(zone: &OwnZone) -> String {
+    let federations = zone.federations.iter().map(|it| format!("federation {}", it.name.cell()));
+    let partners = (zone.federations.is_empty() || !zone.partners.is_empty()).then(|| users(&zone.partners));
+    federations.chain(partners).collect::<Vec<_>>().join(", ")
+}
+
 /// Lists the partners that use a zone, each with its state and its use of each limited resource.
-pub(crate) fn users(users: &[ZoneUser]) -> String {
+fn users(users: &[ZoneUser]) -> String {
     let shown = |user: &ZoneUser| {
         let used =
             |name: &str| kernel::Resource::ALL.into_iter().find(|it| it.name() == name).map(|it| user.used.0.of(it));

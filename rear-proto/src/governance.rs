@@ -113,6 +113,23 @@ pub enum Change {
         /// The new statute.
         statute: FederationRules,
     },
+    /// Create a network: a private set of names that some members share. Each of them must vote yes.
+    CreateNetwork {
+        /// The network's name, a DNS label.
+        name: String,
+        /// Its members, the initiator among them, in the order of their keys.
+        members: Vec<DomainKey>,
+    },
+    /// End a network. Only its members vote.
+    DissolveNetwork {
+        /// The digest of the proposal that created it.
+        network: Digest,
+    },
+    /// Remove the initiator from a network. It decides alone.
+    LeaveNetwork {
+        /// The digest of the proposal that created it.
+        network: Digest,
+    },
 }
 
 impl Change {
@@ -124,6 +141,22 @@ impl Change {
             Self::RemoveMember { .. } => "RemoveMember",
             Self::DissolveFederation => "DissolveFederation",
             Self::ChangePolicy { .. } => "ChangePolicy",
+            Self::CreateNetwork { .. } => "CreateNetwork",
+            Self::DissolveNetwork { .. } => "DissolveNetwork",
+            Self::LeaveNetwork { .. } => "LeaveNetwork",
+        }
+    }
+
+    /// Returns whether the change concerns a network. Earlier versions can't read such changes, so no other change
+    /// builds on one.
+    pub const fn concerns_network(&self) -> bool {
+        match self {
+            Self::CreateNetwork { .. } | Self::DissolveNetwork { .. } | Self::LeaveNetwork { .. } => true,
+            Self::CreateFederation { .. }
+            | Self::AddMember { .. }
+            | Self::RemoveMember { .. }
+            | Self::DissolveFederation
+            | Self::ChangePolicy { .. } => false,
         }
     }
 }

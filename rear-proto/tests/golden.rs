@@ -80,6 +80,9 @@ fn signed_values_have_their_golden_bytes() {
     signed("certificate", certificate(buyer().id()), &issuer());
     check("signed-descriptor", &descriptor());
     check("token", &token());
+    for (name, proposal) in federating::network_proposals() {
+        check(&format!("signed-network-{name}"), &proposal);
+    }
     signed("contract-vouched", contract_abroad(), &seller());
     signed("tunnel-key", tunnel_key([11; 32]), &supernode());
     signed("published", published(), &supernode());

@@ -152,6 +152,18 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/zones/unshare", zones::unshare_all, "Stops sharing all zones with a partner")
         .post(Admin, "/v1/zones/{zone}/share", zones::share, "Shares a zone with a partner")
         .post(Admin, "/v1/zones/{zone}/unshare", zones::unshare, "Stops sharing a zone with a partner")
+        .put(
+            Admin,
+            "/v1/zones/{zone}/federations/{which}",
+            zones::share_with_federation,
+            "Shares a zone with the members of a federation, also later ones",
+        )
+        .delete(
+            Admin,
+            "/v1/zones/{zone}/federations/{which}",
+            zones::unshare_from_federation,
+            "Stops sharing a zone with a federation",
+        )
         .post(Admin, "/v1/zones/{zone}/register", zones::register, "Registers for a partner's zone")
         .post(Admin, "/v1/zones/{zone}/deregister", zones::deregister, "Ends a registration")
         .list(Read, "/v1/subscriptions", subscriptions::list, "Subscriptions to offers of partners")

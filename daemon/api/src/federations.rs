@@ -1,5 +1,7 @@
 //! Federations of domains: handlers for proposals, votes and decisions.
 
+use std::collections::BTreeSet;
+
 use agent::{Command, CommandResponse, Managers};
 use axum::extract::State as Extract;
 use daemon_http::{
@@ -11,7 +13,7 @@ use daemon_views::{
     page::{Page, small},
 };
 use federation::{commands::FederationAction, governance::State as Standing};
-use kernel::{DomainKey, FederationId, Span, Time};
+use kernel::{Digest, DomainKey, FederationId, Span, Time};
 use rear_proto::{
     Code, Extensions, Refusal,
     flavour::Domain,
@@ -151,6 +153,22 @@ pub(crate) async fn propose(
             let before = state.0.agent.read(query).await?.unwrap_or_else(default_statute);
             (Change::ChangePolicy { statute: statute(&changes, &before)? }, lasts)
         }
+        ProposeBody::CreateNetwork { name, members: names, lasts } => {
+            let mut members = BTreeSet::from([own(&state).await?.key]);
+            for name in &names {
+                members.insert(member_of(&state, &id, name).await?);
+            }
+            if members.len() < 2 {
+                return Err(Problem::malformed("a network needs at least one member beside this domain"));
+            }
+            (Change::CreateNetwork { name, members: members.into_iter().collect() }, lasts)
+        }
+        ProposeBody::DissolveNetwork { name, lasts } => {
+            (Change::DissolveNetwork { network: network(&state, id, &name).await? }, lasts)
+        }
+        ProposeBody::LeaveNetwork { name } => {
+            (Change::LeaveNetwork { network: network(&state, id, &name).await? }, None)
+        }
     };
     govern(&state, FederationAction::Propose { federation: Some(id), purpose, lasts: lasts.unwrap_or(LASTS) }).await
 }
@@ -229,9 +247,20 @@ async fn member_of(state: &State, id: &FederationId, name: &str) -> Result<Domai
     found.ok_or_else(|| Problem::not_found(format!("the federation has no member '{name}'")))
 }
 
+/// Returns the id of a federation's network; of several with this name, one that this domain belongs to.
+async fn network(state: &State, id: FederationId, name: &str) -> Result<Digest, Problem> {
+    let (me, wanted) = (state.0.domain, name.to_owned());
+    let query = move |managers: &Managers, _: Time| {
+        let named = membership(managers, &id)?.networks.iter().filter(|(_, network)| network.name == wanted);
+        named.max_by_key(|(_, network)| network.members.contains(&me)).map(|(id, _)| *id)
+    };
+    let found = state.0.agent.read(query).await?;
+    found.ok_or_else(|| Problem::not_found(format!("the federation has no network '{name}'")))
+}
+
 /// Returns the federation with this name, or whose id begins with this text. If several share a name, active ones and
 /// those being voted on come before ended ones.
-async fn find(state: &State, which: &str) -> Result<FederationId, Problem> {
+pub(crate) async fn find(state: &State, which: &str) -> Result<FederationId, Problem> {
     let query = |managers: &Managers, _: Time| {
         let Some(governance) = managers.federation.governance() else { return Vec::new() };
         let known = |(id, state): (FederationId, Standing)| NamedObject {

@@ -128,8 +128,9 @@ impl Operation<'_> {
         }
         let inside = route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
         let path = self.path.unwrap_or_default();
-        let parameters = inside.map(|name| {
-            let mut schema = path.clone().to_value();
+        let parameters = inside.enumerate().map(|(at, name)| {
+            // A handler takes several parameters as a tuple.
+            let mut schema = path.get("prefixItems").and_then(|all| all.get(at)).unwrap_or(path.as_value()).clone();
             if schema["type"] == "string" {
                 schema["minLength"] = json!(1);
             }

@@ -8,12 +8,15 @@ use daemon_http::{
     body::{Json, Path, parsed},
     problem::Problem,
 };
-use daemon_views::page::{Page, small};
+use daemon_views::{
+    federations::name_of,
+    page::{Page, small},
+};
 use federation::{
     commands::{CommandResult, OperatorCommand},
     interconnect::{PartnerLink, Phase, Role},
 };
-use kernel::{DomainKey, NodeId, Quantity, Resource, Resources, Time};
+use kernel::{DomainKey, FederationId, NodeId, Quantity, Resource, Resources, Time};
 use rear_proto::{
     Extensions, membership,
     operator::{self, Country, Geo, Nodes, Quota, ZoneId, ZoneInfo},
@@ -22,10 +25,10 @@ use rear_proto::{
 use super::{
     State,
     answer::{Answer, done, operate, unexpected_result},
-    resolve,
+    federations, resolve,
     schema::{
-        Amounts, Done, Federator, FederatorBody, Limits, OfferedZone, OwnFederator, OwnZone, PartnerBody, Secret,
-        ShareBody, Zone, ZoneBody, ZoneMembers, ZoneUser,
+        Amounts, Done, FederationShareBody, Federator, FederatorBody, Limits, OfferedZone, OwnFederator, OwnZone,
+        PartnerBody, Secret, ShareBody, Zone, ZoneBody, ZoneFederation, ZoneMembers, ZoneUser,
     },
 };
 
@@ -200,6 +203,32 @@ pub(crate) async fn share_all(Extract(state): Extract<State>, Json(body): Json<S
     done(&state, OperatorCommand::ShareAll { partner: body.partner, limit }).await
 }
 
+/// Shares a zone with the present and later members of a federation.
+pub(crate) async fn share_with_federation(
+    Extract(state): Extract<State>,
+    Path((zone, which)): Path<(String, String)>,
+    Json(body): Json<FederationShareBody>,
+) -> Answer<Done> {
+    let (zone, limit) = (parsed(&zone)?, body.limit.map(|limit| limit.or(Quota::UNLIMITED)));
+    let federation = federation_of_supernode(&state, &which).await?;
+    done(&state, OperatorCommand::ShareWithFederation { zone, federation, limit }).await
+}
+
+pub(crate) async fn unshare_from_federation(
+    Extract(state): Extract<State>,
+    Path((zone, which)): Path<(String, String)>,
+) -> Answer<Done> {
+    let federation = federation_of_supernode(&state, &which).await?;
+    done(&state, OperatorCommand::UnshareFromFederation { zone: parsed(&zone)?, federation }).await
+}
+
+async fn federation_of_supernode(state: &State, which: &str) -> Result<FederationId, Problem> {
+    if !state.0.agent.read(|managers, _| managers.federation.role() == membership::Role::Supernode).await? {
+        return Err(Problem::not_found("only a supernode shares zones: run this command at the one that has the zone"));
+    }
+    federations::find(state, which).await
+}
+
 pub(crate) async fn unshare_all(Extract(state): Extract<State>, Json(body): Json<PartnerBody>) -> Answer<Done> {
     done(&state, OperatorCommand::UnshareAll(body.partner)).await
 }
@@ -264,11 +293,16 @@ fn table(managers: &Managers) -> Vec<Zone> {
         let missing = |missing: &Resources| {
             format!("the nodes of zone {id} lack {missing} for the capacity guaranteed to partners")
         };
-        let state = if partners.is_empty() { "Private" } else { "Shared" };
+        let federations = managers.federation.federations_with(id).map(|(id, limit)| {
+            let name = managers.federation.governance().and_then(|governance| name_of(governance, &id));
+            ZoneFederation { id, name: name.unwrap_or_default(), limit: limits(limit) }
+        });
+        let federations: Vec<_> = federations.collect();
+        let state = if partners.is_empty() && federations.is_empty() { "Private" } else { "Shared" };
         Zone {
             members: Some(members(&zone.nodes)),
             warning: short.get(id).map(missing).or_else(|| without_nodes(managers, id, &zone.nodes)),
-            own: Some(OwnZone { short_of_guarantees: short.get(id).copied().map(Amounts), partners }),
+            own: Some(OwnZone { short_of_guarantees: short.get(id).copied().map(Amounts), partners, federations }),
             ..zone_at(&zone.info, "own", state)
         }
     });

@@ -109,7 +109,7 @@ function Requests() {
 
 const POLICIES = [["Majority", "Majority: more than half vote yes"], ["All", "All: everybody votes yes"], ["OneVoteVeto", "OneVoteVeto: a single no rejects it"]];
 
-const PURPOSES = { CreateFederation: "Create it", AddMember: "Add", RemoveMember: "Remove", DissolveFederation: "Dissolve it", ChangePolicy: "New rules" };
+const PURPOSES = { CreateFederation: "Create it", AddMember: "Add", RemoveMember: "Remove", DissolveFederation: "Dissolve it", ChangePolicy: "New rules", CreateNetwork: "New network", DissolveNetwork: "Dissolve the network", LeaveNetwork: "Leave the network" };
 
 function Federations({ partners, domain }) {
   const data = useApi("/v1/federations", "federations");
@@ -135,6 +135,7 @@ function Federations({ partners, domain }) {
           ["State", (it) => html`<${State} name=${it.state} />`],
           ["Votes", (it) => it.policy],
           ["Members", (it) => it.members.map((member) => member.domain).join(", ")],
+          ["Networks", (it) => (it.networks ?? []).map((network) => html`<div key=${network.id}><b>${network.name}</b> <small>${network.members.join(", ")}</small></div>`)],
           ["Open proposals", (it) => it.proposals.map((proposal) => html`
             <div key=${proposal.id}><b>${PURPOSES[proposal.purpose] ?? proposal.purpose}</b> ${proposal.about}: ${proposal.yes} yes, ${proposal.no} no of ${proposal.electorate}, ends <${Age} at=${proposal.endsAt} /> ${proposal.waitsFor.includes(domain) ? html`${vote(proposal, true)} ${vote(proposal, false)}` : html`<small>this domain has voted</small>`}</div>`)],
         ]} />
@@ -169,7 +170,7 @@ export function Partners({ node }) {
           columns=${[
             ["Zone", (it) => html`${it.zone}<br /><small>${it.place ?? it.where}</small>`],
             ["Owner", (it) => (it.owner === "own" ? "this domain" : it.owner)],
-            ["State", (it) => html`<${State} name=${it.state} />${it.warning && html`<br /><small>${it.warning}</small>`}`],
+            ["State", (it) => html`<${State} name=${it.state} />${(it.federations ?? []).map((federation) => html`<div key=${federation.id}><small>with federation ${federation.name}</small></div>`)}${it.warning && html`<br /><small>${it.warning}</small>`}`],
             ["Shared with, or limit", (it) => (it.partners ? it.partners.map((user) => html`<${Quota} key=${user.name} user=${user} zone=${it.zone} />`) : amounts(it.limit) === "nothing" ? "" : amounts(it.limit))],
             ["", (it) => html`<${ZoneActions} it=${it} partners=${names} />`],
           ]} />

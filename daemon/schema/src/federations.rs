@@ -32,11 +32,14 @@ pub struct Federation {
     /// Former name of `formerMembers`.
     #[schemars(extend("deprecated" = true))]
     pub parted: Vec<FormerMember>,
+    /// Its networks.
+    #[serde(default)]
+    pub networks: Vec<FederationNetwork>,
     /// The open proposals.
     pub proposals: Vec<Proposal>,
     /// Identifies the membership that results from its decisions.
     pub epoch: Option<Digest>,
-    /// Number of decisions.
+    /// Number of decisions, without those on networks.
     pub decisions: u64,
     /// Number of proven contradictions, such as two different votes of one member on the same proposal.
     pub contradictions: usize,
@@ -59,6 +62,24 @@ pub struct FederationMember {
     pub joined_by: Digest,
     /// When it became a member, in milliseconds since 1970.
     pub joined_at: Time,
+}
+
+/// A private set of names that some members of a federation share.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FederationNetwork {
+    /// The proposal that created it.
+    pub id: Digest,
+    /// Its name.
+    pub name: String,
+    /// The own names of its members.
+    pub members: Vec<String>,
+    /// When it was created, in milliseconds since 1970.
+    pub created_at: Time,
+    /// The names that this node finds in it now, such as `trainer.alpha:8080`; left out in the list of federations, and
+    /// at domains that are not its members.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub names: Option<Vec<String>>,
 }
 
 /// A former member.
@@ -185,6 +206,27 @@ pub enum ProposeBody {
         statute: StatuteBody,
         /// How long voting lasts.
         lasts: Option<Span>,
+    },
+    /// Creates a network of this domain and other members.
+    CreateNetwork {
+        /// Its name.
+        name: String,
+        /// The names or keys of its members; this domain is always one.
+        members: Vec<String>,
+        /// How long voting lasts.
+        lasts: Option<Span>,
+    },
+    /// Dissolves a network.
+    DissolveNetwork {
+        /// Its name.
+        name: String,
+        /// How long voting lasts.
+        lasts: Option<Span>,
+    },
+    /// Takes this domain out of a network, at once.
+    LeaveNetwork {
+        /// Its name.
+        name: String,
     },
 }
 

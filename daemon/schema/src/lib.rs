@@ -65,8 +65,8 @@ pub use doctor::{Check, Checkup, Outcome};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer};
 pub use federation::WarningKind;
 pub use federations::{
-    CreateFederationBody, Federation, FederationDeleted, FederationMember, FormerMember, Proposal, ProposeBody,
-    Proposed, SignedDecision, StatuteBody, VoteBody,
+    CreateFederationBody, Federation, FederationDeleted, FederationMember, FederationNetwork, FormerMember, Proposal,
+    ProposeBody, Proposed, SignedDecision, StatuteBody, VoteBody,
 };
 pub use federator::{Federator, FederatorBody, OwnFederator, Secret};
 pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, Partitionable, Policies, Properties};
@@ -96,7 +96,10 @@ pub use sessions::{ExchangeBody, Session, SessionBody, SessionCode};
 pub use status::{Domain, DuplicateNode, FederationState, PeerSupernode, Status, Warning};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
-pub use zones::{Limits, OfferedZone, OwnZone, PartnerBody, ShareBody, Zone, ZoneBody, ZoneMembers, ZoneUser};
+pub use zones::{
+    FederationShareBody, Limits, OfferedZone, OwnZone, PartnerBody, ShareBody, Zone, ZoneBody, ZoneFederation,
+    ZoneMembers, ZoneUser,
+};
 
 /// A value of an enumeration, such as `Running` or `supernode`. Not an enum, since a newer daemon may have more values.
 pub type EnumValue = Cow<'static, str>;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, Quantity};
+use kernel::{FederationId, NodeId, Quantity};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +56,9 @@ pub struct Zone {
 pub struct OwnZone {
     /// The partners with which it is shared.
     pub partners: Vec<ZoneUser>,
+    /// The federations with which it is shared.
+    #[serde(default)]
+    pub federations: Vec<ZoneFederation>,
     /// The capacity that its nodes lack for the partners' guarantees.
     pub short_of_guarantees: Option<Amounts>,
 }
@@ -104,6 +107,25 @@ pub struct ZoneUser {
     pub used: Amounts,
     /// The number of its registration request, equal at both operators.
     pub request: Option<String>,
+}
+
+/// A federation whose members have a zone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ZoneFederation {
+    /// The federation's id.
+    pub id: FederationId,
+    /// Its name.
+    pub name: String,
+    /// The maximum that each member may use.
+    pub limit: Limits,
+}
+
+/// The body of `PUT /v1/zones/{zone}/federations/{which}`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FederationShareBody {
+    /// The maximum that each member may use.
+    pub limit: Option<AmountsBody>,
 }
 
 /// The body of `POST /v1/zones`.

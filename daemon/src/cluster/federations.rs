@@ -64,13 +64,15 @@ fn object(domain: &DomainKey, it: Federation) -> (String, Value) {
             })
         })
         .collect();
+    let networks: Vec<_> = it.networks.iter().map(|it| json!({"name": it.name, "members": it.members})).collect();
     let row = json!({
         "spec": {
             "id": it.id, "name": name, "description": it.description.unwrap_or_default(),
             "policy": it.policy.unwrap_or_default(), "closed": it.closed.unwrap_or_default(), "members": members,
         },
         "status": {
-            "state": it.state, "proposals": proposals, "conditions": [{"type": it.state, "status": "True"}],
+            "state": it.state, "networks": networks, "proposals": proposals,
+            "conditions": [{"type": it.state, "status": "True"}],
         },
     });
     (format!("{name}-{}", id.get(..8).unwrap_or_default()), row)
@@ -88,6 +90,7 @@ mod tests {
             "id": "0b".repeat(32), "name": "islands", "description": null, "state": "Activated", "policy": "All",
             "closed": false, "leastTerm": null, "parted": [], "proposals": [], "epoch": null, "decisions": 1,
             "contradictions": 0,
+            "networks": [{"id": "0d".repeat(32), "name": "lab", "members": ["alpha"], "createdAt": 2}],
             "members": [{"domain": "alpha", "key": key, "initiator": true, "joinedBy": "0c".repeat(32), "joinedAt": 1}],
         });
         let federation: Federation = serde_json::from_value(known).unwrap();
@@ -95,6 +98,7 @@ mod tests {
         assert!(name.starts_with("islands-") && name.len() == 16, "{name}");
         assert_eq!(row["status"]["conditions"], json!([{"type": "Activated", "status": "True"}]));
         assert_eq!(row["spec"]["members"], json!([{"name": "alpha", "key": key, "initiator": true}]));
+        assert_eq!(row["status"]["networks"], json!([{"name": "lab", "members": ["alpha"]}]));
         assert_ne!(
             object(&DomainKey([2; 32]), federation).0,
             name,

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use agent::Managers;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use daemon_schema::{Federation, FederationMember, FederationState, FormerMember, Proposal, SignedDecision};
+use daemon_schema::{
+    Federation, FederationMember, FederationNetwork, FederationState, FormerMember, Proposal, SignedDecision,
+};
 use federation::governance::{GovernanceState, Membership, State as Standing};
 use kernel::{Digest, DomainKey, FederationId, Time};
 use rear_proto::{
-    governance::{Change, Decision, FederationRules},
+    governance::{self, Change, Decision, FederationRules},
     wire::codec,
 };
 
@@ -41,7 +43,10 @@ fn founding(governance: &GovernanceState, id: &FederationId) -> Option<(String, 
         Change::AddMember { .. }
         | Change::RemoveMember { .. }
         | Change::DissolveFederation
-        | Change::ChangePolicy { .. } => None,
+        | Change::ChangePolicy { .. }
+        | Change::CreateNetwork { .. }
+        | Change::DissolveNetwork { .. }
+        | Change::LeaveNetwork { .. } => None,
     })
 }
 
@@ -52,7 +57,12 @@ pub fn names(governance: &GovernanceState, id: &FederationId) -> BTreeMap<Domain
     let domains = all.flat_map(|proposal| match &proposal.purpose {
         Change::CreateFederation { members, .. } => members.as_slice(),
         Change::AddMember { member } => std::slice::from_ref(member),
-        Change::RemoveMember { .. } | Change::DissolveFederation | Change::ChangePolicy { .. } => &[],
+        Change::RemoveMember { .. }
+        | Change::DissolveFederation
+        | Change::ChangePolicy { .. }
+        | Change::CreateNetwork { .. }
+        | Change::DissolveNetwork { .. }
+        | Change::LeaveNetwork { .. } => &[],
     });
     domains.map(|domain| (domain.key, domain.name.clone())).collect()
 }
@@ -105,12 +115,19 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
     let former_members =
         former_members.map(|(key, it)| FormerMember { domain: named(key), key: *key, by: it.by, at: it.at });
     let former_members: Vec<_> = former_members.collect();
+    let networks = known.into_iter().flat_map(|known| &known.networks).map(|(id, network)| {
+        let mut members: Vec<String> = network.members.iter().map(named).collect();
+        members.sort();
+        FederationNetwork { id: *id, name: network.name.clone(), members, created_at: network.created_at, names: None }
+    });
+    let mut networks: Vec<_> = networks.collect();
+    networks.sort_by(|a, b| a.name.cmp(&b.name));
     let proposals = governance.open(id).map(|(digest, proposal, ballot, votes)| {
         let cast = |yes: bool| votes.values().filter(|vote| **vote == yes).count();
         Proposal {
             id: digest,
             purpose: proposal.purpose.name().into(),
-            about: about(&proposal.purpose, &names),
+            about: about(governance, proposal, &names),
             initiator: proposal.initiator,
             by: named(&proposal.initiator),
             ends_in_s: now.until(proposal.ends).as_secs(),
@@ -132,6 +149,7 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
         members: members.collect(),
         parted: former_members.clone(),
         former_members,
+        networks,
         proposals: proposals.collect(),
         epoch: known.map(|known| known.epoch),
         decisions: known.map_or(0, |known| known.count),
@@ -140,14 +158,28 @@ fn federation(governance: &GovernanceState, now: Time, id: &FederationId, state:
     }
 }
 
-fn about(purpose: &Change, names: &BTreeMap<DomainKey, String>) -> String {
-    match purpose {
+/// Returns the name of a network, also of one that has ended.
+fn network_name(governance: &GovernanceState, proposal: &governance::Proposal, network: &Digest) -> Option<String> {
+    let creation =
+        governance.chronicle(&proposal.federation?).ok()?.decision(network)?.claimed()?.proposal.claimed()?;
+    if let Change::CreateNetwork { name, .. } = &creation.purpose { Some(name.clone()) } else { None }
+}
+
+fn about(governance: &GovernanceState, proposal: &governance::Proposal, names: &BTreeMap<DomainKey, String>) -> String {
+    let named = |member: &DomainKey| names.get(member).cloned().unwrap_or_else(|| member.to_string());
+    let network_named = |id: &Digest| network_name(governance, proposal, id).unwrap_or_else(|| id.to_string());
+    match &proposal.purpose {
+        Change::CreateNetwork { name, members } => {
+            format!("{name}: {}", members.iter().map(named).collect::<Vec<_>>().join(", "))
+        }
+        Change::DissolveNetwork { network } => network_named(network),
+        Change::LeaveNetwork { network } => format!("{}: {}", network_named(network), named(&proposal.initiator)),
         Change::CreateFederation { members, .. } => {
             members.iter().map(|member| member.name.clone()).collect::<Vec<_>>().join(", ")
         }
         Change::AddMember { member } => member.name.clone(),
         Change::RemoveMember { member, at_once } => {
-            let name = names.get(member).cloned().unwrap_or_else(|| member.to_string());
+            let name = named(member);
             if *at_once { format!("{name}, at once") } else { name }
         }
         Change::DissolveFederation => String::new(),
@@ -170,7 +202,7 @@ pub fn with_record(managers: &Managers, now: Time, id: &FederationId) -> Option<
         SignedDecision {
             proposal: decision.map(|decision| decision.proposal.digest()),
             purpose: proposal.map(|proposal| proposal.purpose.name().into()),
-            about: proposal.map(|proposal| about(&proposal.purpose, &names)),
+            about: proposal.map(|proposal| about(governance, proposal, &names)),
             outcome: decision.map(|decision| decision.outcome.name().into()),
             at: decision.map(|decision| decision.at),
             signed: STANDARD.encode(codec::encode(signed)),

@@ -82,10 +82,22 @@ impl DecisionLog {
         &self.membership
     }
 
-    /// Returns the decisions that no other one builds on, by proposal: the parents of the next proposal.
+    /// Returns the parents of the next proposal about the federation itself: the latest decisions, without those on
+    /// networks.
     pub fn heads(&self) -> Vec<Digest> {
-        let mut heads: BTreeSet<Digest> = self.passed().map(|(by, _)| *by).collect();
-        for (_, proposal) in self.passed() {
+        self.heads_among(|proposal| !proposal.purpose.concerns_network())
+    }
+
+    /// Returns the parents of a new proposal with this purpose.
+    pub fn parents_for(&self, purpose: &Change) -> Vec<Digest> {
+        if purpose.concerns_network() { self.heads_among(|_| true) } else { self.heads() }
+    }
+
+    /// Returns those of the selected decisions that no other of them builds on, by proposal.
+    fn heads_among(&self, is_selected: impl Fn(&Proposal) -> bool) -> Vec<Digest> {
+        let selected = || self.passed().filter(|(_, proposal)| is_selected(proposal));
+        let mut heads: BTreeSet<Digest> = selected().map(|(by, _)| *by).collect();
+        for (_, proposal) in selected() {
             for parent in &proposal.parents {
                 heads.remove(parent);
             }
@@ -150,6 +162,13 @@ impl DecisionLog {
         if proposal.federation != Some(self.id) {
             return Err(GovernanceError::OtherFederation);
         }
+        let concerns_network = |by: &Digest| {
+            self.decided.get(by).and_then(LoggedDecision::proposal).is_some_and(|it| it.purpose.concerns_network())
+        };
+        // Members with an earlier version could never apply such a decision.
+        if !proposal.purpose.concerns_network() && proposal.parents.iter().any(concerns_network) {
+            return Err(GovernanceError::Parents);
+        }
         self.as_of(&proposal.parents)?.ballot(proposal)
     }
 
@@ -158,7 +177,7 @@ impl DecisionLog {
     /// # Errors
     /// When one of them is unknown, or builds on another.
     pub fn as_of(&self, parents: &[Digest]) -> Result<Membership, GovernanceError> {
-        if parents == self.heads() {
+        if parents == self.heads_among(|_| true) {
             return Ok(self.membership.clone());
         }
         let mut closure = BTreeSet::new();

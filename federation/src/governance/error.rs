@@ -3,6 +3,8 @@
 use kernel::{Digest, DomainKey, NodeId};
 use rear_proto::{Code, Refusal, governance::Outcome};
 
+use super::network::MAX_NETWORKS;
+
 /// Why a proposal, a vote or a decision is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GovernanceError {
@@ -60,22 +62,44 @@ pub enum GovernanceError {
     /// The federation has the maximum number of decisions.
     #[error("the federation has the maximum number of decisions")]
     TooMany,
+    /// The network has ended, or never existed.
+    #[error("the federation has no such network")]
+    UnknownNetwork,
+    /// The initiator is not among the members of the network with this name.
+    #[error("only members of network '{0}' can make proposals about it")]
+    OutsideNetwork(String),
+    /// A network has this name already.
+    #[error("the federation already has a network '{0}': choose another name")]
+    NetworkExists(String),
+    /// The federation has the maximum number of networks.
+    #[error("the federation has reached the limit of {MAX_NETWORKS} networks: dissolve one first")]
+    TooManyNetworks,
+    /// The name of a member can't be the last part of host names.
+    #[error(
+        "the domain name '{}' cannot end host names: the members of a network need different names of letters, digits \
+         and hyphens",
+        .0.escape_debug()
+    )]
+    HostSuffix(String),
 }
 
 impl From<GovernanceError> for Refusal {
     fn from(error: GovernanceError) -> Self {
         let code = match error {
             GovernanceError::UnknownParent(_) => Code::NotFound,
-            GovernanceError::Dissolved => Code::Closed,
-            GovernanceError::Full | GovernanceError::TooMany => Code::TooLarge,
-            GovernanceError::NoMember(_) | GovernanceError::NoElector(_) | GovernanceError::NoIssuer { .. } => {
-                Code::NotAMember
-            }
+            GovernanceError::Dissolved | GovernanceError::UnknownNetwork => Code::Closed,
+            GovernanceError::Full | GovernanceError::TooMany | GovernanceError::TooManyNetworks => Code::TooLarge,
+            GovernanceError::NoMember(_)
+            | GovernanceError::NoElector(_)
+            | GovernanceError::NoIssuer { .. }
+            | GovernanceError::OutsideNetwork(_) => Code::NotAMember,
             GovernanceError::Signature(_)
             | GovernanceError::OtherFederation
             | GovernanceError::Parents
             | GovernanceError::WrongMembership { .. }
             | GovernanceError::InitiatorNotMember
+            | GovernanceError::NetworkExists(_)
+            | GovernanceError::HostSuffix(_)
             | GovernanceError::Vote(_)
             | GovernanceError::UnneededIssuerList(_)
             | GovernanceError::Miscounted(_) => Code::Malformed,

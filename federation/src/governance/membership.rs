@@ -9,7 +9,7 @@ use rear_proto::{
     limits::MAX_MEMBERS,
 };
 
-use super::GovernanceError;
+use super::{GovernanceError, Network};
 
 /// Whether a federation is active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,7 +57,9 @@ pub struct Membership {
     pub statute: FederationRules,
     pub members: BTreeMap<DomainKey, Member>,
     pub former_members: BTreeMap<DomainKey, FormerMember>,
-    /// Number of decisions that passed.
+    /// By the proposal that created each.
+    pub networks: BTreeMap<Digest, Network>,
+    /// Number of decisions that passed. Like the epoch, it leaves out those on networks, which earlier versions lack.
     pub count: u64,
     /// Identifies this membership: a digest of the previous epoch and the last proposal that passed.
     pub epoch: Digest,
@@ -78,6 +80,7 @@ impl Membership {
             statute: statute.clone(),
             members: members.iter().map(member).collect(),
             former_members: BTreeMap::new(),
+            networks: BTreeMap::new(),
             count: 1,
             epoch: linked(&Digest([0; 32]), &by),
         })
@@ -86,8 +89,10 @@ impl Membership {
     /// Applies a decision that passed. If two concurrent decisions have the same effect, it is applied once. Decisions
     /// after the end of the federation have no effect.
     pub(super) fn apply_decision(&mut self, proposal: &Proposal, by: Digest, at: Time) {
-        self.count += 1;
-        self.epoch = linked(&self.epoch, &by);
+        if !proposal.purpose.concerns_network() {
+            self.count += 1;
+            self.epoch = linked(&self.epoch, &by);
+        }
         if self.standing == FederationStatus::Dissolved {
             return;
         }
@@ -102,12 +107,20 @@ impl Membership {
                 if self.members.remove(member).is_some() {
                     self.former_members.insert(*member, FormerMember { by, at, at_once: *at_once });
                 }
+                self.leave_networks(member, |_| true);
                 if self.members.is_empty() {
                     self.standing = FederationStatus::Dissolved;
                 }
             }
-            Change::DissolveFederation => self.standing = FederationStatus::Dissolved,
+            Change::DissolveFederation => {
+                self.standing = FederationStatus::Dissolved;
+                // The voters knew of no network, but a concurrent decision may have created one.
+                self.networks.clear();
+            }
             Change::ChangePolicy { statute } => self.statute = statute.clone(),
+            Change::CreateNetwork { name, members } => self.create_network(by, name, members, at),
+            Change::DissolveNetwork { network } => drop(self.networks.remove(network)),
+            Change::LeaveNetwork { network } => self.leave_networks(&proposal.initiator, |id| id == network),
         }
     }
 
@@ -150,6 +163,15 @@ impl Membership {
                 Ok(ballot(all.into_iter().filter(|domain| domain != member).collect(), BTreeSet::new()))
             }
             Change::DissolveFederation | Change::ChangePolicy { .. } => Ok(ballot(all, BTreeSet::new())),
+            Change::CreateNetwork { name, members } => self.new_network_ballot(&proposal.initiator, name, members),
+            Change::DissolveNetwork { network } => {
+                Ok(ballot(self.network_of(&proposal.initiator, network)?.members.clone(), BTreeSet::new()))
+            }
+            Change::LeaveNetwork { network } => {
+                self.network_of(&proposal.initiator, network)?;
+                let alone = BTreeSet::from([proposal.initiator]);
+                Ok(ballot(alone.clone(), alone))
+            }
         }
     }
 }

@@ -12,6 +12,7 @@
 mod ended;
 mod entry;
 mod messages;
+mod networks;
 mod open_proposal;
 mod visibility;
 
@@ -98,7 +99,7 @@ impl GovernanceState {
     ) -> Result<Digest, Refusal> {
         by.check(now)?;
         let parents = match federation {
-            Some(id) => self.chronicle(&id)?.heads(),
+            Some(id) => self.chronicle(&id)?.parents_for(&purpose),
             None => Vec::new(),
         };
         let proposal = Proposal {
@@ -113,6 +114,7 @@ impl GovernanceState {
             extensions: Extensions::new(),
         };
         rear_proto::Signable::validate(&proposal)?;
+        self.check_consent(now, &proposal)?;
         let signed = Signed::new(proposal, by.signer);
         let digest = signed.digest();
         self.add_message(now, GovernanceMessage::Proposed { proposal: signed, list: by.list.clone() }, changed)?;
@@ -153,6 +155,9 @@ impl GovernanceState {
         }
         if open_proposal.proposal.ends <= now {
             return Err(Refusal::new(Code::Expired, "the voting period is over"));
+        }
+        if decision {
+            self.check_consent(now, &open_proposal.proposal)?;
         }
         let vote = Vote {
             proposal: *proposal,
@@ -242,6 +247,7 @@ impl GovernanceState {
                 .map(|(id, open_proposal)| (*id, open_proposal))
         });
         let votes: Vec<Vote> = silent
+            .filter(|(_, open_proposal)| self.check_consent(now, &open_proposal.proposal).is_ok())
             .map(|(proposal, open_proposal)| Vote {
                 proposal,
                 elector: by.domain,

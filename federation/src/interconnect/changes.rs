@@ -9,7 +9,8 @@ use rear_proto::{
 };
 
 use super::{
-    CommandError, HttpPartner, Interconnect, Obstacle, PartnerContact, PartnerLink, Phase, Role, Side, local_name,
+    CommandError, HttpPartner, Interconnect, Obstacle, PartnerContact, PartnerLink, Phase, Role, Side,
+    federation_zones::Origin, local_name,
 };
 
 /// Provides the contracts that run in zones.
@@ -234,9 +235,11 @@ impl Interconnect {
     /// When there is no such zone.
     pub fn share(&mut self, zone: &ZoneId, partner: &DomainKey) -> Result<(), CommandError> {
         let info = self.known(zone)?.info.clone();
-        self.link_mut(partner)?.update_statement(|ours| {
+        let link = self.link_mut(partner)?;
+        link.update_statement(|ours| {
             ours.shares.insert(zone.clone(), info);
         });
+        link.set_origin(zone, Origin::Operator);
         Ok(())
     }
 
@@ -255,6 +258,20 @@ impl Interconnect {
             let text = format!("zone {zone} is not shared with {}", link.name);
             return Err(CommandError::refused(Code::NotFound, text));
         }
+        match link.federation_zones().get(zone) {
+            Some(Origin::Operator) => {
+                link.set_origin(zone, Origin::Federation);
+                return Ok(());
+            }
+            Some(Origin::Federation) => {
+                let text = format!(
+                    "{} has zone {zone} as a member of a federation: use `tombolo zone unshare {zone} --federation NAME`",
+                    link.name
+                );
+                return Err(CommandError::refused(Code::Closed, text));
+            }
+            None => {}
+        }
         if link.is_granted(zone) {
             let obstacles = link.uses_of(partner, Side::Theirs, zone, uses).collect();
             return check_unblocked(format!("cannot unshare zone {zone} from {}", link.name), obstacles);
@@ -265,16 +282,21 @@ impl Interconnect {
         Ok(())
     }
 
-    /// Stops sharing all zones with a partner, also later ones.
+    /// Stops sharing all zones with a partner, also later ones. It keeps those that it has as a member of a federation.
     ///
     /// # Errors
     /// While any of them is granted to the partner; these stay shared.
     pub fn unshare_all(&mut self, partner: &DomainKey, uses: &dyn ContractLookup) -> Result<(), CommandError> {
         let link = self.link_mut(partner)?;
-        let granted: Vec<ZoneId> = link.shared().filter(|zone| link.is_granted(zone)).cloned().collect();
+        let of_members = link.federation_zones();
+        of_members.keys().for_each(|zone| link.set_origin(zone, Origin::Federation));
+        let is_blocked = |zone: &&ZoneId| link.is_granted(zone) && !of_members.contains_key(zone);
+        let granted: Vec<ZoneId> = link.shared().filter(is_blocked).cloned().collect();
         let obstacles = granted.iter().flat_map(|zone| link.uses_of(partner, Side::Theirs, zone, uses)).collect();
         link.set_shares_all(None);
-        link.update_statement(|ours| ours.shares.retain(|zone, _| granted.contains(zone)));
+        link.update_statement(|ours| {
+            ours.shares.retain(|zone, _| granted.contains(zone) || of_members.contains_key(zone))
+        });
         check_unblocked(format!("{} still uses zones, and only the others are unshared", link.name), obstacles)
     }
 

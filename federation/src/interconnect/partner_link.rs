@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CommandError,
+    federation_zones::{FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS},
     http_partner::{HttpMessage, HttpPartner, described},
 };
 
@@ -109,6 +110,8 @@ pub struct PartnerLink {
 
 /// Extension of this domain's statement: it shares all of its zones, also later ones, each with this quota.
 const SHARES_ALL: u16 = 4;
+/// The extensions of this domain's statement that concern zones. All others are introductions.
+const ABOUT_ZONES: [u16; 3] = [SHARES_ALL, FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS];
 
 impl PartnerLink {
     /// Creates an empty link. `run` must be higher each time another supernode takes over the link.
@@ -283,13 +286,13 @@ impl PartnerLink {
 
     /// Returns whether this domain's statement names exactly these introductions.
     pub fn has_introductions(&self, introductions: &Extensions) -> bool {
-        self.ours.extensions.iter().filter(|(id, _)| **id != SHARES_ALL).eq(introductions)
+        self.ours.extensions.iter().filter(|(id, _)| !ABOUT_ZONES.contains(id)).eq(introductions)
     }
 
     /// Replaces the introductions in this domain's statement.
     pub fn set_introductions(&mut self, introductions: Extensions) {
         self.update_statement(|ours| {
-            ours.extensions.retain(|id, _| *id == SHARES_ALL);
+            ours.extensions.retain(|id, _| ABOUT_ZONES.contains(id));
             ours.extensions.extend(introductions);
         });
     }

@@ -40,6 +40,9 @@ const MAX_BYTES: usize = rear_proto::wire::frame::MAX_REQUEST as usize / 4;
 
 /// Extension of MINUTES, without content: the domain that initiated the federation has deleted it.
 const DELETED: u16 = 1;
+/// Extension of MINUTES, without content: the sender can read messages about networks. Earlier versions refuse all of a
+/// MINUTES that contains one.
+const KNOWS_NETWORKS: u16 = 2;
 
 /// The governance of federations, at this node.
 #[derive(Debug, Default)]
@@ -130,6 +133,9 @@ impl Manager {
     fn execute_action(&mut self, cx: &mut Context<'_>, action: FederationAction) -> Result<Digest, Refusal> {
         let now = cx.now;
         let domain = self.acting_domain()?.key;
+        if let FederationAction::Propose { purpose: Change::CreateNetwork { members, .. }, .. } = &action {
+            self.check_versions(members)?;
+        }
         let nonce = self.rng.bytes();
         let (Some(trust), Some(governance)) = (&self.trust, &mut self.federations.governance) else {
             return Err(not_a_member());
@@ -191,6 +197,7 @@ impl Manager {
         if new_messages.iter().any(|(_, message)| matches!(message, GovernanceMessage::Decided(_))) {
             self.end_contracts(cx, &new_messages);
             self.announce(cx);
+            self.follow_memberships(cx);
             // Partners must learn whether they may use this domain's offers.
             self.send_news(cx);
         }
@@ -254,6 +261,25 @@ impl Manager {
         self.partners.get_live(&domain).map(|_| domain)
     }
 
+    /// Returns the ids of a federation's messages that a peer gets, and of those that it may be unable to read.
+    fn ids_for(
+        &self,
+        governance: &GovernanceState,
+        node: &NodeId,
+        domain: &DomainKey,
+        federation: &FederationId,
+    ) -> (BTreeSet<Digest>, BTreeSet<Digest>) {
+        let knows_networks = self.peers.get(node).is_some_and(|peer| peer.knows_networks == Some(true));
+        let withheld = if knows_networks { BTreeSet::new() } else { governance.network_message_ids(federation) };
+        (&governance.message_ids(federation, domain) - &withheld, withheld)
+    }
+
+    fn record_version(&mut self, node: &NodeId, sync: &GovernanceSync) {
+        if let Some(peer) = self.peers.get_mut(node) {
+            peer.knows_networks = Some(sync.extensions.contains_key(&KNOWS_NETWORKS));
+        }
+    }
+
     /// Sends new messages to all peers that may see them; at most one round per `spread_every`.
     pub(super) fn send_new_messages(&mut self, cx: &mut Context<'_>) {
         if !self.federations.sync_rounds.begin(
@@ -268,11 +294,11 @@ impl Manager {
         for (node, domain) in self.sync_peers(cx.now) {
             for (federation, ids) in &unsent {
                 let Some(governance) = &self.federations.governance else { return };
-                let known = governance.message_ids(federation, &domain);
+                let (known, mut old) = self.ids_for(governance, &node, &domain, federation);
                 if ids.is_disjoint(&known) {
                     continue;
                 }
-                let old = known.difference(ids).copied().collect();
+                old.extend(known.difference(ids));
                 let messages = governance.missing_messages(federation, &domain, &old, MAX_BYTES);
                 self.send_sync(cx, node, &domain, *federation, false, messages);
             }
@@ -306,7 +332,7 @@ impl Manager {
             exchange.is_outdated = true;
             return;
         }
-        let known = governance.message_ids(&federation, domain);
+        let (known, _) = self.ids_for(governance, &node, domain, &federation);
         let sync = sync_message(governance, federation, &known, names_all, messages);
         let to = self.peer_party(node);
         self.federations.exchanges.insert((node, federation), SyncExchange::default());
@@ -333,6 +359,7 @@ impl Manager {
                 return;
             }
         };
+        self.record_version(&node, &answer);
         if answer.extensions.contains_key(&DELETED) {
             return self.handle_deletion(cx, &domain, &federation);
         }
@@ -341,11 +368,11 @@ impl Manager {
             return;
         }
         let Some(governance) = &self.federations.governance else { return };
-        let known = governance.message_ids(&federation, &domain);
+        let (known, withheld) = self.ids_for(governance, &node, &domain, &federation);
         if summary(&known) == answer.summary && !is_outdated {
             return;
         }
-        let names = answer.have.into_iter().collect();
+        let names = answer.have.into_iter().chain(withheld).collect();
         let missing = governance.missing_messages(&federation, &domain, &names, MAX_BYTES);
         // Stops if the peer has accepted nothing and sent nothing new: one side may be allowed to see fewer messages
         // than the other, and some messages may be invalid here.
@@ -387,18 +414,19 @@ impl Manager {
             cx.emit(Effect::Reply { ticket, answer: refusal.into() });
             return;
         }
+        self.record_version(&from, &sync);
         let GovernanceSync { federation, summary: theirs, have, minutes: messages, extensions } = sync;
         if extensions.contains_key(&DELETED) {
             self.handle_deletion(cx, &domain, &federation);
         }
         self.apply_messages(cx, messages);
         let Some(governance) = &self.federations.governance else { return };
-        let known = governance.message_ids(&federation, &domain);
+        let (known, withheld) = self.ids_for(governance, &from, &domain, &federation);
         let is_alike = summary(&known) == theirs;
         let names: BTreeSet<Digest> = have.into_iter().collect();
         let missing = match is_alike || names.is_empty() || planted::is(Bug::MissMinutes) {
             true => Vec::new(),
-            false => governance.missing_messages(&federation, &domain, &names, MAX_BYTES),
+            false => governance.missing_messages(&federation, &domain, &(&names | &withheld), MAX_BYTES),
         };
         let answer = Response::Minutes(sync_message(governance, federation, &known, !is_alike, missing));
         cx.emit(Effect::Reply { ticket, answer });
@@ -459,6 +487,7 @@ fn sync_message(
     messages: Vec<GovernanceMessage>,
 ) -> GovernanceSync {
     let have = known.iter().take(if names_all { MAX_GOVERNANCE_IDS } else { 0 }).copied().collect();
-    let extensions = governance.is_deleted(&federation).then(|| (DELETED, Vec::new())).into_iter().collect();
+    let flags = governance.is_deleted(&federation).then_some(DELETED).into_iter().chain([KNOWS_NETWORKS]);
+    let extensions = flags.map(|flag| (flag, Vec::new())).collect();
     GovernanceSync { federation, summary: summary(known), have, minutes: messages, extensions }
 }

@@ -13,10 +13,10 @@ use rear_proto::{
 
 use super::{Manager, introductions::may_be_named, requests::PendingRequest, waiting::WaitingOperator};
 use crate::{
-    interconnect::{Interconnect, PartnerLink},
+    interconnect::{FederationShares, Interconnect, PartnerLink},
     messages::{Context, Effect},
     quota_use::QuotaTable,
-    record::{self, FederatorRecord, PartnerLinkRecord, ZoneRecord},
+    record::{self, FederationSharesRecord, FederatorRecord, PartnerLinkRecord, ZoneRecord},
     timers::Timer,
 };
 
@@ -28,6 +28,7 @@ const MAX_PARTNER_MESSAGES: u32 = 400;
 #[derive(Debug, Default)]
 pub(super) struct LinkState {
     pub(super) interconnect: Interconnect,
+    pub(super) federation_shares: FederationShares,
     pub(super) quota_uses: QuotaTable,
     /// Digest of the secret with which planned domains can connect to this one.
     pub(super) secret: Option<Digest>,
@@ -124,6 +125,7 @@ impl Manager {
     /// Handles a changed partner link: stores it, sends the partner a statement, and updates Discovery, waiting
     /// operators and the domain's other supernodes.
     pub(super) fn link_changed(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
+        self.apply_federation_shares(&partner);
         let introductions = self.introductions(&partner);
         let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
         if let Ok(link) = interconnect.link_mut(&partner) {
@@ -287,6 +289,9 @@ impl Manager {
             let FederatorRecord { federator, secret } = decode(table, value)?;
             links.interconnect.restore_federator(federator);
             links.secret = secret;
+        } else if key == record::FEDERATION_SHARES {
+            let FederationSharesRecord { shares } = decode(table, value)?;
+            links.federation_shares = shares;
         } else if key.starts_with(record::ZONE) {
             let ZoneRecord { zone } = decode(table, value)?;
             links.interconnect.restore_zone(zone);

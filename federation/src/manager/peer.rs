@@ -26,6 +26,8 @@ pub(super) struct Peer {
     pub(super) last_hello: (Vec<u8>, Vec<u8>),
     /// Whether it has received the members that this node knows.
     pub(super) sent_members: bool,
+    /// Whether it can read governance messages about networks, by its last MINUTES; `None` before the first.
+    pub(super) knows_networks: Option<bool>,
     /// PARTNERS messages in a row that it did not acknowledge.
     pub(super) unacknowledged: u32,
     /// Difference between its clock and this node's, by its last HELLO.

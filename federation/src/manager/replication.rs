@@ -36,6 +36,8 @@ use crate::{
 
 /// Extension of a report: the names of partners as they were written, where these differ from the local names.
 const WRITTEN_NAMES: u16 = 1;
+/// Extension of a report: the zones that are shared with federations.
+const FEDERATION_SHARES: u16 = 2;
 
 /// Replicated state of the domain's other supernodes, and the progress of replicating this node's.
 #[derive(Debug, Default)]
@@ -107,6 +109,9 @@ impl Manager {
             dealings: Vec::new(),
             extensions: written_names(interconnect),
         };
+        if !self.links.federation_shares.is_empty() {
+            state.extensions.insert(FEDERATION_SHARES, codec::encode(&self.links.federation_shares));
+        }
         let free = MAX_CONTENT.saturating_sub(codec::size(&state));
         let (mut bytes, mut left, mut fit_again) = (0, BTreeSet::new(), Vec::new());
         for partner in unsent {
@@ -316,6 +321,8 @@ impl Manager {
             self.plan_notifications(cx.now);
         }
         self.share_new_zones(cx, &later);
+        let shares = state.extensions.get(&FEDERATION_SHARES).and_then(|bytes| codec::decode(bytes).ok());
+        self.adopt_federation_shares(cx, shares.unwrap_or_default());
         let names = state.extensions.get(&WRITTEN_NAMES);
         let mut names: BTreeMap<DomainKey, String> =
             names.and_then(|bytes| codec::decode(bytes).ok()).unwrap_or_default();

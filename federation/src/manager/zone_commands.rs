@@ -176,6 +176,12 @@ impl Manager {
                 interconnect.unshare(&zone, &partner, &RunningContracts { ours, quota_uses })?;
                 self.send_zone_change(cx, partner)
             }
+            OperatorCommand::ShareWithFederation { zone, federation, limit } => {
+                self.share_with_federation(cx, zone, federation, limit).map(|()| DONE)
+            }
+            OperatorCommand::UnshareFromFederation { zone, federation } => {
+                self.unshare_from_federation(cx, zone, federation).map(|()| DONE)
+            }
             OperatorCommand::RegisterZone { zone, partner } => {
                 let partner = self.managed_partner(&partner)?;
                 if self.edge_phase(&partner, Some(&zone)) != Phase::Registering {
@@ -229,6 +235,9 @@ impl Manager {
     /// Deletes a zone that nobody uses.
     fn delete_zone(&mut self, cx: &mut Context<'_>, zone: &ZoneId) -> Result<NextStep, Refusal> {
         self.links.interconnect.delete_zone(zone)?;
+        let mut shares = self.links.federation_shares.clone();
+        shares.retain(|(shared, _), _| shared != zone);
+        self.set_federation_shares(cx, shares);
         let name = zone.as_str().as_bytes();
         cx.emit(Effect::Keep(record::interconnect::<ZoneRecord>(record::ZONE, name, None)));
         self.schedule_update(cx.now, None);

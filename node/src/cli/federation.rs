@@ -11,7 +11,7 @@ use daemon::{
     },
     text,
 };
-use federation::governance::{DecisionLog, GovernanceError};
+use federation::governance::{DecisionLog, GovernanceError, State};
 use kernel::Span;
 use rear_proto::{Signed, governance::Decision, wire::codec};
 use serde_json::{Value, json};
@@ -129,6 +129,28 @@ pub(crate) enum ProposeCommand {
         #[command(flatten)]
         lasts: VotingPeriodArgs,
     },
+    /// Propose a network, a private set of names for the workloads of some members; or dissolve or leave one
+    Network(NetworkArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct NetworkArgs {
+    /// The network's name: small letters, digits and hyphens
+    name: String,
+    /// Create it with these members of the federation, each of which must agree; this domain is always one
+    #[arg(long, value_delimiter = ',', required_unless_present_any = ["dissolve", "leave"], value_name = "MEMBERS")]
+    members: Vec<String>,
+    /// Dissolve it; only its members vote
+    #[arg(long, conflicts_with_all = ["members", "leave"])]
+    dissolve: bool,
+    /// Leave it at once
+    #[arg(long, conflicts_with = "members")]
+    leave: bool,
+    /// The federation [default: the only one that fits]
+    #[arg(add = complete::federations(), long, value_name = "NAME")]
+    federation: Option<String>,
+    #[command(flatten)]
+    lasts: VotingPeriodArgs,
 }
 
 #[derive(Debug, Args)]
@@ -206,9 +228,40 @@ async fn propose(global: &Global, command: ProposeCommand) -> anyhow::Result<()>
             }
             (federation, ProposeBody::ChangePolicy { statute, lasts: Some(lasts) })
         }
+        ProposeCommand::Network(NetworkArgs { name, members, dissolve, leave, federation, lasts }) => {
+            let federation = match federation {
+                Some(federation) => federation,
+                None => only_federation(global, (dissolve || leave).then_some(name.as_str())).await?,
+            };
+            let lasts = Some(lasts.lasts);
+            let body = match (dissolve, leave) {
+                (true, _) => ProposeBody::DissolveNetwork { name, lasts },
+                (_, true) => ProposeBody::LeaveNetwork { name },
+                (false, false) => ProposeBody::CreateNetwork { name, members, lasts },
+            };
+            (federation, body)
+        }
     };
     let response = Client::find(global)?.post(path(&federation)?.push("proposals"), &body).await?;
     proposed(global, &response)
+}
+
+/// Returns the id of the only activated federation; with a name, of the only one that has such a network.
+async fn only_federation(global: &Global, network: Option<&str>) -> anyhow::Result<String> {
+    let mut fitting: Vec<Federation> = Client::find(global)?.read("/v1/federations").await?;
+    let has_network = |it: &Federation| network.is_none_or(|name| it.networks.iter().any(|it| it.name == name));
+    fitting.retain(|it| it.state == State::Activated.name() && has_network(it));
+    match (fitting.as_slice(), network) {
+        ([only], _) => Ok(only.id.to_string()),
+        ([], Some(name)) => anyhow::bail!("no federation of this domain has a network '{}'", name.escape_debug()),
+        ([], None) => anyhow::bail!(
+            "a network needs an activated federation: create one with `tombolo federation propose create NAME --members PARTNERS`"
+        ),
+        (several, _) => {
+            let names: Vec<String> = several.iter().map(|it| it.name.cell()).collect();
+            Err(WrongUsage(format!("several federations fit: choose {} with --federation", names.join(" or "))).into())
+        }
+    }
 }
 
 fn proposed(global: &Global, response: &Value) -> anyhow::Result<()> {
@@ -226,6 +279,7 @@ fn show(shown: &Federation) -> anyhow::Result<()> {
     let term = term.map_or_else(String::new, |term| format!("; contracts between members last at least {term}"));
     terminal::print_line(&format!("voting policy {}; members may trade with {closed}{term}", shown.policy.cell()))?;
     print_section(&tables::FELLOWS, &shown.members)?;
+    print_section(&tables::NETWORKS, &shown.networks)?;
     print_section(&tables::PROPOSALS, &shown.proposals)?;
     print_section(&tables::DECISIONS, shown.record.as_deref().unwrap_or_default())
 }

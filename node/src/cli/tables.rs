@@ -3,9 +3,9 @@
 use std::{pin::pin, time::Duration};
 
 use daemon::api::schema::{
-    Allocation, Candidate, Contract, Federation, FederationMember, Flavour, Intent, IntroducedDomain, KeptAllocation,
-    LibrarySubscription, Member, OwnFederator, Partner, PartnershipRequest, Peer, Proposal, Rating, Reservation,
-    Revision, Router, SignedDecision, Status, Subscription, Token, Zone,
+    Allocation, Candidate, Contract, Federation, FederationMember, FederationNetwork, Flavour, Intent,
+    IntroducedDomain, KeptAllocation, LibrarySubscription, Member, OwnFederator, Partner, PartnershipRequest, Peer,
+    Proposal, Rating, Reservation, Revision, Router, SignedDecision, Status, Subscription, Token, Zone,
 };
 use kernel::Span;
 use rear_proto::selector::SERVICE;
@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
-    cells::{Cell, connected_count, count, federation_names, limits, short_id, short_node_id, size, users},
+    cells::{Cell, connected_count, count, federation_names, limits, shared_with, short_id, short_node_id, size},
     client::Client,
     empty::{EmptyTable, EntriesAt},
     intents, names,
@@ -157,7 +157,7 @@ pub(crate) const ZONES: Table<Zone> = Table {
         ("STATE", |it| it.state.cell()),
         ("NODES", |it| it.nodes.cell()),
         ("WHERE", |it| it.place.cell()),
-        ("SHARED WITH", |it| it.own.as_ref().map(|own| users(&own.partners)).cell()),
+        ("SHARED WITH", |it| it.own.as_ref().map(shared_with).cell()),
         ("LIMIT", |it| it.offered.as_ref().and_then(|it| it.limit.as_ref()).map(limits).cell()),
     ],
     warning: |it| it.warning.as_deref(),
@@ -239,6 +239,7 @@ pub(crate) const FEDERATIONS: Table<Federation> = Table {
         ("POLICY", |it| it.policy.cell()),
         ("MEMBERS", |it| it.members.len().cell()),
         ("OPEN PROPOSALS", |it| it.proposals.len().cell()),
+        ("NETWORKS", |it| it.networks.iter().map(|network| network.name.clone()).collect::<Vec<_>>().cell()),
     ],
     ..Table::PLAIN
 };
@@ -249,6 +250,10 @@ pub(crate) const FELLOWS: Table<FederationMember> = Table {
         ("INITIATOR", |it| it.initiator.cell()),
         ("JOINED BY", |it| short_id(&it.joined_by)),
     ],
+    ..Table::PLAIN
+};
+pub(crate) const NETWORKS: Table<FederationNetwork> = Table {
+    columns: &[("NETWORK", |it| it.name.cell()), ("MEMBERS", |it| it.members.cell()), ("NAMES", |it| it.names.cell())],
     ..Table::PLAIN
 };
 pub(crate) const PROPOSALS: Table<Proposal> = Table {

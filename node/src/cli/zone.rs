@@ -2,7 +2,9 @@
 //! partners.
 
 use clap::{Args, Subcommand};
-use daemon::api::schema::{AmountsBody, ApiError, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody};
+use daemon::api::schema::{
+    AmountsBody, ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody,
+};
 
 use super::{
     Global, TableArgs,
@@ -63,7 +65,7 @@ pub(crate) enum ZoneCommand {
         /// The removed supernode's id
         node: String,
     },
-    /// Share a zone with a partner, whole or up to a limit
+    /// Share a zone with a partner or a federation, whole or up to a limit
     Share {
         /// The zone's name
         #[arg(add = complete::zones(), required_unless_present = "all")]
@@ -72,8 +74,12 @@ pub(crate) enum ZoneCommand {
         #[arg(long, conflicts_with_all = ["zone", "guaranteed"])]
         all: bool,
         /// The partner's name
-        #[arg(add = complete::partners(), long, value_name = "NAME")]
-        partner: String,
+        #[arg(add = complete::partners(), long, value_name = "NAME", required_unless_present = "federation")]
+        partner: Option<String>,
+        /// Share it with all members of this federation that are partners, also later ones; they need not register it, and
+        /// the limit applies to each
+        #[arg(add = complete::federations(), long, value_name = "NAME", conflicts_with_all = ["partner", "all", "guaranteed"])]
+        federation: Option<String>,
         /// The partner's limit in this zone, such as cpu=8,memory=16Gi, or none [default: the previous one, or none]
         #[arg(long, value_name = "AMOUNTS")]
         limit: Option<String>,
@@ -91,8 +97,11 @@ pub(crate) enum ZoneCommand {
         #[arg(long, conflicts_with = "zone")]
         all: bool,
         /// The partner's name
-        #[arg(add = complete::partners(), long, value_name = "NAME")]
-        partner: String,
+        #[arg(add = complete::partners(), long, value_name = "NAME", required_unless_present = "federation")]
+        partner: Option<String>,
+        /// Stop sharing it with this federation, at once; workloads that run there continue
+        #[arg(add = complete::federations(), long, value_name = "NAME", conflicts_with_all = ["partner", "all"])]
+        federation: Option<String>,
     },
     /// Register a partner's zone, so that its flavours are found
     Register(PartnerZoneArgs),
@@ -178,7 +187,19 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
             let response = Client::find(global)?.post_empty(path?).await?;
             print_confirmation(global, &response, &format!("took over the zones and partners of {node}"))
         }
-        ZoneCommand::Share { zone, all: _, partner, limit, guaranteed } => {
+        ZoneCommand::Share { zone: Some(zone), federation: Some(federation), limit, .. } => {
+            let body = FederationShareBody { limit: limit.as_deref().map(amounts).transpose()? };
+            let response = Client::find(global)?.put(federation_path(&zone, &federation)?, &body).await?;
+            print_confirmation(global, &response, &format!("shared zone {zone} with federation {federation}"))
+        }
+        ZoneCommand::Unshare { zone: Some(zone), federation: Some(federation), .. } => {
+            let response = Client::find(global)?.delete(federation_path(&zone, &federation)?).await?;
+            print_confirmation(global, &response, &format!("stopped sharing zone {zone} with federation {federation}"))
+        }
+        ZoneCommand::Share { partner: None, .. } | ZoneCommand::Unshare { partner: None, .. } => {
+            Err(WrongUsage("give --partner, or a zone and --federation".to_owned()).into())
+        }
+        ZoneCommand::Share { zone, partner: Some(partner), limit, guaranteed, .. } => {
             let what = format!("shared {} with {partner}", name_or_all(zone.as_deref()));
             let limit = limit.as_deref().map(amounts).transpose()?;
             let guaranteed = guaranteed.as_deref().map(amounts).transpose()?;
@@ -186,7 +207,7 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
             let response = Client::find(global)?.post(path_or_all(zone.as_deref())?.push("share"), &body).await?;
             print_confirmation(global, &response, &what)
         }
-        ZoneCommand::Unshare { zone, all: _, partner } => {
+        ZoneCommand::Unshare { zone, partner: Some(partner), .. } => {
             let what = format!("stopped sharing {} with {partner}", name_or_all(zone.as_deref()));
             let path = path_or_all(zone.as_deref())?.push("unshare");
             let response = Client::find(global)?.post(path, &PartnerBody { partner }).await?;
@@ -206,6 +227,11 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
 /// Returns the API path of a zone.
 fn path(zone: &str) -> Result<ApiPath, ApiError> {
     ApiPath::from("/v1/zones").push_name("ZONE", zone)
+}
+
+/// Returns the API path of a zone's share with a federation.
+fn federation_path(zone: &str, federation: &str) -> Result<ApiPath, ApiError> {
+    path(zone)?.push("federations").push_name("NAME", federation)
 }
 
 /// Returns the API path of a zone, or of all zones.

@@ -38,7 +38,21 @@ impl Change {
             }
             Self::AddMember { member } => member.validate(),
             Self::ChangePolicy { statute } => statute.check(),
-            Self::RemoveMember { .. } | Self::DissolveFederation => Ok(()),
+            Self::CreateNetwork { name, members } => {
+                label("network name", name)?;
+                at_most("members", members.len(), MAX_MEMBERS)?;
+                if members.len() < 2 || !members.is_sorted_by(|a, b| a < b) {
+                    return Err(malformed(
+                        "the list of members",
+                        "must have two or more domains, sorted and each once",
+                    ));
+                }
+                Ok(())
+            }
+            Self::RemoveMember { .. }
+            | Self::DissolveFederation
+            | Self::DissolveNetwork { .. }
+            | Self::LeaveNetwork { .. } => Ok(()),
         }
     }
 }

@@ -109,7 +109,18 @@ fn vote(on: &Signed<Proposal>, decision: bool) -> Signed<Vote> {
     Signed::new(vote, &issuer())
 }
 
-/// One governance message of each kind, with one proposal for each purpose.
+/// One proposal for each purpose that concerns a network.
+pub fn network_proposals() -> [(&'static str, Signed<Proposal>); 3] {
+    let (members, network) = (vec![DomainKey([1; 32]), DomainKey([9; 32])], Digest([7; 32]));
+    let purposes = [
+        ("create", Change::CreateNetwork { name: "lab".to_owned(), members }),
+        ("dissolve", Change::DissolveNetwork { network }),
+        ("leave", Change::LeaveNetwork { network }),
+    ];
+    purposes.map(|(name, purpose)| (name, proposal(purpose, Some(FederationId([5; 32])))))
+}
+
+/// One governance message of each kind, with one proposal for each other purpose.
 pub fn minutes() -> GovernanceSync {
     let list = Signed::new(issuer_list(), &domain_signer());
     let domain = flavour().domain;

@@ -1,0 +1,123 @@
+//! Zones that a partner has as a member of a federation, in the statements of both domains.
+//!
+//! The provider shares such a zone and marks it. The consumer registers each marked zone once, and gives it up when the
+//! provider withdraws it. A consumer with an earlier version ignores the mark, and its operator registers the zone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::{DomainKey, FederationId, Resources};
+use rear_proto::{
+    Extensions,
+    operator::{Quota, ZoneId, ZoneRequestNumber},
+    wire::codec,
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{Interconnect, PartnerLink, Phase, Role};
+
+/// Extension of a statement: the zones that the receiver has as a member of a federation, each with its [`Origin`].
+pub(super) const FOR_FEDERATIONS: u16 = 5;
+/// Extension of a statement: those of the receiver's marked zones that the sender has registered once.
+pub(super) const REGISTERED_FOR_FEDERATIONS: u16 = 6;
+
+/// The zones that a supernode shares with federations, each with the limit of a member.
+pub(crate) type FederationShares = BTreeMap<(ZoneId, FederationId), Resources>;
+
+/// The source of a member's quota in a marked zone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Origin {
+    /// The partner has the zone only as a member.
+    Federation,
+    /// The operator has also shared the zone with this partner by name. That share outlasts the membership.
+    Operator,
+}
+
+impl Interconnect {
+    /// Gives a partner exactly these zones as a member of federations, each up to its limit.
+    pub(crate) fn set_federation_zones(&mut self, partner: &DomainKey, limits: &BTreeMap<ZoneId, Resources>) {
+        let Some(link) = self.links.get_mut(partner) else { return };
+        let (mut before, mut marked) = (link.federation_zones(), BTreeMap::new());
+        if before.is_empty() && limits.is_empty() {
+            return;
+        }
+        for (id, limit) in limits {
+            let Some(zone) = self.zones.get(id) else { continue };
+            let first = if link.ours.shares.contains_key(id) { Origin::Operator } else { Origin::Federation };
+            let origin = before.remove(id).unwrap_or(first);
+            if origin == Origin::Federation {
+                link.update_statement(|ours| drop(ours.shares.insert(id.clone(), zone.info.clone())));
+                link.set_quota(id, Quota { limit: *limit, ..Quota::whole() });
+            }
+            marked.insert(id.clone(), origin);
+        }
+        link.update_statement(|ours| {
+            // Without the share, nothing new can start there, even while the grant lasts.
+            ours.shares.retain(|zone, _| before.get(zone) != Some(&Origin::Federation));
+            write(&mut ours.extensions, FOR_FEDERATIONS, &marked);
+        });
+    }
+}
+
+impl PartnerLink {
+    /// Returns the zones that the partner has as a member of federations.
+    pub(super) fn federation_zones(&self) -> BTreeMap<ZoneId, Origin> {
+        read(Some(&self.ours.extensions), FOR_FEDERATIONS)
+    }
+
+    /// Changes the origin of a zone that the partner has as a member; ignores other zones.
+    pub(super) fn set_origin(&mut self, zone: &ZoneId, origin: Origin) {
+        let mut marked = self.federation_zones();
+        if let Some(known) = marked.get_mut(zone) {
+            *known = origin;
+            self.update_statement(|ours| write(&mut ours.extensions, FOR_FEDERATIONS, &marked));
+        }
+    }
+
+    /// Registers the partner's newly marked zones if it `is_fellow_member`, and gives up those that it has withdrawn. A zone
+    /// that the operator has deregistered stays so.
+    pub(crate) fn follow_federation_zones(
+        &mut self,
+        is_fellow_member: bool,
+        mut new_request: impl FnMut() -> ZoneRequestNumber,
+    ) {
+        let marked: BTreeMap<ZoneId, Origin> = read(self.partner_extensions(), FOR_FEDERATIONS);
+        let mut registered: BTreeSet<ZoneId> = read(Some(&self.ours.extensions), REGISTERED_FOR_FEDERATIONS);
+        if marked.is_empty() && registered.is_empty() {
+            return;
+        }
+        let offered: BTreeSet<ZoneId> = self.offered().map(|(zone, _)| zone.clone()).collect();
+        let mut wants = self.ours.wants.clone();
+        for zone in registered.difference(&offered) {
+            self.given_back.extend(wants.remove_entry(zone));
+        }
+        registered.retain(|zone| marked.contains_key(zone) && offered.contains(zone));
+        if is_fellow_member && self.federation(Role::Consumer) == Phase::Registered {
+            for zone in offered.iter().filter(|zone| marked.contains_key(zone)) {
+                let is_wanted =
+                    matches!(self.registration(Role::Consumer, zone), Phase::Registering | Phase::Registered);
+                let has_room = wants.len() < rear_proto::limits::MAX_ZONES;
+                if registered.insert(zone.clone()) && !is_wanted && has_room {
+                    self.given_back.remove(zone);
+                    wants.insert(zone.clone(), new_request());
+                }
+            }
+        }
+        self.update_statement(|ours| {
+            ours.wants = wants;
+            write(&mut ours.extensions, REGISTERED_FOR_FEDERATIONS, &registered);
+        });
+    }
+}
+
+fn read<T: DeserializeOwned + Default>(extensions: Option<&Extensions>, id: u16) -> T {
+    extensions.and_then(|all| codec::decode(all.get(&id)?).ok()).unwrap_or_default()
+}
+
+/// Writes an extension, or removes it if the value is empty.
+fn write<T: Serialize + Default + PartialEq>(extensions: &mut Extensions, id: u16, value: &T) {
+    if *value == T::default() {
+        extensions.remove(&id);
+    } else {
+        extensions.insert(id, codec::encode(value));
+    }
+}

@@ -1,0 +1,131 @@
+//! Shares zones with federations: each member that is a partner has them for as long as both domains are members.
+
+use std::collections::BTreeMap;
+
+use kernel::{DomainKey, FederationId, Resources};
+use rear_proto::{
+    Code, Refusal,
+    limits::MAX_EXTENSION,
+    operator::{Quota, ZoneId, ZoneRequestNumber},
+    wire::codec,
+};
+
+use super::Manager;
+use crate::{
+    interconnect::FederationShares,
+    messages::{Context, Effect},
+    record::{self, FederationSharesRecord},
+};
+
+impl Manager {
+    /// Returns the federations with which this supernode shares a zone, each with the limit of a member.
+    pub fn federations_with(&self, zone: &ZoneId) -> impl Iterator<Item = (FederationId, &Resources)> {
+        let shares = self.links.federation_shares.iter().filter(move |((shared, _), _)| shared == zone);
+        shares.map(|((_, federation), limit)| (*federation, limit))
+    }
+
+    /// Shares a zone with a federation, or changes the limit of its members.
+    pub(super) fn share_with_federation(
+        &mut self,
+        cx: &mut Context<'_>,
+        zone: ZoneId,
+        federation: FederationId,
+        limit: Option<Resources>,
+    ) -> Result<(), Refusal> {
+        if self.interconnect().zones().all(|(known, _)| *known != zone) {
+            return Err(Refusal::new(Code::NotFound, format!("this supernode has no zone {zone}")));
+        }
+        if !self.own_domain().is_some_and(|me| self.belongs_to(&federation, &me)) {
+            let text = "zones can be shared only with an activated federation of which this domain is a member";
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        let mut shares = self.links.federation_shares.clone();
+        let known = shares.entry((zone, federation)).or_insert_with(|| Quota::whole().limit);
+        *known = limit.unwrap_or(*known);
+        // The domain's other supernodes receive all of them in one extension.
+        if codec::size(&shares) > MAX_EXTENSION {
+            let text = format!(
+                "this supernode has reached its limit of {} zones shared with federations: unshare one first",
+                self.links.federation_shares.len()
+            );
+            return Err(Refusal::new(Code::TooLarge, text));
+        }
+        self.set_federation_shares(cx, shares);
+        Ok(())
+    }
+
+    pub(super) fn unshare_from_federation(
+        &mut self,
+        cx: &mut Context<'_>,
+        zone: ZoneId,
+        federation: FederationId,
+    ) -> Result<(), Refusal> {
+        let (mut shares, key) = (self.links.federation_shares.clone(), (zone, federation));
+        if shares.remove(&key).is_none() {
+            return Err(Refusal::new(Code::NotFound, format!("zone {} is not shared with this federation", key.0)));
+        }
+        self.set_federation_shares(cx, shares);
+        Ok(())
+    }
+
+    /// Continues the shares of a replaced supernode, as many as fit.
+    pub(super) fn adopt_federation_shares(&mut self, cx: &mut Context<'_>, shares: FederationShares) {
+        for ((zone, federation), limit) in shares {
+            // A refused one is missing in the list of zones, and the operator gets the reason when repeating it.
+            let _ = self.share_with_federation(cx, zone, federation, Some(limit));
+        }
+    }
+
+    /// Handles a decision: the shares with a federation end with this domain's membership, and partners gain or lose zones.
+    pub(super) fn follow_memberships(&mut self, cx: &mut Context<'_>) {
+        let (me, mut shares) = (self.own_domain(), self.links.federation_shares.clone());
+        shares.retain(|(_, federation), _| me.is_some_and(|me| self.belongs_to(federation, &me)));
+        self.set_federation_shares(cx, shares);
+        self.update_members_links(cx);
+    }
+
+    /// Stores the shares and applies them to all partners, if they have changed.
+    pub(super) fn set_federation_shares(&mut self, cx: &mut Context<'_>, shares: FederationShares) {
+        if shares == self.links.federation_shares {
+            return;
+        }
+        let record = (!shares.is_empty()).then(|| FederationSharesRecord { shares: shares.clone() });
+        cx.emit(Effect::Keep(record::interconnect(record::FEDERATION_SHARES, b"", record.as_ref())));
+        self.links.federation_shares = shares;
+        self.schedule_update(cx.now, None);
+        self.update_members_links(cx);
+    }
+
+    fn update_members_links(&mut self, cx: &mut Context<'_>) {
+        let links = self.interconnect().links();
+        let numbers: Vec<_> = links.map(|(partner, link)| (*partner, link.statement().number)).collect();
+        for (partner, before) in numbers {
+            self.apply_federation_shares(&partner);
+            if self.interconnect().link(&partner).is_some_and(|link| link.statement().number != before) {
+                self.link_changed(cx, partner);
+            }
+        }
+    }
+
+    /// Brings the link to a partner in line with the federations of both domains: the zones that it gets, and those that
+    /// it offers.
+    pub(super) fn apply_federation_shares(&mut self, partner: &DomainKey) {
+        let (Some(governance), Some(me)) = (self.governance(), self.own_domain()) else { return };
+        let is_fellow_member = governance.share_federation(&me, partner);
+        let mut limits: BTreeMap<ZoneId, Resources> = BTreeMap::new();
+        for ((zone, federation), limit) in &self.links.federation_shares {
+            if self.belongs_to(federation, partner) {
+                // A member of several federations gets the smallest limit for each resource.
+                limits.entry(zone.clone()).and_modify(|known| *known = Resources::min(known, limit)).or_insert(*limit);
+            }
+        }
+        self.links.interconnect.set_federation_zones(partner, &limits);
+        if let Ok(link) = self.links.interconnect.link_mut(partner) {
+            link.follow_federation_zones(is_fellow_member, || ZoneRequestNumber(self.rng.bytes()));
+        }
+    }
+
+    fn belongs_to(&self, federation: &FederationId, domain: &DomainKey) -> bool {
+        self.governance().and_then(|it| it.chronicle(federation).ok()).is_some_and(|log| log.is_member(domain))
+    }
+}

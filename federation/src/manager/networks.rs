@@ -1,0 +1,103 @@
+//! Rights in the networks of federations: the nodes that may use a network's names, and the next hops to its members.
+//!
+//! ```text
+//!  node of a member ──► its supernode ──► supernode of another member ──► node that shares the name
+//! ```
+//! Each of the two supernodes decides by its own decisions. None forwards from one partner to another.
+
+use std::collections::BTreeMap;
+
+use kernel::{DomainKey, NodeId, Time};
+use rear_proto::{Code, Refusal, local::Caller, membership::Role};
+
+use super::Manager;
+use crate::authorise::not_a_member;
+
+/// The parts of a network that a node may use through this supernode.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NetworkAccess {
+    /// The last part of this domain's names.
+    pub own_suffix: String,
+    /// The connected supernodes of the other members, by the last part of their names. Empty for a partner.
+    pub others: BTreeMap<String, Vec<NodeId>>,
+}
+
+impl Manager {
+    /// Returns the access of a node, authenticated by its connection, to a network. The node may be this one.
+    ///
+    /// # Errors
+    /// For a node of this domain: `NotFound` if the domain is no member. For all others `NotAMember`, for every reason.
+    pub fn network_access(&self, now: Time, from: &NodeId, name: &str) -> Result<NetworkAccess, Refusal> {
+        let governance = self.governance().filter(|_| !self.is_blocked(from)).ok_or_else(not_a_member)?;
+        let me = self.own_domain().ok_or_else(not_a_member)?;
+        let caller = if *from == self.me { Caller::Member(self.role) } else { self.caller(now, from).0 };
+        let mut networks = governance.own_networks(name).peekable();
+        match caller {
+            Caller::Member(_) => {
+                let own_suffix = networks.peek().and_then(|(federation, _)| federation.host_suffix(&me));
+                let own_suffix = own_suffix.ok_or_else(|| no_network(name))?;
+                let mut others = BTreeMap::new();
+                for (federation, network) in networks {
+                    for member in network.members.iter().filter(|it| self.partners.get_live(it).is_some()) {
+                        let Some(suffix) = federation.host_suffix(member) else { continue };
+                        others.entry(suffix).or_insert_with(|| self.connected_supernodes_of(member).collect());
+                    }
+                }
+                Ok(NetworkAccess { own_suffix, others })
+            }
+            Caller::Partner { domain, on: true } => {
+                let common = networks.find(|(_, network)| network.members.contains(&domain));
+                let own_suffix = common.and_then(|(federation, _)| federation.host_suffix(&me));
+                Ok(NetworkAccess { own_suffix: own_suffix.ok_or_else(not_a_member)?, others: BTreeMap::new() })
+            }
+            Caller::Partner { on: false, .. } | Caller::Visitor { .. } | Caller::Stranger => Err(not_a_member()),
+        }
+    }
+
+    /// Returns the role of a valid node of this domain, which may be this one; `None` for all other nodes. Only nodes of the
+    /// domain announce its names, and only its supernodes bring connections to them.
+    pub fn role_in_domain(&self, now: Time, node: &NodeId) -> Option<Role> {
+        if *node == self.me {
+            return Some(self.role);
+        }
+        match self.caller(now, node).0 {
+            Caller::Member(role) => Some(role).filter(|_| !self.is_blocked(node)),
+            Caller::Partner { .. } | Caller::Visitor { .. } | Caller::Stranger => None,
+        }
+    }
+
+    /// Returns the domain's supernodes that this node can use now: itself first, if it is one.
+    pub fn usable_supernodes(&self, now: Time) -> Vec<NodeId> {
+        let nodes = std::iter::once(self.me).chain(self.peers.keys().copied());
+        nodes.filter(|node| self.role_in_domain(now, node) == Some(Role::Supernode)).collect()
+    }
+
+    /// Refuses a network with a member whose connected supernodes could never receive the proposal.
+    pub(super) fn check_versions(&self, members: &[DomainKey]) -> Result<(), Refusal> {
+        for member in members {
+            let Some(partner) = self.partners.get_live(member) else { continue };
+            let supernodes = self.connected_supernodes_of(member);
+            if supernodes.filter_map(|node| self.peers.get(&node)?.knows_networks).max() == Some(false) {
+                let text = format!(
+                    "partner {} runs an earlier version, which has no networks: leave it out, or ask its operator to \
+                     update its supernodes",
+                    partner.name
+                );
+                return Err(Refusal::new(Code::UnsupportedVersion, text));
+            }
+        }
+        Ok(())
+    }
+
+    fn connected_supernodes_of(&self, domain: &DomainKey) -> impl Iterator<Item = NodeId> {
+        self.connected_nodes_of(domain).filter(|(_, it)| it.role == Role::Supernode).map(|(node, _)| *node)
+    }
+}
+
+fn no_network(name: &str) -> Refusal {
+    let text = format!(
+        "this domain belongs to no network '{}': `tombolo federation show` lists the networks of its federations",
+        name.escape_debug()
+    );
+    Refusal::new(Code::NotFound, text)
+}
