@@ -67,6 +67,7 @@ impl Daemon {
                 surroundings: Some(api::Surroundings {
                     metrics: machine.metrics,
                     net: node.net.clone(),
+                    tunnels: node.tunnels.clone(),
                     data: data.path().to_owned(),
                     program: std::env::current_exe().unwrap_or_default(),
                 }),

@@ -179,6 +179,7 @@ impl RunningNode {
                 config.runtime.max_module_mib.saturating_mul(MIB),
                 epoch,
             );
+            let announcing = tunnels.join_networks(agent_handle.clone(), id);
             platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&driver));
             let expose =
                 Expose::new(platform.port_binder, Arc::new(tunnels.clone()), agent_handle.clone(), tasks.clone());
@@ -224,6 +225,7 @@ impl RunningNode {
             }
             tasks.spawn(WorkloadExecutor::listen(agent_handle.clone(), reports, stop.child_token()));
             tasks.spawn(net.clone().listen(events, tunnels.clone(), library.clone(), stop.child_token()));
+            tasks.spawn(stop.child_token().run_until_cancelled_owned(announcing));
             if let Some(library) = library.clone() {
                 tunnels.offer_library(library.clone());
                 tasks.spawn(stop.child_token().run_until_cancelled_owned(library.clean_regularly()));

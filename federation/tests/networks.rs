@@ -4,7 +4,9 @@ use crate::{
     common::{Net, id, key},
     federations::{at, domain, founded, membership, partners, propose, row, statute, vote},
 };
-use federation::{commands::FederationAction, governance::FederationStatus, messages::FederationRequest};
+use federation::{
+    NetworkAccess, commands::FederationAction, governance::FederationStatus, messages::FederationRequest,
+};
 use kernel::{Digest, FederationId, Span};
 use rear_proto::{
     Code, Extensions, Refusal, Response,
@@ -72,9 +74,10 @@ fn only_members_of_a_network_vote_on_it_and_use_it() {
     assert_eq!(membership(&net, GAMMA, federation).networks[&network].members, [key("alpha"), key("beta")].into());
     assert_eq!([ALPHA, BETA, GAMMA].map(|from| has_access(&net, from, ALPHA)), [true, true, false]);
     assert!(!has_access(&net, GAMMA, GAMMA));
-    let others = |from| net.nodes[&at(ALPHA)].manager.network_access(net.now, &id(at(from)), "lab").unwrap().others;
-    assert_eq!(others(ALPHA), [("beta".to_owned(), vec![id(at(BETA))])].into());
-    assert!(others(BETA).is_empty(), "a supernode must not forward between partners");
+    let access = |from| net.nodes[&at(ALPHA)].manager.network_access(net.now, &id(at(from)), "lab").unwrap();
+    let others = [("beta".to_owned(), vec![id(at(BETA))])].into();
+    assert_eq!(access(ALPHA), NetworkAccess::OwnNode { own_suffix: "alpha".to_owned(), others });
+    assert_eq!(access(BETA), NetworkAccess::Partner, "a supernode must not forward between partners");
     net.partner_switch(at(ALPHA), "beta", false).unwrap();
     assert!(!has_access(&net, BETA, ALPHA), "a suspended partner has no access");
     assert_eq!(refusal(&mut net, GAMMA, federation, Change::DissolveNetwork { network }).code(), Code::NotAMember);

@@ -240,7 +240,7 @@ fn component(template: &Template, instance: &Instance, image: Image, resources: 
         wall: template.wall,
         ..Workload::new(&instance.name, image, resources)
     };
-    Component { workload, replicas: instance.replicas, local: Default::default() }
+    Component::new(workload, instance.replicas)
 }
 
 /// Returns the item whose index follows `prefix` in a path.

@@ -27,6 +27,7 @@ mod logs;
 mod maintenance;
 mod manual;
 mod metrics;
+mod networks;
 mod node_loss;
 mod overload;
 mod partners;

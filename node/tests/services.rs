@@ -20,7 +20,7 @@ use crate::support::{
     self, FAST, Pair, borders::TwoDomains, fetch, has_result, intent, offer, page, rows, running, submit, text,
 };
 
-const LOGIN: &str = include_str!("services/login.wat");
+pub(crate) const LOGIN: &str = include_str!("services/login.wat");
 const MANUAL: &str = include_str!("../../docs/services.md");
 /// A part of every password.
 const SECRET: &str = "s3cret";

@@ -10,6 +10,7 @@
 mod calendar;
 mod check;
 mod forms;
+mod networks;
 mod ports;
 mod schedule;
 mod services;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 
 pub use calendar::Calendar;
 pub use check::InvalidIntent;
+pub use networks::MAX_SHARED_PORTS;
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};
 pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
 pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
@@ -117,6 +119,12 @@ pub struct Component {
     /// one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub local: BTreeMap<String, u16>,
+    /// The networks of federations whose names the workload can open.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub networks: Vec<String>,
+    /// The networks in which its ports are shared, by the name of the port.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shared: BTreeMap<String, String>,
 }
 
 /// A program with its resources and settings.
@@ -279,6 +287,11 @@ impl Workload {
 }
 
 impl Component {
+    /// Creates replicas of a workload, without chosen ports and networks.
+    pub const fn new(workload: Workload, replicas: u16) -> Self {
+        Self { workload, replicas, local: BTreeMap::new(), networks: Vec::new(), shared: BTreeMap::new() }
+    }
+
     /// Returns the name of replica `number`, counted from 1. A single replica has the workload's own name.
     pub fn replica_name(&self, number: u16) -> String {
         let name = &self.workload.name;

@@ -199,7 +199,7 @@ fn check_kind(root: &ValueReader<'_>) -> Result<(), ParseError> {
 }
 
 fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>), ParseError> {
-    const KEYS: [&str; 13] = [
+    const KEYS: [&str; 14] = [
         "name",
         "wasm",
         "image",
@@ -213,6 +213,7 @@ fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>),
         "retries",
         "wall",
         "reach",
+        "networks",
     ];
     let fields = item.map(&KEYS)?;
     let name = fields.required("name")?.text()?.to_owned();
@@ -224,7 +225,7 @@ fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>),
         (Some(_), Some(image)) => return Err(image.fail("a workload cannot have both 'wasm' and 'image'")),
         (None, None) => return Err(item.fail("a workload needs either 'wasm' or 'image'")),
     };
-    let Ports { listed, local, all } =
+    let Ports { listed, local, shared, all } =
         fields.optional("ports").map_or_else(|| Ok(Ports::default()), |at| read_ports(&at))?;
     let mut workload = Workload {
         name,
@@ -250,7 +251,9 @@ fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>),
         Some(at) => at.whole(0, u64::from(MAX_REPLICAS))?,
         None => 1,
     };
-    Ok((Component { workload, replicas: u16::try_from(replicas).unwrap_or(MAX_REPLICAS), local }, file))
+    let replicas = u16::try_from(replicas).unwrap_or(MAX_REPLICAS);
+    let networks = fields.each("networks", |at| at.text().map(str::to_owned))?;
+    Ok((Component { workload, replicas, local, networks, shared }, file))
 }
 
 /// Reads the folders at which a program sees files of the library.

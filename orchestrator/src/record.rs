@@ -39,6 +39,7 @@ pub(crate) struct IntentRecord {
     pub(crate) contact: Contact,
     pub(crate) programs: Programs,
     pub(crate) protocols: Protocols,
+    pub(crate) networks: Networks,
 }
 
 /// Fields added in version 2.
@@ -144,6 +145,13 @@ pub(crate) enum StoredProtocol {
     Udp,
 }
 
+/// Fields added in version 10.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Networks {
+    /// For each workload: the networks that it uses, and those of its shared ports by the name of the port.
+    pub(crate) workloads: Vec<(Vec<String>, BTreeMap<String, String>)>,
+}
+
 /// The data of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredData {
@@ -202,7 +210,7 @@ pub(crate) struct StoredService {
 }
 
 impl Record for IntentRecord {
-    const VERSION: u16 = 9;
+    const VERSION: u16 = 10;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // The fields that each version added.
@@ -215,6 +223,7 @@ impl Record for IntentRecord {
             (7, codec::encode(&Contact::default())),
             (8, codec::encode(&Programs::default())),
             (9, codec::encode(&Protocols::default())),
+            (10, codec::encode(&Networks::default())),
         ];
         if version == 0 {
             return Err(format!("unknown version {version}"));

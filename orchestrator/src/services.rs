@@ -1,5 +1,7 @@
 //! Views of the services of intents: the names that a replica can open, and the replicas that serve them.
 
+use std::collections::BTreeSet;
+
 use kernel::IntentId;
 use rear_proto::local::Placement;
 
@@ -71,4 +73,48 @@ pub struct Services {
     /// The namespace in their full names.
     pub namespace: String,
     pub services: Vec<ServiceView>,
+    /// The networks that the replica uses.
+    pub networks: Vec<String>,
+    /// The names in them.
+    pub network_names: Vec<NetworkName>,
+}
+
+/// A name that a member shares in a network of a federation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NetworkName {
+    /// With its domain, as `trainer.alpha`.
+    pub name: String,
+    /// Each with whether a replica accepts connections there.
+    pub ports: Vec<(u16, bool)>,
+}
+
+/// A name that workloads of this node's intents share in a network.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SharedName {
+    pub network: String,
+    /// The name of the workloads.
+    pub name: String,
+    pub ports: Vec<PortView>,
+}
+
+impl Services {
+    /// Adds the names that the daemon has found in the replica's networks. Each name leads to its first meaning, so other
+    /// domains can't take over a name of the intent.
+    #[must_use]
+    pub fn with_network_names(mut self, names: Vec<NetworkName>) -> Self {
+        let full_names = self.services.iter().map(|service| format!("{}.{}", service.name, self.namespace));
+        let mut taken: BTreeSet<_> = self.services.iter().map(|it| it.name.clone()).chain(full_names).collect();
+        self.network_names = names.into_iter().filter(|it| taken.insert(it.name.clone())).collect();
+        // A provider stops following an empty list, so a network without names appears as a name without ports.
+        if self.services.is_empty() && self.network_names.is_empty() {
+            let placeholder = |network: &String| NetworkName { name: network.clone(), ports: Vec::new() };
+            self.network_names.extend(self.networks.first().map(placeholder));
+        }
+        self
+    }
+
+    /// Returns whether the replica can't open any name, now or later.
+    pub const fn is_empty(&self) -> bool {
+        self.services.is_empty() && self.networks.is_empty()
+    }
 }

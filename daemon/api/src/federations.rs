@@ -24,6 +24,7 @@ use rear_proto::{
 use super::{
     State,
     answer::{Answer, unexpected},
+    networks,
     resolve::{self, NamedObject},
     schema::{
         CreateFederationBody, Federation, FederationDeleted, FederationState, ProposeBody, Proposed, Status,
@@ -95,11 +96,12 @@ pub(crate) async fn show(Extract(state): Extract<State>, Path(which): Path<Strin
             .collect();
         let id = resolve::resolve("federation", &which, &known)?;
         let shown = of_supernode(&state, Some(id)).await?.unwrap_or_default();
-        return shown.into_iter().next().map(axum::Json).ok_or_else(unknown);
+        let shown = shown.into_iter().next().ok_or_else(unknown)?;
+        return Ok(axum::Json(networks::with_names(&state, shown).await));
     }
     let id = find(&state, &which).await?;
     let shown = state.0.agent.read(move |managers, now| with_record(managers, now, &id)).await?;
-    shown.map(axum::Json).ok_or_else(unknown)
+    Ok(axum::Json(networks::with_names(&state, shown.ok_or_else(unknown)?).await))
 }
 
 /// Returns the statute that a body specifies; missing fields come from `before`.

@@ -17,6 +17,7 @@ mod library;
 mod list;
 mod logs;
 mod manifests;
+mod networks;
 mod openapi;
 mod operators;
 mod overview;
@@ -66,6 +67,8 @@ pub struct Surroundings {
     pub metrics: Metrics,
     /// Its connections to other nodes.
     pub net: Net,
+    /// Its streams to other nodes.
+    pub tunnels: daemon_channels::tunnel::Tunnels,
     /// Its data directory.
     pub data: PathBuf,
     /// The path of its program, where a later version may be by now.

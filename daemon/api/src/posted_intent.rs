@@ -31,7 +31,9 @@ pub(crate) async fn read(state: &State, posted: Value) -> Result<Intent, Problem
 }
 
 /// Finds the images and files of an intent in the library, and notes which images its other references mean on this machine.
+/// Refuses networks that this domain does not belong to.
 pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
+    super::networks::check(state, intent).await?;
     if let Some(library) = &state.0.library {
         library.pin(intent, &state.0.cache).await?;
     }

@@ -201,7 +201,7 @@ mod tests {
         let reused = |new| {
             let pod = Pod { bundle: Some(new), ..Pod::default() };
             let workload = Workload::new("web", Image::Pod(Box::new(pod)), Resources::default());
-            let mut intent = intent(vec![Component { workload, replicas: 1, local: BTreeMap::new() }]);
+            let mut intent = intent(vec![Component::new(workload, 1)]);
             bundles.reuse(&BTreeMap::from([("web".to_owned(), old)]), &mut intent);
             let Image::Pod(pod) = &intent.workloads[0].workload.image else { unreachable!() };
             pod.bundle

@@ -116,7 +116,9 @@ impl ServiceNetwork {
                 None => {}
                 Some(User::Own(Instance { allocation, workload })) => {
                     let mut seen = None;
-                    while let Some(services) = of(&parts.agent, Placement::Local(allocation), &workload, seen).await {
+                    while let Some(services) =
+                        parts.tunnels.services_of(Placement::Local(allocation), &workload, seen).await
+                    {
                         let (list, here) = (parts.tunnels.list(&services, None), BTreeMap::new());
                         let more = MoreList::from_extensions(&list.extensions);
                         known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
@@ -283,7 +285,7 @@ impl WorkloadNetwork {
         let mut to = ServicePort { service: name.to_owned(), port, backend: None };
         match parts.user_of(id).await.ok_or(io::ErrorKind::NotConnected)? {
             User::Own(Instance { allocation, workload }) => {
-                let services = of(&parts.agent, Placement::Local(allocation), &workload, None).await;
+                let services = parts.tunnels.services_of(Placement::Local(allocation), &workload, None).await;
                 let services = services.ok_or(io::ErrorKind::NotConnected)?;
                 parts.tunnels.open_own_service(&services, None, protocol, &to).await.map_err(refused)
             }

@@ -22,6 +22,7 @@
 //! | `connect.rs`, `carry.rs` | opening an encrypted stream; copying data between it and a workload |
 //! | `spare.rs`, `standby.rs` | streams that are ready before they are needed |
 //! | `services.rs` | connections between the workloads of one intent |
+//! | `networks.rs` | names and connections in the networks of federations, without a contract |
 //! | `more_ports.rs` | UDP ports and all TCP ports in the lists of services |
 //! | `library.rs` | requests of providers to the library of their customer |
 //! | `accounts.rs` | accounts at offered services, for the workloads that use them |
@@ -48,6 +49,7 @@ pub(crate) mod messages;
 mod meter;
 mod metered;
 pub(crate) mod more_ports;
+mod networks;
 mod pods;
 mod relay;
 mod remote;
@@ -108,6 +110,7 @@ struct TunnelState {
     cluster_services: OnceLock<Arc<ClusterServices>>,
     /// This node's library, for the providers of its workloads.
     library: OnceLock<Library>,
+    networks: OnceLock<Arc<networks::NetworkState>>,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -137,6 +140,7 @@ impl Tunnels {
             rotation: Rotation::default(),
             cluster_services: OnceLock::new(),
             library: OnceLock::new(),
+            networks: OnceLock::new(),
             tasks,
             stop,
         }))

@@ -56,8 +56,8 @@ pub struct Zone {
 pub struct OwnZone {
     /// The partners with which it is shared.
     pub partners: Vec<ZoneUser>,
-    /// The federations with which it is shared.
-    #[serde(default)]
+    /// The federations with which it is shared; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub federations: Vec<ZoneFederation>,
     /// The capacity that its nodes lack for the partners' guarantees.
     pub short_of_guarantees: Option<Amounts>,

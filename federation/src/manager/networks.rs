@@ -15,11 +15,16 @@ use crate::authorise::not_a_member;
 
 /// The parts of a network that a node may use through this supernode.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NetworkAccess {
-    /// The last part of this domain's names.
-    pub own_suffix: String,
-    /// The connected supernodes of the other members, by the last part of their names. Empty for a partner.
-    pub others: BTreeMap<String, Vec<NodeId>>,
+pub enum NetworkAccess {
+    /// A node of this domain may use the names of all members.
+    OwnNode {
+        /// The last part of this domain's names.
+        own_suffix: String,
+        /// The connected supernodes of the other members, by the last part of their names.
+        others: BTreeMap<String, Vec<NodeId>>,
+    },
+    /// A supernode of another member may use the names of this domain.
+    Partner,
 }
 
 impl Manager {
@@ -43,12 +48,11 @@ impl Manager {
                         others.entry(suffix).or_insert_with(|| self.connected_supernodes_of(member).collect());
                     }
                 }
-                Ok(NetworkAccess { own_suffix, others })
+                Ok(NetworkAccess::OwnNode { own_suffix, others })
             }
             Caller::Partner { domain, on: true } => {
-                let common = networks.find(|(_, network)| network.members.contains(&domain));
-                let own_suffix = common.and_then(|(federation, _)| federation.host_suffix(&me));
-                Ok(NetworkAccess { own_suffix: own_suffix.ok_or_else(not_a_member)?, others: BTreeMap::new() })
+                let is_common = networks.any(|(_, network)| network.members.contains(&domain));
+                is_common.then_some(NetworkAccess::Partner).ok_or_else(not_a_member)
             }
             Caller::Partner { on: false, .. } | Caller::Visitor { .. } | Caller::Stranger => Err(not_a_member()),
         }

@@ -48,6 +48,7 @@ impl Intent {
         self.check_protocols()?;
         self.check_schedules()?;
         self.check_uses()?;
+        self.check_networks()?;
         self.place.check()?;
         if self.ceiling.is_some_and(|rate| rate.amount.0 > MAX_MONEY) {
             return wrong("spec.price.max", "must not exceed the highest possible price");
@@ -69,7 +70,7 @@ impl Intent {
     /// Checks that each chosen local port leads to one port of one replica, since only one program can listen on it.
     fn check_local_ports(&self) -> Checked {
         let mut chosen = BTreeSet::new();
-        for (at, Component { workload, replicas, local }) in self.workloads.iter().enumerate() {
+        for (at, Component { workload, replicas, local, .. }) in self.workloads.iter().enumerate() {
             for (name, number) in local {
                 let Some(port) = workload.ports.iter().position(|port| port.name == *name) else {
                     let why = format!("workload '{}' has no port '{}'", workload.name, name.escape_debug());
@@ -131,7 +132,7 @@ impl Intent {
 
 impl Component {
     fn check(&self, path: &str) -> Checked {
-        let Self { workload, replicas, local: _ } = self;
+        let Self { workload, replicas, .. } = self;
         label(&format!("{path}.name"), &workload.name)?;
         if *replicas > MAX_REPLICAS {
             let why = format!("invalid number of replicas {replicas}: it must be from 0 to {MAX_REPLICAS}");

@@ -16,13 +16,13 @@ use super::{
     UsedService, Workload,
 };
 use crate::record::{
-    Added, Names, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent, StoredOverlap, StoredPlace,
-    StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
+    Added, Names, Networks, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent, StoredOverlap,
+    StoredPlace, StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
 };
 
 impl Intent {
     /// Converts the intent to its row: the fields of version 1, and those added since, except for `within`, `away`,
-    /// [`Programs`] and [`Protocols`].
+    /// [`Programs`], [`Protocols`] and [`Networks`].
     pub(crate) fn to_stored(&self) -> (StoredIntent, Added, Names, Unready, Scheduled, Uses) {
         let Self {
             name,
@@ -41,7 +41,7 @@ impl Intent {
             uses,
         } = self.clone();
         let mut added = Added { wait, ..Added::default() };
-        let component = |Component { workload, replicas, local }| {
+        let component = |Component { workload, replicas, local, networks: _, shared: _ }| {
             added.chosen_ports.push(local);
             StoredComponent { workload: workload.into(), replicas }
         };
@@ -81,7 +81,7 @@ impl Intent {
         let capacity = workloads.pop_if(|component| component.workload.image == stored::Image::Capacity);
         let component = |(at, StoredComponent { workload, replicas })| {
             let local = added.chosen_ports.get(at).cloned().unwrap_or_default();
-            Component { workload: workload.into(), replicas, local }
+            Component { local, ..Component::new(workload.into(), replicas) }
         };
         let workloads = workloads.into_iter().enumerate().map(component).collect();
         Self {
@@ -162,6 +162,20 @@ impl Protocols {
     }
 }
 
+impl Networks {
+    /// Returns the networks of all workloads of an intent.
+    pub(crate) fn of(intent: &Intent) -> Self {
+        Self { workloads: intent.workloads.iter().map(|it| (it.networks.clone(), it.shared.clone())).collect() }
+    }
+
+    /// Adds them to the intent.
+    pub(crate) fn add_to(self, intent: &mut Intent) {
+        for (component, stored) in intent.workloads.iter_mut().zip(self.workloads) {
+            (component.networks, component.shared) = stored;
+        }
+    }
+}
+
 impl From<Protocol> for StoredProtocol {
     fn from(it: Protocol) -> Self {
         match it {
@@ -212,9 +226,11 @@ impl From<Schedule> for StoredSchedule {
             Overlap::Forbid => StoredOverlap::Forbid,
             Overlap::Replace => StoredOverlap::Replace,
         };
-        // Runs have no chosen ports.
-        let component =
-            |Component { workload, replicas, local: _ }| StoredComponent { workload: workload.into(), replicas };
+        // Runs have no chosen ports and no networks.
+        let component = |Component { workload, replicas, local: _, networks: _, shared: _ }| StoredComponent {
+            workload: workload.into(),
+            replicas,
+        };
         let workloads = workloads.into_iter().map(component).collect();
         Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended }
     }
@@ -238,11 +254,7 @@ impl From<StoredSchedule> for Schedule {
             StoredOverlap::Forbid => Overlap::Forbid,
             StoredOverlap::Replace => Overlap::Replace,
         };
-        let component = |StoredComponent { workload, replicas }| Component {
-            workload: workload.into(),
-            replicas,
-            local: Default::default(),
-        };
+        let component = |StoredComponent { workload, replicas }| Component::new(workload.into(), replicas);
         let workloads = workloads.into_iter().map(component).collect();
         Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended }
     }

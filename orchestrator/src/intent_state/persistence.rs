@@ -19,8 +19,8 @@ use super::{
 use crate::{
     intent::Intent,
     record::{
-        Added, CapacityUse, Contact, ExitRecord, IntentRecord, Programs, Protocols, ReleaseRecord, ReplicaRecord,
-        Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement, StoredStep,
+        Added, CapacityUse, Contact, ExitRecord, IntentRecord, Networks, Programs, Protocols, ReleaseRecord,
+        ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement, StoredStep,
         StoredTargetState, StoredTimes, Uses,
     },
     story::{RecordedStep, Steps},
@@ -49,6 +49,7 @@ impl IntentState {
         );
         kept.programs.add_to(&mut intent);
         kept.protocols.add_to(&mut intent);
+        kept.networks.add_to(&mut intent);
         let mut state = Self::new(id, intent, kept.arrived, kept.contract);
         if state.replicas.len() != kept.replicas.len() {
             let why = format!("intent {id} has {} replicas, not {}", state.replicas.len(), kept.replicas.len());
@@ -137,6 +138,7 @@ impl IntentState {
             },
             programs: Programs::of(&self.intent),
             protocols: Protocols::of(&self.intent),
+            networks: Networks::of(&self.intent),
             uses: Uses { accounts: self.stored_accounts().into_iter().map(Into::into).collect(), ..uses },
         }
     }

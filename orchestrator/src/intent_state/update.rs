@@ -92,7 +92,7 @@ impl IntentState {
         let mut new = Self::new(self.id, intent, self.arrived, None);
         self.check_data(&new)?;
         // A workload that had no names to follow doesn't learn the first ones.
-        let learns_names = !self.intent.has_names() && new.intent.has_names();
+        let follows = |intent: &Intent, workload: &str| intent.has_names() || !intent.networks_of(workload).is_empty();
         // The providers of its containers may lack an ability that they need now.
         let had = self.intent.port_words();
         let needs_more = new.intent.port_words().iter().any(|word| !had.contains(word));
@@ -113,6 +113,7 @@ impl IntentState {
         for (&before, &index) in &successors {
             let (old, replacement) = (&self.replicas[before], &mut new.replicas[index]);
             let is_container = matches!(old.workload.image, message::Image::Oci(_) | message::Image::Pod(_));
+            let learns_names = !follows(&self.intent, &old.component) && follows(&new.intent, &old.component);
             let learns_names = (learns_names || needs_more && is_container) && !old.workload.image.keeps_data();
             let has_ended = old.is_service() && old.exit.is_some();
             let images = (self.intent.images(&old.component), new.intent.images(&replacement.component));

@@ -10,9 +10,9 @@ use rear_proto::{
 
 use super::{Manager, applications};
 use crate::{
-    intent::{Intent, Protocol},
+    intent::{Intent, MAX_SHARED_PORTS, Protocol},
     intent_state::IntentState,
-    services::Services,
+    services::{Backend, PortView, Services, SharedName},
     view::{IntentView, Log, LogPlace, Phase, Times, WorkloadView},
 };
 
@@ -146,10 +146,28 @@ impl Manager {
 
     /// Returns the services of the intent to which a request belongs; `None` for a pod of a virtual node, whose cluster has them.
     pub fn services(&self, request: RequestId) -> Option<Services> {
-        let state = self.intents.get(&self.requests.owner(request)?.intent)?;
+        let owner = self.requests.owner(request)?;
+        let state = self.intents.get(&owner.intent)?;
         // A run of a schedule uses the services of its application.
         let application = state.intent().run.as_ref().and_then(|run| self.intents.get(&run.of));
-        state.intent().within.is_none().then(|| application.unwrap_or(state).services())
+        let replica = state.replicas().get(owner.replica);
+        let networks = replica.map(|replica| state.intent().networks_of(&replica.component).to_vec());
+        let services = state.intent().within.is_none().then(|| application.unwrap_or(state).services())?;
+        Some(Services { networks: networks.unwrap_or_default(), ..services })
+    }
+
+    /// Returns the names that this node's intents share in networks, with the replicas that serve them. Workloads with the same
+    /// name serve it together.
+    pub fn shared_names(&self) -> Vec<SharedName> {
+        let mut names = BTreeMap::<_, BTreeMap<u16, Vec<Backend>>>::new();
+        for (network, name, PortView { port, backends }) in self.intents.values().flat_map(IntentState::shared_ports) {
+            names.entry((network, name)).or_default().entry(port).or_default().extend(backends);
+        }
+        let shared = |((network, name), ports): ((&str, &str), BTreeMap<_, _>)| {
+            let ports = ports.into_iter().take(MAX_SHARED_PORTS).map(|(port, backends)| PortView { port, backends });
+            SharedName { network: network.to_owned(), name: name.to_owned(), ports: ports.collect() }
+        };
+        names.into_iter().map(shared).collect()
     }
 
     /// Returns the services that the workload of a request uses, each with its name and its place; `None` if this node lacks the

@@ -8,6 +8,7 @@ mod capacity_intents;
 mod data;
 mod deletion;
 mod jobs;
+mod networks;
 mod ports;
 mod restart;
 mod running;

@@ -16,6 +16,8 @@ pub(super) struct Ports {
     pub(super) listed: Vec<Port>,
     /// The local ports that the user chose, by the names of the listed ones.
     pub(super) local: BTreeMap<String, u16>,
+    /// The networks in which ports are shared, by the names of the ports.
+    pub(super) shared: BTreeMap<String, String>,
     pub(super) all: bool,
 }
 
@@ -32,6 +34,9 @@ pub(super) fn read_ports(at: &ValueReader<'_>) -> Result<Ports, ParseError> {
         }
         let (port, local) = read_port(&at)?;
         ports.local.extend(local.map(|local| (port.name.clone(), local)));
+        if let Some(network) = at.open()?.optional("share") {
+            ports.shared.insert(port.name.clone(), network.text()?.to_owned());
+        }
         ports.listed.push(port);
     }
     Ok(ports)
@@ -39,7 +44,7 @@ pub(super) fn read_ports(at: &ValueReader<'_>) -> Result<Ports, ParseError> {
 
 /// Reads a port, and the local port that the user chose for it.
 fn read_port(at: &ValueReader<'_>) -> Result<(Port, Option<u16>), ParseError> {
-    let fields = at.map(&["name", "port", "local", "protocol"])?;
+    let fields = at.map(&["name", "port", "local", "protocol", "share"])?;
     let number =
         |at: ValueReader<'_>| Ok::<_, ParseError>(u16::try_from(at.whole(1, u64::from(u16::MAX))?).unwrap_or(0));
     let name = fields.required("name")?.text()?.to_owned();

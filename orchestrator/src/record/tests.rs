@@ -31,6 +31,8 @@ const VERSION_7: &str = include_str!("whole.v7.hex");
 const VERSION_8: &str = include_str!("whole.v8.hex");
 /// The same intent with a UDP port and with all ports, written by version 9.
 const VERSION_9: &str = include_str!("whole.v9.hex");
+/// The same intent with networks, written by version 10.
+const VERSION_10: &str = include_str!("whole.v10.hex");
 /// A replica that succeeded and one that failed, written by version 1.
 const ENDED: &str = include_str!("ended.v1.hex");
 
@@ -120,16 +122,30 @@ fn a_record_of_version_8_is_read_whole() {
 }
 
 #[test]
+fn a_record_of_version_9_is_read_whole() {
+    let state = IntentState::restore(IntentId([9; 16]), &bytes(VERSION_9)).unwrap();
+    assert_eq!(state.intent(), &with_protocols());
+}
+
+#[test]
 fn intent_record_encoding_is_stable() {
-    let whole = bytes(VERSION_9);
+    let whole = bytes(VERSION_10);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
     assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
+    let mut intent = with_protocols();
+    intent.workloads[0].networks = vec!["lab".to_owned()];
+    intent.workloads[0].shared = [("http".to_owned(), "ward".to_owned())].into();
+    assert_eq!(state.intent(), &intent);
+}
+
+/// Returns the intent that the record of version 9 holds.
+fn with_protocols() -> Intent {
     let mut intent = with_limits();
     intent.workloads[0].workload.all_ports = true;
     let port = &mut intent.workloads[0].workload.ports[1];
     (port.protocol, port.optional) = (Protocol::Udp, true);
     intent.services[0].ports[0].protocol = Protocol::Udp;
-    assert_eq!(state.intent(), &intent);
+    intent
 }
 
 /// Returns the intent that the record of version 8 holds.

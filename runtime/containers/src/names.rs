@@ -135,7 +135,8 @@ impl PodNames {
     /// address to which their own name leads.
     fn is_own(&self, first: &str) -> bool {
         let service = self.spec.pod.hostname.as_ref().and_then(|host| first.strip_prefix(host)?.strip_prefix('.'));
-        service.is_some_and(|service| !service.contains('.'))
+        // A pod with all ports has a host name without a service: `trainer.alpha` is then a name in a network.
+        !self.spec.pod.all_ports && service.is_some_and(|service| !service.contains('.'))
     }
 
     /// Returns the address of a name; `None` if there are too many.

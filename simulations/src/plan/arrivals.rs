@@ -209,7 +209,7 @@ impl Arrival {
         let replicas = u16::try_from(self.replicas).unwrap_or(u16::MAX);
         let mut intent = Intent {
             name: name.to_owned(),
-            workloads: vec![Component { workload, replicas, local: Default::default() }],
+            workloads: vec![Component::new(workload, replicas)],
             place: Constraints { domains, not_domains, ..Constraints::default() },
             ceiling: self.ceiling.map(ceiling),
             term: self.term,

@@ -3,8 +3,6 @@
 //! The agent stops workloads of intents only. So the pod gets an intent again, which is deleted at once: the stop names only the
 //! workload. The intent needs more than any contract has, so a provider that no longer runs the pod doesn't start it.
 
-use std::collections::BTreeMap;
-
 use kernel::{IntentId, Quantity, Resources, Span};
 use orchestrator::intent::{Component, Constraints, DEFAULT_TERM, Image, Intent, Workload};
 use rear_proto::{
@@ -38,7 +36,7 @@ fn intent(id: PodId, claim: IntentId) -> Intent {
     let workload = Workload::new(id.workload(), Image::Pod(Box::new(Pod::single(container))), resources);
     Intent {
         name: "stop".to_owned(),
-        workloads: vec![Component { workload, replicas: 1, local: BTreeMap::new() }],
+        workloads: vec![Component::new(workload, 1)],
         place: Constraints::default(),
         ceiling: None,
         term: DEFAULT_TERM,

@@ -9,14 +9,13 @@ use tokio::{
 
 use super::{
     limits::TRANSFER_TIMEOUT,
-    metered::MeteredStream,
     secure::{MAX_SEALED, Secure},
 };
 use crate::expose::Client;
 
 /// Copies data until both directions have ended, or one has failed.
 pub(super) async fn carry(
-    stream: Secure<MeteredStream>,
+    stream: Secure<impl AsyncRead + AsyncWrite + Unpin>,
     workload: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
 ) -> io::Result<()> {
     let mut stream = stream.into_connection();

@@ -5,7 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use agent::Event;
 use daemon_host::host::AgentHandle;
 use kernel::{ContractId, Digest, NodeId};
-use orchestrator::{intent::Protocol, services::Services};
+use orchestrator::intent::Protocol;
 use rear_proto::{
     Code, Refusal,
     account::{self, NamedAccount},
@@ -208,10 +208,6 @@ impl Environment for Daemon {
             }
             (Err(error), _) => Err(Refusal::new(Code::Unavailable, error.to_string())),
         }
-    }
-
-    async fn services(&self, contract: ContractId, workload: &str, seen: Option<Services>) -> Option<Services> {
-        crate::services::of(&self.agent, Placement::Remote(contract), workload, seen).await
     }
 
     async fn accounts(&self, contract: ContractId, workload: &str) -> Result<Vec<NamedAccount>, Refusal> {

@@ -1,7 +1,6 @@
 //! The surroundings of the tunnel: a trait for the transport, the agent and the workloads.
 
 use kernel::{ContractId, Digest, NodeId};
-use orchestrator::services::Services;
 use rear_proto::{
     Code, Refusal,
     account::NamedAccount,
@@ -68,12 +67,6 @@ pub(super) trait Environment: Send + Sync + 'static {
     /// Carries out a call to a local pod.
     async fn call(&self, _instance: &str, _call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         Err(Code::Unavailable.into())
-    }
-
-    /// Returns the services of the intent whose replica runs under a contract, once they differ from `seen`; `None` if
-    /// there is no such replica. By default, there is none.
-    async fn services(&self, _contract: ContractId, _workload: &str, _seen: Option<Services>) -> Option<Services> {
-        None
     }
 
     /// Returns the accounts at services for a workload of this node's intents that runs under a contract. By default, none.

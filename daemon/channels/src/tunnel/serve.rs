@@ -18,7 +18,7 @@ use tokio::{
 };
 
 use super::{
-    TunnelState,
+    TunnelState, Tunnels,
     carry::carry,
     dial::{self, module_time},
     failure::Failure,
@@ -26,6 +26,7 @@ use super::{
     limits::TRANSFER_TIMEOUT,
     messages::{self, MAX_MESSAGE, Opening, Purpose, RunNumber, Verdict},
     metered::MeteredStream,
+    networks::NO_CONTRACT,
     pods,
     relay::RelayedStream,
     router::{Destination, Router},
@@ -45,6 +46,9 @@ const RETRY_AFTER: Span = Span::secs(1);
 pub(super) async fn serve(state: &Arc<TunnelState>, peer: NodeId, mut stream: Box<dyn Stream>) -> Result<(), Failure> {
     let opening = async {
         let contract = secure::read_header(&mut stream).await?;
+        if contract == NO_CONTRACT {
+            return Ok(Open::Network(stream));
+        }
         match state.routers.destination(contract, peer).ok_or(Failure::NoRouter)? {
             Destination::Local(router) => Ok::<_, Failure>(Open::Local(Box::new(admit(state, router, stream).await?))),
             Destination::NextHop(hop) => Ok(Open::Relayed(Box::new(hop.open(state, stream).await?))),
@@ -53,6 +57,9 @@ pub(super) async fn serve(state: &Arc<TunnelState>, peer: NodeId, mut stream: Bo
     let mut admitted = match timeout(state.timeouts.opening, opening).await?? {
         Open::Local(admitted) => *admitted,
         Open::Relayed(joined) => return joined.copy().await,
+        Open::Network(stream) => {
+            return Tunnels(Arc::clone(state)).networks().map_err(Failure::Refused)?.serve(peer, stream).await;
+        }
     };
     if admitted.purpose == Purpose::Standby {
         let standby = Arc::clone(&admitted.router.standby).try_acquire_owned().map_err(|_| Failure::Busy)?;
@@ -68,6 +75,8 @@ pub(super) async fn serve(state: &Arc<TunnelState>, peer: NodeId, mut stream: Bo
 enum Open {
     Local(Box<Admitted>),
     Relayed(Box<RelayedStream>),
+    /// It belongs to a network of a federation.
+    Network(Box<dyn Stream>),
 }
 
 /// An authenticated stream that ends at this node.

@@ -38,6 +38,7 @@ use super::{
     messages::{self, Purpose, ServicePort, Verdict},
     metered::MeteredStream,
     more_ports::{ListedAll, ListedMore, MoreList},
+    networks::listed_name,
     router::Router,
     secure::Secure,
 };
@@ -121,7 +122,12 @@ impl Tunnels {
         });
         ServiceList {
             namespace: services.namespace.clone(),
-            services: services.services.iter().map(service).collect(),
+            services: services
+                .services
+                .iter()
+                .map(service)
+                .chain(services.network_names.iter().map(listed_name))
+                .collect(),
             extensions: MoreList(more.collect()).to_extensions(),
         }
     }
@@ -195,6 +201,9 @@ impl Tunnels {
         protocol: Protocol,
         to: &ServicePort,
     ) -> Result<Box<dyn Stream>, Refusal> {
+        if protocol.is_tcp() && services.network_names.iter().any(|known| known.name == to.service) {
+            return self.open_network_name(&services.networks, &to.service, to.port).await;
+        }
         let unknown = || Refusal::new(Code::NotFound, format!("there is no port {} of '{}'", to.port, to.service));
         let service = services.services.iter().find(|service| service.name == to.service);
         let backends = &service.and_then(|service| service.backends(protocol, to.port)).ok_or_else(unknown)?;
@@ -209,6 +218,11 @@ impl Tunnels {
             let text = format!("no replica behind '{}' accepts connections", to.service);
             return Err(Refusal::new(Code::Unavailable, text));
         };
+        self.open_backend(protocol, backend).await
+    }
+
+    /// Opens a connection to a replica of this node's own intent.
+    pub(super) async fn open_backend(&self, protocol: Protocol, backend: &Backend) -> Result<Box<dyn Stream>, Refusal> {
         let workload = backend.workload.clone();
         let target = match backend.on {
             Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
@@ -299,7 +313,7 @@ pub(super) async fn follow(
     }
     let mut seen = None;
     loop {
-        let next = state.environment.services(router.contract, &workload, seen.clone());
+        let next = tunnels.services_of(Placement::Remote(router.contract), &workload, seen.clone());
         let services = tokio::select! {
             services = next => services,
             // The provider sends nothing, so this means that it has closed the stream.
@@ -316,7 +330,7 @@ pub(super) async fn follow(
         let list = tunnels.list(&services, Some(router.contract));
         send(state, &mut stream, &list, seen.is_none()).await?;
         // A workload without names is replaced when its intent gets the first ones.
-        if services.services.is_empty() {
+        if services.is_empty() {
             return Ok(timeout(TRANSFER_TIMEOUT, stream.shutdown()).await??);
         }
         seen = Some(services);
@@ -345,7 +359,8 @@ pub(super) async fn connect(
             let stream = opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))?;
             return Ok((_slot, stream));
         }
-        let services = state.environment.services(router.contract, &workload, None).await;
+        let services =
+            Tunnels(Arc::clone(state)).services_of(Placement::Remote(router.contract), &workload, None).await;
         let services = services.ok_or_else(|| Refusal::from(Code::NotFound))?;
         Ok((_slot, Tunnels(Arc::clone(state)).open_own_service(&services, Some(router.contract), protocol, &to).await?))
     };

@@ -1,0 +1,124 @@
+//! The request and the response at the start of a network's stream.
+
+use std::time::Duration;
+
+use orchestrator::intent::MAX_SHARED_PORTS;
+use rear_proto::{Extensions, Refusal, limits::partner_name};
+use serde::{Deserialize, Serialize};
+
+/// Maximum number of names of one domain in one network, so that no member displaces the names of the others.
+pub(super) const MAX_DOMAIN_NAMES: usize = 64;
+/// Maximum number of names that a node announces, and that a workload finds: with those of its intent, they fit into one list of
+/// services.
+pub(super) const MAX_NAMES: usize = 256;
+/// Maximum length of a request and of a response: [`MAX_NAMES`] of the longest names, with room for extensions.
+pub(super) const MAX_REQUEST: u32 = 128 << 10;
+pub(super) const MAX_RESPONSE: u32 = MAX_REQUEST;
+
+/// How long a node may take to respond without asking another one.
+pub(super) const HOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a replica may take to accept a connection, as for services of its own intent. Each hop before it adds [`HOP_TIMEOUT`].
+pub(super) const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Envelope<T> {
+    pub(super) body: T,
+    /// For future fields.
+    pub(super) extensions: Extensions,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// To a supernode of the own domain: all names that the sender shares, each with its network.
+    Announce(Vec<(String, Entry)>),
+    /// To a supernode. A node of its domain gets the full names of all members, a partner the short ones of this domain.
+    List { network: String },
+    /// To a supernode. After [`Response::Done`], the two ends encrypt the stream.
+    Connect(Connection),
+    /// From a supernode to the node of its domain that has announced the name. It continues like `Connect`.
+    Deliver(Connection),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Response {
+    Done,
+    Names(Vec<Entry>),
+    Refused(Refusal),
+}
+
+/// A shared name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// Short, as `trainer`, or full, as `trainer.alpha`.
+    pub(super) name: String,
+    /// Each with whether a replica accepts connections there.
+    pub(super) ports: Vec<(u16, bool)>,
+    /// The X25519 key of the node that shares it. Each name has another, so partners can't tell the nodes apart.
+    pub(super) key: [u8; 32],
+}
+
+/// A new connection to a shared name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Connection {
+    pub(super) network: String,
+    /// Full up to the first supernode, and short after it.
+    pub(super) name: String,
+    pub(super) port: u16,
+    /// The key of the [`Entry`].
+    pub(super) key: [u8; 32],
+    /// The X25519 key of the end that connects.
+    pub(super) client: [u8; 32],
+}
+
+impl Entry {
+    /// Returns whether the name consists of `parts` DNS labels, and the ports are within the limit. Names end up in the files
+    /// of workloads.
+    pub(super) fn is_valid(&self, parts: usize) -> bool {
+        self.name.split('.').count() == parts
+            && self.name.split('.').all(|part| partner_name(part).is_ok())
+            && self.ports.len() <= MAX_SHARED_PORTS
+            && self.ports.iter().all(|(port, _)| *port != 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rear_proto::{limits::MAX_LABEL, wire::codec};
+
+    fn entry(name: &str) -> Entry {
+        Entry { name: name.to_owned(), ports: vec![(80, true)], key: [7; 32] }
+    }
+
+    #[test]
+    fn partners_can_send_only_plain_short_names() {
+        assert!(entry("trainer").is_valid(1) && entry("trainer.alpha").is_valid(2));
+        for name in ["trainer.gamma", "", "a\n10.0.0.1 b", "Trainer"] {
+            assert!(!entry(name).is_valid(1), "{name}");
+        }
+        assert!(!Entry { ports: vec![(0, true)], ..entry("trainer") }.is_valid(1));
+    }
+
+    #[test]
+    fn largest_announcement_fits_into_a_request() {
+        let label = "a".repeat(MAX_LABEL);
+        let largest = Entry { ports: vec![(u16::MAX, true); MAX_SHARED_PORTS], ..entry(&label) };
+        assert!(codec::size(&Request::Announce(vec![(label, largest); MAX_NAMES])) < MAX_REQUEST as usize / 2);
+    }
+
+    #[test]
+    fn encoding_is_stable() {
+        let connection = Connection { network: "n".into(), name: "a".into(), port: 80, key: [7; 32], client: [8; 32] };
+        let (key, client) = ("07".repeat(32), "08".repeat(32));
+        let requests = [
+            (Request::Announce(vec![("n".into(), entry("a"))]), format!("0001016e0161015001{key}00")),
+            (Request::List { network: "n".into() }, "01016e00".to_owned()),
+            (Request::Connect(connection.clone()), format!("02016e016150{key}{client}00")),
+            (Request::Deliver(connection), format!("03016e016150{key}{client}00")),
+        ];
+        for (body, bytes) in requests {
+            assert_eq!(hex::encode(codec::encode(&Envelope { body, extensions: Extensions::new() })), bytes);
+        }
+        assert_eq!(hex::encode(codec::encode(&Response::Names(vec![entry("a")]))), format!("01010161015001{key}"));
+    }
+}

@@ -1,0 +1,174 @@
+//! Networks at the node of an intent that uses them: follows their names for its workloads, and opens connections.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, select_all},
+};
+use kernel::Key;
+use orchestrator::services::{NetworkName, Services};
+use rear_proto::{Code, Refusal, local::Placement, tunnel};
+use runtime::Stream;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+use zeroize::Zeroizing;
+
+use super::{
+    NO_CONTRACT, Networks, lock,
+    messages::{Connection, Entry, HOP_TIMEOUT, MAX_NAMES, REPLICA_TIMEOUT, Request, Response},
+    not_shared,
+};
+use crate::{
+    services::of,
+    tunnel::{
+        Tunnels,
+        failure::Failure,
+        secure::{self, Keys},
+        services::{ListedBackend, ListedPort, ListedService},
+    },
+};
+
+/// Time between two requests for the names of a network that is in use: workloads find a new name this soon.
+const LIST_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The latest names of a network; `None` until the first response.
+type Names = Option<Arc<[Entry]>>;
+pub(super) type Followed = watch::Sender<Names>;
+
+impl Tunnels {
+    /// Returns the names that this node finds in a network now.
+    ///
+    /// # Errors
+    /// `NotFound` if the domain is not a member; others if no supernode responds.
+    pub fn network_names<'a>(&'a self, network: &'a str) -> BoxFuture<'a, Result<Vec<NetworkName>, Refusal>> {
+        Box::pin(async move { Ok(self.networks()?.fetch(network).await?.iter().map(name_of).collect()) })
+    }
+
+    /// Returns the services of this node's replica in a place, with the names of its networks, once they differ from `seen`;
+    /// `None` if there is no such replica.
+    pub(crate) async fn services_of(&self, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
+        let networks = self.networks().ok()?;
+        let agent = &networks.state.agent;
+        let mut own = of(agent, on, workload, None).await?;
+        loop {
+            let mut followed: Vec<_> = own.networks.iter().map(|network| networks.follow(network)).collect();
+            let mut names = Vec::new();
+            for latest in &mut followed {
+                names.extend(first_names(latest).await.iter().map(name_of));
+            }
+            names.truncate(MAX_NAMES);
+            let all = own.clone().with_network_names(names);
+            if seen.as_ref() != Some(&all) {
+                return Some(all);
+            }
+            let changes = followed.iter_mut().map(|latest| latest.changed().map(drop).boxed());
+            let changed = select_all(changes.chain([std::future::pending().boxed()]));
+            tokio::select! {
+                biased;
+                next = of(agent, on, workload, Some(own.clone())) => own = next?,
+                _ = changed => {}
+            }
+        }
+    }
+
+    /// Opens a connection to a name in the first of these networks that has it.
+    ///
+    /// # Errors
+    /// When none has it, or no replica behind it can be reached.
+    pub(in crate::tunnel) async fn open_network_name(
+        &self,
+        among: &[String],
+        name: &str,
+        port: u16,
+    ) -> Result<Box<dyn Stream>, Refusal> {
+        let networks = self.networks()?;
+        for network in among {
+            let names = first_names(&mut networks.follow(network)).await;
+            if let Some(entry) = names.iter().find(|entry| entry.name == name) {
+                return networks.connect(network, entry, port).await;
+            }
+        }
+        Err(not_shared(name, port))
+    }
+}
+
+impl Networks {
+    /// Returns the names of a network with all later changes. One task asks for them, for as long as anybody listens.
+    fn follow(&self, network: &str) -> watch::Receiver<Names> {
+        let mut followed = lock(&self.state.followed);
+        if let Some(latest) = followed.get(network) {
+            return latest.subscribe();
+        }
+        let (latest, receiver) = watch::channel(None);
+        followed.insert(network.to_owned(), latest.clone());
+        let polling = self.clone().poll(network.to_owned(), latest);
+        self.tunnels.0.tasks.spawn(self.tunnels.0.stop.clone().run_until_cancelled_owned(polling));
+        receiver
+    }
+
+    async fn poll(self, network: String, latest: Followed) {
+        let mut last_failure = None;
+        loop {
+            let fetched = self.fetch(&network).await;
+            let failure = fetched.as_ref().err().map(Refusal::code);
+            if let Err(refusal) = &fetched
+                && failure != last_failure
+            {
+                tracing::warn!(network, %refusal, "cannot get the names of a network for workloads");
+            }
+            last_failure = failure;
+            let names = match fetched {
+                Ok(names) => names.into(),
+                Err(refusal) if refusal.code() == Code::NotFound => Arc::default(),
+                // While a supernode restarts, programs should see a refused connection rather than an unknown host.
+                Err(_) => latest.borrow().clone().unwrap_or_default(),
+            };
+            latest.send_if_modified(|known| known.replace(Arc::clone(&names)) != Some(names));
+            sleep(LIST_INTERVAL).await;
+            let mut followed = lock(&self.state.followed);
+            if latest.is_closed() {
+                followed.remove(&network);
+                return;
+            }
+        }
+    }
+
+    async fn fetch(&self, network: &str) -> Result<Vec<Entry>, Refusal> {
+        let request = Request::List { network: network.to_owned() };
+        match self.ask_any(&self.supernodes().await?, &request, 2 * HOP_TIMEOUT).await?.0 {
+            Response::Names(names) => Ok(names.into_iter().filter(|entry| entry.is_valid(2)).collect()),
+            Response::Done | Response::Refused(_) => Err(Failure::Unexpected.into()),
+        }
+    }
+
+    async fn connect(&self, network: &str, entry: &Entry, port: u16) -> Result<Box<dyn Stream>, Refusal> {
+        let keys = Keys { secret: Zeroizing::new(rand::random()), remote: entry.key };
+        let (network, name, client) = (network.to_owned(), entry.name.clone(), tunnel::public(&keys.secret));
+        let request = Request::Connect(Connection { network, name, port, key: entry.key, client });
+        let (_, stream) = self.ask_any(&self.supernodes().await?, &request, REPLICA_TIMEOUT + 3 * HOP_TIMEOUT).await?;
+        let proving = timeout(self.tunnels.0.timeouts.proof, secure::initiate(stream, &keys, &NO_CONTRACT));
+        Ok(Box::new(proving.await.unwrap_or(Err(Failure::Timeout))?.into_connection()))
+    }
+}
+
+/// Returns the latest names, after waiting for the first ones.
+async fn first_names(latest: &mut watch::Receiver<Names>) -> Arc<[Entry]> {
+    latest.wait_for(Option::is_some).await.ok().and_then(|names| names.clone()).unwrap_or_default()
+}
+
+/// Returns a name as the lists of services have it. No provider knows its replicas, so each asks this node.
+pub(in crate::tunnel) fn listed_name(NetworkName { name, ports }: &NetworkName) -> ListedService {
+    let token = Key::derive("name in a network", &[name.as_bytes()]);
+    let port = |&(port, is_ready): &(u16, bool)| ListedPort {
+        port,
+        backends: is_ready.then_some(ListedBackend { token, port }).into_iter().collect(),
+    };
+    ListedService { name: name.clone(), ports: ports.iter().map(port).collect() }
+}
+
+fn name_of(entry: &Entry) -> NetworkName {
+    NetworkName { name: entry.name.clone(), ports: entry.ports.clone() }
+}
