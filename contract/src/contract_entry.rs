@@ -139,7 +139,7 @@ impl ContractEntry {
         match self.record.side {
             Side::Consumer => virtual_node(&self.name()),
             Side::Provider if self.record.link.is_some() => forwarding(&self.name()),
-            Side::Provider => granted(&self.order),
+            Side::Provider => granted(&self.order, self.away),
         }
     }
 

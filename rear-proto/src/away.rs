@@ -6,14 +6,14 @@
 //! | [`Order`] | 1 | the time without contact that the buyer wants, in milliseconds |
 //! | [`Order`] | 2 | for the buyer itself: the order whose channel key this one uses again |
 //! | [`Order`] | 3 | for the buyer itself: the term of each renewal, in milliseconds, if it is not that of the order |
-//! | [`Contract`] | 1 | the time without contact that the seller grants, in milliseconds |
+//! | [`Contract`], [`Reserved`] | 1 | the time without contact that the seller grants, in milliseconds |
 //!
 //! Earlier versions ignore these extensions: their contracts end after one lease without contact.
 
 use kernel::{Key, Span};
 
 use crate::{
-    contract::{Contract, Order},
+    contract::{Contract, Order, Reserved},
     extensions::Extensions,
 };
 
@@ -57,6 +57,13 @@ impl Order {
     /// Returns the term of each renewal.
     pub fn renewal(&self) -> Span {
         span(&self.extensions, RENEWAL).unwrap_or(self.term)
+    }
+}
+
+impl Reserved {
+    /// Returns the time without contact that the seller will grant for its own capacity; `None` if it is one lease.
+    pub fn away(&self) -> Option<Span> {
+        span(&self.extensions, AWAY)
     }
 }
 

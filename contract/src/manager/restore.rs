@@ -8,7 +8,7 @@ use kernel::{
     planted::{self, Bug},
 };
 use rear_proto::{
-    Mode, RecordError, Table, Trace,
+    Mode, RecordError, Reserved, Table, Trace,
     local::{Side, ToRear, ToVfabric},
     message::EndReason,
     record::decode,
@@ -169,10 +169,11 @@ impl Manager {
         }
         let Some(signed) = hold.reserved.claimed().map(|reserved| reserved.order.clone()) else { return };
         let Some(order) = signed.claimed().cloned() else { return };
+        let away = hold.reserved.claimed().and_then(Reserved::away);
         match side {
             Side::Provider => {
                 let relay = hold.link.map(|link| BackOrder::restored(link.other.key, &link, true));
-                let allocation = if relay.is_some() { forwarding(&name) } else { granted(&order) };
+                let allocation = if relay.is_some() { forwarding(&name) } else { granted(&order, away) };
                 let sale = Sale { order: signed.digest(), allocation, phase: Phase::Held, relay };
                 self.sales.add_pending(name, sale);
             }

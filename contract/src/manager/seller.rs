@@ -5,7 +5,7 @@ use kernel::{
     planted::{self, Bug},
 };
 use rear_proto::{
-    Code, Contract, Endorsement, Extensions, Mode, Party, Refusal, Reserved, Response, Signed, Trace, away,
+    Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
     local::{Caller, Side, ToDiscovery, ToFederation, ToRear},
     membership::Role,
     message::{EndReason, Reserve},
@@ -85,8 +85,9 @@ impl Manager {
     pub(crate) fn request_capacity(&mut self, cx: &mut Context<'_>, name: &OrderName, flavour: FlavourId) {
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get(name) else { return };
         let Some(order) = pending.order.claimed() else { return };
-        let (partition, ceiling, allocation) = (order.partition, order.ceiling, granted(order));
-        let returns = order.away().is_some() && self.config.max_away > Span::ZERO;
+        let away = Some(self.away_for(order)).filter(|away| *away > Span::ZERO);
+        let (partition, ceiling, allocation, returns) =
+            (order.partition, order.ceiling, granted(order, away), away.is_some());
         let (trace, buyer) = (pending.trace, name.buyer);
         if let Some(earlier) = self.sales.set_allocation(name, allocation) {
             // The buyer has lost contact through its earlier contract, and comes back by another path.
@@ -94,6 +95,11 @@ impl Manager {
         }
         cx.emit(Effect::StepDone(trace, Action::ContractDrawn));
         cx.emit(Effect::Rear(ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, returns, trace }));
+    }
+
+    /// Returns the time without contact that this node grants for a new order.
+    fn away_for(&self, order: &Order) -> Span {
+        order.away().unwrap_or_default().min(self.config.max_away)
     }
 
     /// Ends the earlier sale of an allocation. The buyer has to repeat its new order, since two sales never share an allocation.
@@ -128,7 +134,7 @@ impl Manager {
             }
             Mode::Hold => {
                 let purchase_within = self.config.purchase_within;
-                let (term, extensions) = (order.term.min(self.config.max_term), Extensions::new());
+                let (term, extensions) = (order.term.min(self.config.max_term), away::granted(self.away_for(&order)));
                 let reserved = Reserved { order: signed, price, term, purchase_within, at: cx.now, extensions };
                 Some(self.sign_hold(cx, name, reserved, abroad))
             }
@@ -211,6 +217,9 @@ impl Manager {
         let now = cx.now;
         let ContractDraft { signed, order, held, abroad } = draft;
         let tunnel_key = tunnel::offered(&self.signer, &order.key);
+        // The id of the allocation depends on it, so a contract keeps that of its hold.
+        let of_hold = held.as_ref().and_then(|_| self.holds.get(&name)?.reserved.claimed());
+        let away = of_hold.map_or_else(|| self.away_for(&order), |hold| hold.away().unwrap_or_default());
         let contract = Contract {
             order: signed,
             held,
@@ -221,7 +230,7 @@ impl Manager {
             backed_by: None,
             tunnel_key,
             endorsement: self.own_endorsement(tunnel_key)?,
-            extensions: away::granted(order.away().unwrap_or_default().min(self.config.max_away)),
+            extensions: away::granted(away),
         };
         let entry = ContractEntry::new(ContractRecord {
             contract: Signed::new(contract, &self.signer),

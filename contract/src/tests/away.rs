@@ -2,8 +2,8 @@
 
 use kernel::{Manager as _, Span};
 use rear_proto::{
-    Mode,
-    local::{OrderPlan, PeerOutcome, ToContract, ToRear},
+    Mode, Trace,
+    local::{OrderPlan, PeerOutcome, ToContract, ToRear, ToVfabric},
     message::EndReason,
 };
 
@@ -151,4 +151,31 @@ fn a_relay_grants_less_than_the_next_hop() {
     world.deliver_all();
     assert_eq!([C, SC, SP].map(|hop| away(&world, hop)), [None; 3]);
     assert!(world.nodes[C].manager.next_wake().is_some());
+}
+
+/// An earlier version grants no time without contact, and names allocations by their orders.
+#[test]
+fn an_allocation_keeps_its_id_when_its_seller_is_upgraded() {
+    for mode in [Mode::Direct, Mode::Hold] {
+        let mut world = World::new(Config::default());
+        world.set_config(P, Config { max_away: Span::ZERO, ..Config::default() });
+        let plan = OrderPlan { mode, ..plan(P, HOUR) };
+        let expected = crate::allocation::node(&crate::record::OrderName { buyer: id(C), key: plan.key });
+        world.buy(plan);
+        world.deliver_all();
+        world.set_config(P, Config::default());
+        world.crash(P);
+        if mode == Mode::Hold {
+            world.purchase(1);
+            world.deliver_all();
+            world.crash(P);
+        }
+        let (contract, customer) = (world.live(P)[0].id, id(C));
+        world.input(P, Input::Manager(ToContract::LookUp { inquiry: 1, contract, customer, trace: Trace::None }));
+        let found = world.nodes[P].effects.iter().find_map(|effect| match effect {
+            Effect::Vfabric(ToVfabric::LookedUp { found, .. }) => found.as_ref(),
+            _ => None,
+        });
+        assert_eq!(found.map(|found| found.allocation), Some(expected), "{mode:?}");
+    }
 }
