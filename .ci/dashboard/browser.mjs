@@ -47,9 +47,13 @@ export async function open(node, { width = 1200, colorScheme = "light", prepare 
   if (process.env.UI) await context.route("**/ui/**", (route) => route.fulfill({ path: join(process.env.UI, new URL(route.request().url()).pathname.slice(4)) }));
   const page = await context.newPage();
   const link = JSON.parse(run(node, "ui", "--json")).url;
-  page.on("console", (message) => problems.push(`${node}: the console has "${message.text()}" of ${message.location().url}`));
+  // The next request for a log may be on its way while the intent is deleted.
+  const isLate = (url, status) => url.includes("/logs?") && /\b404\b/.test(status);
+  page.on("console", (message) => {
+    if (!isLate(message.location().url, message.text())) problems.push(`${node}: the console has "${message.text()}" of ${message.location().url}`);
+  });
   page.on("response", async (response) => {
-    if (response.status() >= 400) problems.push(`${node}: ${response.status()} ${await response.text().catch(String)}`);
+    if (response.status() >= 400 && !isLate(response.url(), response.status())) problems.push(`${node}: ${response.status()} ${await response.text().catch(String)}`);
   });
   page.on("pageerror", (error) => problems.push(`${node}: ${error.stack}`));
   page.on("request", (request) => {
