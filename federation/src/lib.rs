@@ -46,7 +46,9 @@ pub use authorise::LibraryReader;
 pub use catalogues::{CatalogueAddress, ParseCatalogueError};
 pub use clocks::ClockProblem;
 pub use config::Config;
-pub use manager::{Duplicate, IntroducedDomain, Manager, NetworkAccess, PartnerRequestView, Status, is_node_name};
+pub use manager::{
+    Duplicate, IntroducedDomain, Manager, NetworkAccess, NetworkCaller, PartnerRequestView, Status, is_node_name,
+};
 pub use messages::{Effect, Input};
 pub use record::{owner, owner_role};
 pub use warning::{Warning, WarningKind};

@@ -61,7 +61,7 @@ use crate::{
 pub use duplicates::Duplicate;
 pub use introductions::IntroducedDomain;
 pub use names::is_node_name;
-pub use networks::NetworkAccess;
+pub use networks::{NetworkAccess, NetworkCaller};
 pub use partner_requests::PartnerRequestView;
 pub use status::Status;
 

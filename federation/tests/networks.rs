@@ -5,7 +5,7 @@ use crate::{
     federations::{at, domain, founded, membership, partners, propose, row, statute, vote},
 };
 use federation::{
-    NetworkAccess, commands::FederationAction, governance::FederationStatus, messages::FederationRequest,
+    NetworkAccess, NetworkCaller, commands::FederationAction, governance::FederationStatus, messages::FederationRequest,
 };
 use kernel::{Digest, FederationId, Span};
 use rear_proto::{
@@ -82,6 +82,34 @@ fn only_members_of_a_network_vote_on_it_and_use_it() {
     assert!(!has_access(&net, BETA, ALPHA), "a suspended partner has no access");
     assert_eq!(refusal(&mut net, GAMMA, federation, Change::DissolveNetwork { network }).code(), Code::NotAMember);
     assert!(refusal(&mut net, GAMMA, federation, creation(&[BETA, GAMMA])).text().contains("another name"));
+}
+
+#[test]
+fn only_own_nodes_and_active_partners_may_send_requests_about_networks() {
+    let mut net = row(3);
+    let caller = |net: &Net, from| net.nodes[&at(ALPHA)].manager.network_caller(net.now, &id(at(from)));
+    assert_eq!(
+        [ALPHA, BETA, GAMMA].map(|from| caller(&net, from)),
+        [Some(NetworkCaller::OwnNode), Some(NetworkCaller::Partner), None]
+    );
+    net.partner_switch(at(ALPHA), "beta", false).unwrap();
+    assert_eq!(caller(&net, BETA), None);
+}
+
+#[test]
+fn domain_agrees_to_one_open_network_of_a_name_in_all_federations() {
+    let (mut net, federation) = islands(Policy::Majority);
+    let second = founded(&mut net, 3, statute(Policy::All));
+    let first = propose(&mut net, ALPHA, Some(federation), creation(&[ALPHA, BETA]));
+    for federation in [federation, second] {
+        assert!(refusal(&mut net, ALPHA, federation, creation(&[ALPHA, GAMMA])).text().contains("already agreed"));
+    }
+    let other = propose(&mut net, GAMMA, Some(second), creation(&[ALPHA, GAMMA]));
+    let yes = FederationAction::Vote { proposal: other, decision: true, remark: String::new() };
+    assert!(net.govern(at(ALPHA), yes).unwrap_err().text().contains("already agreed"));
+    vote(&mut net, BETA, first, false);
+    vote(&mut net, ALPHA, other, true);
+    assert_eq!([BETA, GAMMA].map(|from| has_access(&net, from, ALPHA)), [false, true]);
 }
 
 #[test]

@@ -249,12 +249,13 @@ async fn member_of(state: &State, id: &FederationId, name: &str) -> Result<Domai
     found.ok_or_else(|| Problem::not_found(format!("the federation has no member '{name}'")))
 }
 
-/// Returns the id of a federation's network; of several with this name, one that this domain belongs to.
+/// Returns the id of a federation's network; of several with this name, the one that this domain uses.
 async fn network(state: &State, id: FederationId, name: &str) -> Result<Digest, Problem> {
     let (me, wanted) = (state.0.domain, name.to_owned());
     let query = move |managers: &Managers, _: Time| {
-        let named = membership(managers, &id)?.networks.iter().filter(|(_, network)| network.name == wanted);
-        named.max_by_key(|(_, network)| network.members.contains(&me)).map(|(id, _)| *id)
+        let federation = membership(managers, &id)?;
+        let any = || federation.networks.iter().find(|(_, network)| network.name == wanted);
+        federation.used_network(&me, &wanted).or_else(any).map(|(id, _)| *id)
     };
     let found = state.0.agent.read(query).await?;
     found.ok_or_else(|| Problem::not_found(format!("the federation has no network '{name}'")))

@@ -31,6 +31,12 @@ impl Membership {
         self.members.get(member).map(|member| local_name(&member.domain.name))
     }
 
+    /// Returns the network with this name that a member uses, and its id: the oldest of those that it belongs to.
+    pub fn used_network(&self, member: &DomainKey, name: &str) -> Option<(&Digest, &Network)> {
+        let named = self.networks.iter().filter(|(_, it)| it.name == name && it.members.contains(member));
+        named.min_by_key(|(id, network)| (network.created_at, **id))
+    }
+
     /// Adds a network, without the domains that a concurrent decision has removed from the federation.
     pub(super) fn create_network(&mut self, by: Digest, name: &str, members: &[DomainKey], at: Time) {
         let members: BTreeSet<_> = members.iter().filter(|it| self.members.contains_key(it)).copied().collect();
@@ -84,5 +90,64 @@ impl Membership {
             return Err(GovernanceError::OutsideNetwork(network.name.clone()));
         }
         Ok(network)
+    }
+}
+
+/// Returns the network with this name that a domain uses in any of these federations: the oldest of those that it belongs to.
+pub(super) fn oldest<'a>(
+    federations: impl Iterator<Item = &'a Membership>,
+    member: &DomainKey,
+    name: &str,
+) -> Option<(&'a Membership, &'a Network)> {
+    let used = federations.filter_map(|federation| Some((federation, federation.used_network(member, name)?)));
+    let (federation, (_, network)) = used.min_by_key(|(_, (id, network))| (network.created_at, **id))?;
+    Some((federation, network))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use kernel::Span;
+    use rear_proto::{Extensions, governance::FederationRules};
+
+    use super::*;
+    use crate::governance::FederationStatus;
+
+    const ME: DomainKey = DomainKey([1; 32]);
+    const OTHER: DomainKey = DomainKey([2; 32]);
+
+    /// Returns a federation whose networks are all named `lab`; each has an id, a member and a time.
+    fn federation(networks: &[(u8, DomainKey, Time)]) -> Membership {
+        let network = |&(id, member, created_at): &(u8, DomainKey, Time)| {
+            (Digest([id; 32]), Network { name: "lab".to_owned(), members: [member].into(), created_at })
+        };
+        Membership {
+            name: "islands".to_owned(),
+            description: String::new(),
+            standing: FederationStatus::Activated,
+            statute: FederationRules {
+                policy: Policy::All,
+                closed: false,
+                least_term: Span::ZERO,
+                extensions: Extensions::new(),
+            },
+            members: BTreeMap::new(),
+            former_members: BTreeMap::new(),
+            networks: networks.iter().map(network).collect(),
+            count: 1,
+            epoch: Digest([0; 32]),
+        }
+    }
+
+    #[test]
+    fn domain_uses_only_the_oldest_of_its_networks_with_one_name() {
+        let one = federation(&[(1, ME, Time(40)), (2, ME, Time(30)), (3, OTHER, Time(10)), (4, ME, Time(50))]);
+        let other = federation(&[(5, ME, Time(20))]);
+        assert_eq!(one.used_network(&ME, "lab").map(|(id, _)| *id), Some(Digest([2; 32])));
+        for all in [[&one, &other], [&other, &one]] {
+            assert_eq!(oldest(all.into_iter(), &ME, "lab").map(|(_, it)| it.created_at), Some(Time(20)));
+            assert_eq!(oldest(all.into_iter(), &ME, "ward"), None);
+        }
     }
 }

@@ -27,7 +27,25 @@ pub enum NetworkAccess {
     Partner,
 }
 
+/// A node that may send requests about networks to this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NetworkCaller {
+    /// A node of this domain, which may be this one.
+    OwnNode,
+    /// A supernode of a partner.
+    Partner,
+}
+
 impl Manager {
+    /// Returns the kind of a node, authenticated by its connection; `None` if it may send no request about any network.
+    pub fn network_caller(&self, now: Time, from: &NodeId) -> Option<NetworkCaller> {
+        if self.role_in_domain(now, from).is_some() {
+            return Some(NetworkCaller::OwnNode);
+        }
+        let is_partner = matches!(self.caller(now, from).0, Caller::Partner { on: true, .. });
+        (is_partner && !self.is_blocked(from)).then_some(NetworkCaller::Partner)
+    }
+
     /// Returns the access of a node, authenticated by its connection, to a network. The node may be this one.
     ///
     /// # Errors
@@ -36,22 +54,19 @@ impl Manager {
         let governance = self.governance().filter(|_| !self.is_blocked(from)).ok_or_else(not_a_member)?;
         let me = self.own_domain().ok_or_else(not_a_member)?;
         let caller = if *from == self.me { Caller::Member(self.role) } else { self.caller(now, from).0 };
-        let mut networks = governance.own_networks(name).peekable();
+        let used = governance.own_network(name);
         match caller {
             Caller::Member(_) => {
-                let own_suffix = networks.peek().and_then(|(federation, _)| federation.host_suffix(&me));
-                let own_suffix = own_suffix.ok_or_else(|| no_network(name))?;
-                let mut others = BTreeMap::new();
-                for (federation, network) in networks {
-                    for member in network.members.iter().filter(|it| self.partners.get_live(it).is_some()) {
-                        let Some(suffix) = federation.host_suffix(member) else { continue };
-                        others.entry(suffix).or_insert_with(|| self.connected_supernodes_of(member).collect());
-                    }
-                }
-                Ok(NetworkAccess::OwnNode { own_suffix, others })
+                let (federation, network) = used.ok_or_else(|| no_network(name))?;
+                let own_suffix = federation.host_suffix(&me).ok_or_else(|| no_network(name))?;
+                let partners = network.members.iter().filter(|it| self.partners.get_live(it).is_some());
+                let others = partners.filter_map(|member| {
+                    Some((federation.host_suffix(member)?, self.connected_supernodes_of(member).collect()))
+                });
+                Ok(NetworkAccess::OwnNode { own_suffix, others: others.collect() })
             }
             Caller::Partner { domain, on: true } => {
-                let is_common = networks.any(|(_, network)| network.members.contains(&domain));
+                let is_common = used.is_some_and(|(_, network)| network.members.contains(&domain));
                 is_common.then_some(NetworkAccess::Partner).ok_or_else(not_a_member)
             }
             Caller::Partner { on: false, .. } | Caller::Visitor { .. } | Caller::Stranger => Err(not_a_member()),

@@ -9,13 +9,21 @@ use rear_proto::{
 };
 
 use super::GovernanceState;
-use crate::governance::{Membership, Network};
+use crate::governance::{Membership, Network, network::oldest};
 
 impl GovernanceState {
-    /// Returns the networks with this name that this domain belongs to, each with the membership of its federation.
-    pub fn own_networks(&self, name: &str) -> impl Iterator<Item = (&Membership, &Network)> {
-        let all = self.memberships().flat_map(|it| it.networks.values().map(move |network| (it, network)));
-        all.filter(move |(_, network)| network.name == name && network.members.contains(&self.me))
+    /// Returns this domain's network with this name, with the membership of its federation. Two supernodes of the domain may
+    /// have agreed to different ones at the same time: then only the oldest counts.
+    pub fn own_network(&self, name: &str) -> Option<(&Membership, &Network)> {
+        oldest(self.memberships(), &self.me, name)
+    }
+
+    /// Returns whether this domain has voted yes on an open proposal of a network with this name, in any federation.
+    fn awaits_network(&self, name: &str) -> bool {
+        self.federations.values().flat_map(|entry| entry.open_proposals.values()).any(|open| {
+            matches!(&open.proposal.purpose, Change::CreateNetwork { name: proposed, .. } if proposed == name)
+                && open.votes.get(&self.me).is_some_and(|cast| cast.decision)
+        })
     }
 
     /// Checks that this domain may vote yes on a proposal.
@@ -36,10 +44,16 @@ impl GovernanceState {
         }
         let Change::CreateNetwork { name, .. } = &proposal.purpose else { return Ok(()) };
         // Workloads name a network without its federation.
-        if let Some((federation, _)) = self.own_networks(name).next() {
+        if let Some((federation, _)) = self.own_network(name) {
             let federation = &federation.name;
             return refused(format!(
                 "this domain already belongs to a network '{name}', in federation {federation}: choose another name"
+            ));
+        }
+        if self.awaits_network(name) {
+            return refused(format!(
+                "this domain has already agreed to another proposal of a network '{name}': wait for its outcome, or \
+                 choose another name"
             ));
         }
         if self.open(id).any(|(_, open, ..)| open.purpose == Change::DissolveFederation && now < open.ends) {
