@@ -166,6 +166,51 @@ async fn running_container_finds_a_new_name_and_loses_it_when_its_domain_leaves(
 }
 
 #[tokio::test]
+async fn open_connections_end_when_an_intent_stops_using_or_sharing() {
+    if !create_image() {
+        return;
+    }
+    let (sandbox, spare) = (sandbox(), container_offer("2", 8));
+    let settings = format!("{SETTINGS}\n{spare}");
+    let create = async |name| sandbox.create_domain_as(name, name, "supernode", &settings).await.unwrap();
+    let (alpha, beta) = tokio::join!(create("alpha"), create("beta"));
+    let beta_1 = sandbox.join("beta-1", &beta, FAST).await.unwrap();
+    found(&sandbox, &alpha, &[&beta], 1).await;
+    decide(&alpha, &["network", "lab", "--members", "beta"], &[&beta]).await;
+    let apply = async |node: &Node, name: &str, command: &str, fields: &str| {
+        let resources = "resources: { cpu: 100m, memory: 64Mi }";
+        let workload = format!("name: {name}, image: '{IMAGE}', args: [sh, -c, '{command}'], {resources}, {fields}");
+        let file = intent(&sandbox, name, &format!("  workloads: [{{ {workload} }}]\n"));
+        text(&node.json(&["submit", "--replace", file.to_str().unwrap()]).await.unwrap(), "id").to_owned()
+    };
+    let server = "exec busybox nc -ll -p 8080 -e sh -c \"while echo tick; do busybox sleep 0.2; done\"";
+    // It succeeds when its first connection ends.
+    let client = "until busybox nc trainer.alpha 8080 | { read line && echo $line && cat >/dev/null; }; \
+                  do busybox sleep 0.2; done";
+    let trainer = apply(&alpha, "trainer", server, "ports: [{ name: ticks, port: 8080, share: lab }]").await;
+    let mut workers = Vec::new();
+    for (node, name) in [(&beta_1, "leaving"), (&beta_1, "staying")] {
+        workers.push((node, name, apply(node, name, client, "networks: [lab], restart: never").await));
+    }
+    for (node, _, id) in &workers {
+        running(node, id).await;
+        node.until(&format!("/v1/intents/{id}/logs"), |logs| logs.to_string().contains("tick")).await.unwrap();
+    }
+    let (_, _, staying) = workers.pop().unwrap();
+    for (node, name, id) in &workers {
+        apply(node, name, client, "restart: never").await;
+        assert_eq!(outcome(node, id).await, "Succeeded");
+        node.expect(&["delete", id, "--wait"]).await.unwrap();
+    }
+    running(&beta_1, &staying).await;
+    apply(&alpha, "trainer", server, "ports: [{ name: ticks, port: 8080 }]").await;
+    assert_eq!(outcome(&beta_1, &staying).await, "Succeeded");
+    for (node, id) in [(&alpha, &trainer), (&beta_1, &staying)] {
+        node.expect(&["delete", id, "--wait"]).await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn later_member_runs_in_a_zone_that_is_shared_with_the_federation() {
     let (sandbox, spare) = (sandbox(), offer("2", "1Gi", 8));
     let (alpha, beta, gamma) =

@@ -16,15 +16,22 @@
 //! | `using.rs` | at the node of a workload with `networks`: follows the names, and opens connections |
 //! | `sharing.rs` | at the node of a workload with `share`: announces its names, and accepts connections |
 //! | `supernode.rs`, `directory.rs` | at a supernode: lists names and forwards connections; the announced names |
+//! | `members.rs`, `slots.rs` | at a supernode: the last names of other members; each peer's share of the connections |
+//! | `gate.rs` | the check of a peer before its request is read |
+//! | `revocable.rs` | a stream that fails when its workload has lost the right to it |
 
 mod directory;
+mod gate;
+mod members;
 mod messages;
+mod revocable;
 mod sharing;
+mod slots;
 mod supernode;
 mod using;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -35,13 +42,16 @@ use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, NodeId, Time};
 use rear_proto::{Code, Extensions, Refusal};
 use runtime::Stream;
-use tokio::{io::AsyncWriteExt as _, time::timeout};
+use tokio::{io::AsyncWriteExt as _, sync::watch, time::timeout};
 use zeroize::Zeroizing;
 
 pub(super) use self::using::listed_name;
 use self::{
     directory::Directory,
+    gate::Gate,
+    members::MemberNames,
     messages::{Envelope, MAX_REQUEST, MAX_RESPONSE, Request, Response},
+    slots::Slots,
 };
 use super::{
     Tunnels,
@@ -49,7 +59,6 @@ use super::{
     limits::TRANSFER_TIMEOUT,
     messages::{read, write},
     secure,
-    shares::StreamShares,
 };
 
 /// Takes the place of the contract in the header of a network's stream. Earlier versions know no such contract, and close the
@@ -58,6 +67,8 @@ pub(super) const NO_CONTRACT: ContractId = ContractId([0; 16]);
 
 /// Connections that a supernode forwards from and to one peer: a third of the peer's streams, so that contracts keep the rest.
 const MAX_FORWARDED: usize = 1024;
+/// Time between two checks of an open connection: it ends this soon after a domain or a workload has left the network.
+const RIGHTS_INTERVAL: Duration = Duration::from_secs(5);
 /// Buffer of a stream from a supernode to itself: a few records.
 const OWN_BUFFER: usize = 4 * secure::MAX_SEALED;
 
@@ -68,7 +79,11 @@ pub(super) struct NetworkState {
     /// The keys of the shared names derive from it. It is new in each run.
     secret: Zeroizing<[u8; 32]>,
     directory: Mutex<Directory>,
-    forwarded: Arc<StreamShares>,
+    members: Mutex<MemberNames>,
+    gate: Gate,
+    forwarded: Slots,
+    /// The ports that this node's intents share now, each after its network and its name.
+    shared: watch::Sender<BTreeSet<(String, String, u16)>>,
     /// The networks that workloads of this node's intents use now.
     followed: Mutex<BTreeMap<String, using::Followed>>,
 }
@@ -89,7 +104,10 @@ impl Tunnels {
                 me,
                 secret: Zeroizing::new(rand::random()),
                 directory: Mutex::default(),
-                forwarded: StreamShares::new(MAX_FORWARDED),
+                members: Mutex::default(),
+                gate: Gate::new(),
+                forwarded: Slots::new(MAX_FORWARDED),
+                shared: watch::Sender::default(),
                 followed: Mutex::default(),
             })
         });
@@ -103,11 +121,13 @@ impl Tunnels {
 }
 
 impl Networks {
-    /// Serves a stream after its header; the transport has authenticated `peer`.
+    /// Serves a stream after its header; the transport has authenticated `peer`. Closes that of a stranger unread.
     pub(super) fn serve(self, peer: NodeId, mut stream: Box<dyn Stream>) -> BoxFuture<'static, Result<(), Failure>> {
         Box::pin(async move {
-            let reading = read::<Envelope<Request>>(&mut stream, MAX_REQUEST);
-            let response = match timeout(self.tunnels.0.timeouts.opening, reading).await??.body {
+            let asking = self.query(move |managers, now| managers.federation.network_caller(now, &peer));
+            let asking = asking.map(|caller| caller.ok().flatten());
+            let reading = self.state.gate.read_request(peer, self.state.agent.changes(), asking, &mut stream);
+            let response = match timeout(self.tunnels.0.timeouts.opening, reading).await?? {
                 Request::Announce(names) => self.record(peer, names).await.map(|()| Response::Done),
                 Request::List { network } => self.list(peer, network).await.map(Response::Names),
                 Request::Connect(connection) => return self.forward(peer, connection, stream).await,

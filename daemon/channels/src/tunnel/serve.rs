@@ -8,6 +8,7 @@ use rear_proto::{
     Code, Refusal,
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
     limits::{MAX_DEADLINE, MAX_LABEL},
+    local::Placement,
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };
 use runtime::Stream;
@@ -144,7 +145,15 @@ impl Admitted {
                 }
                 Purpose::Services { workload } => services::follow(state, &router, stream, workload).await,
                 Purpose::Service { workload, to } => {
-                    services::connect(state, &router, permit, stream, Protocol::Tcp, workload, to).await
+                    let (tunnels, on) = (Tunnels(Arc::clone(state)), Placement::Remote(router.contract));
+                    let (user, name) = (workload.clone(), to.service.clone());
+                    tokio::select! {
+                        biased;
+                        () = Box::pin(tunnels.network_left(on, &user, None, &name)) => {
+                            Err(Failure::Refused(Code::NotAMember.into()))
+                        }
+                        served = services::connect(state, &router, permit, stream, Protocol::Tcp, workload, to) => served,
+                    }
                 }
                 Purpose::UdpService { workload, to } => {
                     services::connect(state, &router, permit, stream, Protocol::Udp, workload, to).await

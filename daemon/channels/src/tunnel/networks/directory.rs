@@ -24,17 +24,9 @@ impl Directory {
         self.0.retain(|_, (ends, names)| is_valid(now, *ends) && !names.is_empty());
     }
 
-    /// Returns the names in a network, each once. If several nodes share a name, one with a ready port has it.
+    /// Returns the names in a network, each once.
     pub(super) fn names(&self, now: Time, network: &str) -> Vec<Entry> {
-        let is_ready = |entry: &Entry| entry.ports.iter().any(|(_, is_ready)| *is_ready);
-        let mut names = BTreeMap::new();
-        for (_, entry) in self.entries(now, network) {
-            let known = names.entry(&entry.name).or_insert(entry);
-            if !is_ready(known) && is_ready(entry) {
-                *known = entry;
-            }
-        }
-        names.into_values().take(MAX_DOMAIN_NAMES).cloned().collect()
+        each_once(self.entries(now, network).map(|(_, entry)| entry))
     }
 
     /// Returns the node that has announced a key.
@@ -48,6 +40,19 @@ impl Directory {
             names.iter().filter(move |(of, _)| of == network).map(move |(_, entry)| (*node, entry))
         })
     }
+}
+
+/// Returns each name of a domain once, up to the limit. If several nodes share a name, one with a ready port has it.
+pub(super) fn each_once<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<Entry> {
+    let is_ready = |entry: &Entry| entry.ports.iter().any(|(_, is_ready)| *is_ready);
+    let mut names = BTreeMap::new();
+    for entry in entries {
+        let known = names.entry(&entry.name).or_insert(entry);
+        if !is_ready(known) && is_ready(entry) {
+            *known = entry;
+        }
+    }
+    names.into_values().take(MAX_DOMAIN_NAMES).cloned().collect()
 }
 
 /// Returns whether an announcement with this end counts. One from before the clock was set back must not last longer.

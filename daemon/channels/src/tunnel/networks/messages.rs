@@ -14,6 +14,8 @@ pub(super) const MAX_NAMES: usize = 256;
 /// Maximum length of a request and of a response: [`MAX_NAMES`] of the longest names, with room for extensions.
 pub(super) const MAX_REQUEST: u32 = 128 << 10;
 pub(super) const MAX_RESPONSE: u32 = MAX_REQUEST;
+/// Maximum length of a partner's request. Partners announce nothing, so it has two labels and two keys, and room for extensions.
+pub(super) const MAX_PARTNER_REQUEST: u32 = 4 << 10;
 
 /// How long a node may take to respond without asking another one.
 pub(super) const HOP_TIMEOUT: Duration = Duration::from_secs(3);

@@ -1,6 +1,6 @@
 //! Networks at the node of an intent that shares ports: announces their names, and connects others to its replicas.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use agent::Watch;
 use futures::{FutureExt as _, future::join_all};
@@ -18,7 +18,7 @@ use tokio::{
 use zeroize::Zeroizing;
 
 use super::{
-    Networks,
+    Networks, RIGHTS_INTERVAL,
     directory::ANNOUNCE_INTERVAL,
     finish,
     messages::{Connection, Entry, HOP_TIMEOUT, MAX_NAMES, Request, Response},
@@ -42,6 +42,7 @@ impl Networks {
         loop {
             let mut changes = self.state.agent.watch();
             let Ok(shared) = self.query(|managers, _| managers.orchestrator.shared_names()).await else { return };
+            self.record_shared(&shared);
             let names: Vec<_> = shared.into_iter().take(MAX_NAMES).map(|shared| self.entry(shared)).collect();
             if names != announced || (!names.is_empty() && due.as_mut().now_or_never().is_some()) {
                 let is_complete = self.tell_supernodes(&Request::Announce(names.clone())).await;
@@ -54,6 +55,29 @@ impl Networks {
                 () = due.as_mut(), if !announced.is_empty() => {}
             }
             sleep(SETTLE).await;
+        }
+    }
+
+    fn record_shared(&self, names: &[SharedName]) {
+        let ports = names.iter().flat_map(|SharedName { network, name, ports }| {
+            ports.iter().map(move |listed| (network.clone(), name.clone(), listed.port))
+        });
+        let ports: BTreeSet<_> = ports.collect();
+        if *self.state.shared.borrow() != ports {
+            self.state.shared.send_replace(ports);
+        }
+    }
+
+    /// Waits until no intent shares the port of a connection any more.
+    async fn unshared(&self, Connection { network, name, port, .. }: &Connection) {
+        let (mut shared, port) = (self.state.shared.subscribe(), (network.clone(), name.clone(), *port));
+        loop {
+            drop(shared.wait_for(|shared| !shared.contains(&port)).await);
+            // The last response of an ended workload may still be on its way, and a new port may not be recorded yet.
+            sleep(RIGHTS_INTERVAL).await;
+            if !shared.borrow().contains(&port) {
+                return;
+            }
         }
     }
 
@@ -75,7 +99,7 @@ impl Networks {
         Zeroizing::new(Digest::derive("tombolo shared name 1", &parts).0)
     }
 
-    /// Connects a stream from a supernode to a replica, until both directions have ended.
+    /// Connects a stream from a supernode to a replica, until both directions have ended, or the port is no longer shared.
     pub(super) async fn deliver(
         &self,
         peer: NodeId,
@@ -93,7 +117,11 @@ impl Networks {
             secure::respond(stream, &keys).await
         };
         let stream = timeout(self.tunnels.0.timeouts.proof, proving).await??;
-        Ok(carry(stream, &mut replica).await?)
+        tokio::select! {
+            biased;
+            () = self.unshared(&connection) => Err(Failure::Refused(not_shared(&connection.name, connection.port))),
+            carried = carry(stream, &mut replica) => Ok(carried?),
+        }
     }
 
     async fn open_shared(&self, peer: NodeId, connection: &Connection) -> Result<Box<dyn Stream>, Refusal> {

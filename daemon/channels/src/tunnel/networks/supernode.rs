@@ -1,26 +1,20 @@
 //! Networks at a supernode: collects the names of its domain and of the other members, and forwards connections unread.
 
-use std::time::Duration;
-
 use federation::NetworkAccess;
 use futures::future::join_all;
 use kernel::{NodeId, Time};
 use rear_proto::{Code, Refusal, membership::Role};
 use runtime::Stream;
-use tokio::{
-    io::copy_bidirectional_with_sizes,
-    time::{sleep, timeout},
-};
+use tokio::{io::copy_bidirectional_with_sizes, time::sleep};
 
 use super::{
-    Networks, finish, lock,
-    messages::{Connection, Entry, HOP_TIMEOUT, MAX_DOMAIN_NAMES, MAX_NAMES, REPLICA_TIMEOUT, Request, Response},
+    Networks, RIGHTS_INTERVAL, finish, lock,
+    members::ask_all,
+    messages::{Connection, Entry, HOP_TIMEOUT, MAX_NAMES, REPLICA_TIMEOUT, Request, Response},
     not_shared, respond,
+    slots::Slot,
 };
-use crate::tunnel::{failure::Failure, joint_end, secure::MAX_SEALED, shares::StreamSlot};
-
-/// Time between two checks of an open connection: it ends this soon after one of its domains has left the network.
-const RIGHTS_INTERVAL: Duration = Duration::from_secs(5);
+use crate::tunnel::{failure::Failure, joint_end, secure::MAX_SEALED};
 
 impl Networks {
     /// Records the names that a node of this domain shares.
@@ -45,25 +39,29 @@ impl Networks {
         self.query(move |managers, now| managers.federation.network_access(now, &peer, &network)).await?
     }
 
-    /// Returns the names of a network that a peer may find. Those of a member that doesn't respond are missing.
+    /// Returns the names of a network that a peer may find.
     pub(super) async fn list(&self, peer: NodeId, network: String) -> Result<Vec<Entry>, Refusal> {
         let access = self.access(peer, &network).await?;
         let now = self.now().await?;
         let own = lock(&self.state.directory).names(now, &network);
         let NetworkAccess::OwnNode { own_suffix, others } = access else { return Ok(own) };
-        let request = &Request::List { network };
-        let asking = others.into_iter().map(|(suffix, supernodes)| async move {
-            // Within one limit for all of them, since the peer waits.
-            match timeout(HOP_TIMEOUT, self.ask_any(&supernodes, request, HOP_TIMEOUT)).await {
-                Ok(Ok((Response::Names(names), _))) => (suffix, names),
-                Ok(Ok((Response::Done | Response::Refused(_), _)) | Err(_)) | Err(_) => (suffix, Vec::new()),
+        let request = &Request::List { network: network.clone() };
+        let ask = move |node| async move {
+            match self.ask(node, request).await?.0 {
+                Response::Names(names) => Ok(names),
+                Response::Done | Response::Refused(_) => Err(Refusal::from(Failure::Unexpected)),
             }
-        });
+        };
+        let (suffixes, asking): (Vec<_>, Vec<_>) =
+            others.into_iter().map(|(suffix, supernodes)| (suffix, ask_all(supernodes, ask))).unzip();
+        let responses = join_all(asking).await;
+        let mut members = lock(&self.state.members);
+        let others =
+            suffixes.iter().zip(&responses).map(|(suffix, it)| (suffix, members.record(now, &network, suffix, it)));
         let mut all = Vec::new();
-        for (suffix, names) in std::iter::once((own_suffix, own)).chain(join_all(asking).await) {
+        for (suffix, names) in std::iter::once((&own_suffix, own)).chain(others) {
             // This node appends the domain, so no member can claim the names of another.
-            let names = names.into_iter().filter(|entry| entry.is_valid(1)).take(MAX_DOMAIN_NAMES);
-            all.extend(names.map(|entry| Entry { name: format!("{}.{suffix}", entry.name), ..entry }));
+            all.extend(names.into_iter().map(|entry| Entry { name: format!("{}.{suffix}", entry.name), ..entry }));
         }
         all.truncate(MAX_NAMES);
         Ok(all)
@@ -107,14 +105,12 @@ impl Networks {
         if suffix == own_suffix {
             return Ok((short.to_owned(), None));
         }
-        Ok((short.to_owned(), Some(others.remove(suffix).ok_or_else(|| not_shared(name, *port))?)))
+        let mut supernodes = others.remove(suffix).ok_or_else(|| not_shared(name, *port))?;
+        lock(&self.state.members).sort(network, suffix, &mut supernodes);
+        Ok((short.to_owned(), Some(supernodes)))
     }
 
-    async fn open_next_hop(
-        &self,
-        peer: NodeId,
-        connection: &Connection,
-    ) -> Result<(Box<dyn Stream>, StreamSlot), Refusal> {
+    async fn open_next_hop(&self, peer: NodeId, connection: &Connection) -> Result<(Box<dyn Stream>, Slot), Refusal> {
         let (name, supernodes) = self.route(peer, connection).await?;
         let onward = Connection { name, ..connection.clone() };
         let (nodes, request, limit) = match supernodes {
@@ -128,7 +124,7 @@ impl Networks {
         };
         let mut result = Err(Refusal::new(Code::Unavailable, "no supernode of the member is connected"));
         for node in nodes {
-            let slot = self.state.forwarded.acquire([peer, node], 0).ok_or(Failure::Busy)?;
+            let slot = self.state.forwarded.acquire(peer, node).ok_or(Failure::Busy)?;
             result = self.ask_any(&[node], &request, limit).await.map(|(_, stream)| (stream, slot));
             if result.is_ok() {
                 break;

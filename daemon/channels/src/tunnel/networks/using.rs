@@ -17,9 +17,10 @@ use tokio::{
 use zeroize::Zeroizing;
 
 use super::{
-    NO_CONTRACT, Networks, lock,
+    NO_CONTRACT, Networks, RIGHTS_INTERVAL, lock,
     messages::{Connection, Entry, HOP_TIMEOUT, MAX_NAMES, REPLICA_TIMEOUT, Request, Response},
     not_shared,
+    revocable::Revocable,
 };
 use crate::{
     services::of,
@@ -45,6 +46,56 @@ impl Tunnels {
     /// `NotFound` if the domain is not a member; others if no supernode responds.
     pub fn network_names<'a>(&'a self, network: &'a str) -> BoxFuture<'a, Result<Vec<NetworkName>, Refusal>> {
         Box::pin(async move { Ok(self.networks()?.fetch(network).await?.iter().map(name_of).collect()) })
+    }
+
+    /// Makes a connection to a name fail once the replica that has opened it, with these services, has left the name's network.
+    pub fn end_with_network(
+        &self,
+        on: Placement,
+        workload: String,
+        services: Services,
+        name: &str,
+        stream: Box<dyn Stream>,
+    ) -> Box<dyn Stream> {
+        if !services.network_names.iter().any(|known| known.name == name) {
+            return stream;
+        }
+        let (tunnels, name) = (self.clone(), name.to_owned());
+        let left = async move { tunnels.network_left(on, &workload, Some(services), &name).await };
+        Box::new(Revocable::new(stream, left.boxed()))
+    }
+
+    /// Waits until a replica of this node's intents no longer uses the network in which it finds a name; for ever if the name is
+    /// in none. `known` has the replica's services at the start of the connection.
+    pub(in crate::tunnel) async fn network_left(
+        &self,
+        on: Placement,
+        workload: &str,
+        known: Option<Services>,
+        name: &str,
+    ) {
+        let watching = async {
+            // The names of networks end in a domain, so most other connections cause no query.
+            let networks = self.networks().ok().filter(|_| name.contains('.'))?;
+            let own = || of(&networks.state.agent, on, workload, None);
+            let services = match known {
+                Some(services) => services,
+                None => own().await?,
+            };
+            if services.services.iter().any(|service| service.name == name) {
+                return None;
+            }
+            let (network, _) = networks.find(&services.networks, name).await?;
+            loop {
+                sleep(RIGHTS_INTERVAL).await;
+                if own().await.is_none_or(|services| !services.networks.contains(network)) {
+                    return Some(());
+                }
+            }
+        };
+        if watching.await.is_none() {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Returns the services of this node's replica in a place, with the names of its networks, once they differ from `seen`;
@@ -85,17 +136,23 @@ impl Tunnels {
         port: u16,
     ) -> Result<Box<dyn Stream>, Refusal> {
         let networks = self.networks()?;
-        for network in among {
-            let names = first_names(&mut networks.follow(network)).await;
-            if let Some(entry) = names.iter().find(|entry| entry.name == name) {
-                return networks.connect(network, entry, port).await;
-            }
-        }
-        Err(not_shared(name, port))
+        let (network, entry) = networks.find(among, name).await.ok_or_else(|| not_shared(name, port))?;
+        networks.connect(network, &entry, port).await
     }
 }
 
 impl Networks {
+    /// Returns the first of these networks that has a name, and the name's entry there.
+    async fn find<'a>(&self, among: &'a [String], name: &str) -> Option<(&'a String, Entry)> {
+        for network in among {
+            let names = first_names(&mut self.follow(network)).await;
+            if let Some(entry) = names.iter().find(|entry| entry.name == name) {
+                return Some((network, entry.clone()));
+            }
+        }
+        None
+    }
+
     /// Returns the names of a network with all later changes. One task asks for them, for as long as anybody listens.
     fn follow(&self, network: &str) -> watch::Receiver<Names> {
         let mut followed = lock(&self.state.followed);
