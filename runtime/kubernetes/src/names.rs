@@ -146,7 +146,8 @@ impl PodNames {
         for (name, is_outside) in &all {
             let Some(first) = name.forms.first().filter(|_| !name.ports.is_empty()) else { continue };
             let target = if *is_outside { Target::Outside(first.clone()) } else { Target::Workload(first.clone()) };
-            let service = self.join(self.service_name(name, first, *is_outside)).await?;
+            let is_in_network = self.shares_services && !*is_outside && is_in_network(&names, first);
+            let service = self.join(self.service_name(name, first, *is_outside || is_in_network)).await?;
             let Published { address, own_ports: ports } =
                 service.publish(&self.cluster, &self.network, &name.ports, &target).await?;
             used.insert(service.name().to_owned());
@@ -156,7 +157,10 @@ impl PodNames {
                 addresses.extend(forms.iter().map(|form| (form.clone(), address)));
             }
             permissions.push(permitted(&address, name.ports.iter().map(|port| (port.port, "TCP"))));
-            hosts.push(HostAlias { ip: address, hostnames: Some(forms) });
+            // Other ports lead to another Service, which the hosts file of a running pod can't follow.
+            if !is_in_network {
+                hosts.push(HostAlias { ip: address, hostnames: Some(forms) });
+            }
         }
         self.services.retain(|name, _| used.contains(name));
         *lock(&self.addresses) = addresses;
@@ -167,10 +171,10 @@ impl PodNames {
     }
 
     /// Returns the name of the Service behind a name. Pods with the same forms of a name can open the same workloads. They may reach
-    /// different ports of a host.
-    fn service_name(&self, name: &Name, first: &str, is_outside: bool) -> String {
+    /// different ports of a host, or of a name that exists in two networks: then the Service is one `by_ports`.
+    fn service_name(&self, name: &Name, first: &str, by_ports: bool) -> String {
         if self.shares_services {
-            let ports = name.ports.iter().filter(|_| is_outside).map(|port| port.port.to_string());
+            let ports = name.ports.iter().filter(|_| by_ports).map(|port| port.port.to_string());
             let parts: Vec<_> = name.forms.iter().cloned().chain(ports).collect();
             return format!("name-{}", &hex::encode(Sha256::digest(parts.join(" ")))[..16]);
         }
@@ -266,6 +270,14 @@ impl PodNames {
     }
 }
 
+/// Returns whether one of a pod's names belongs to a network of a federation, as `trainer.alpha`. Lists don't mark these. But
+/// the other names of two labels come with a second name: `db-0.db` with its service `db`, and `db.data` with `db.data.svc`.
+fn is_in_network(names: &Names, name: &str) -> bool {
+    let is_listed = |other: &str| names.0.iter().any(|it| it.forms.first().is_some_and(|first| first == other));
+    name.split_once('.')
+        .is_some_and(|(_, last)| !last.contains('.') && !is_listed(last) && !is_listed(&format!("{name}.svc")))
+}
+
 async fn answer_queries(
     socket: UdpSocket,
     addresses: Addresses,
@@ -309,4 +321,16 @@ fn addresses(pod: &Pod) -> impl Iterator<Item = IpAddr> {
     let status = pod.status.as_ref();
     let all = status.into_iter().flat_map(|status| status.pod_ip.iter().chain(&status.host_ip));
     all.filter_map(|address| address.parse().ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_networks_get_services_by_their_ports() {
+        let all = ["db", "db-0.db", "db.data", "db.data.svc", "kubernetes.default.svc", "trainer.alpha"];
+        let names = Names(all.map(|name| Name { forms: vec![name.to_owned()], ports: Vec::new() }).into());
+        assert_eq!(all.map(|name| is_in_network(&names, name)), [false, false, false, false, false, true]);
+    }
 }
