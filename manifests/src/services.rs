@@ -144,6 +144,12 @@ fn read_port(
             at.note("left out: no container has a port with this name");
             None
         }
+        (Some(_), Some(_)) if !protocol.is_tcp() => {
+            at.note(
+                "left out: its workloads have this UDP port at different numbers: write a Service for each of them",
+            );
+            None
+        }
         (Some(_), Some(_)) => {
             at.refuse("its workloads have this port at different numbers: write a Service for each of them");
             None

@@ -52,6 +52,16 @@ fn named_targets_exclude_workloads_without_them_and_refuse_different_numbers() {
 }
 
 #[test]
+fn named_udp_target_with_different_numbers_is_left_out() {
+    let ports = "[{ name: a, port: 53, protocol: UDP, targetPort: dns }, { name: b, port: 80 }]";
+    let service = service("back", &format!("selector: {{ app: web }}, ports: {ports}"));
+    let at = |name, port: u16| named(name, &format!("ports: [{{ name: dns, containerPort: {port}, protocol: UDP }}]"));
+    let application = converted(&documents(&[&at("one", 53), &at("two", 5353), &service]));
+    assert_eq!(application.intent.services, [expected("back", &[(80, 80)], &["one", "two"])]);
+    assert!(notes(&application).contains("left out: its workloads have this UDP port at different numbers"));
+}
+
+#[test]
 fn services_without_a_workload_are_left_out() {
     let application = converted(&with("", "selector: { app: other }, ports: [{ port: 80 }]"));
     assert_eq!(application.intent.services, []);

@@ -4,7 +4,7 @@ use rear_proto::workload as message;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Image, Intent, Workload,
+    Component, Image, Intent, Service, Workload,
     check::{Checked, check_image, wrong},
 };
 
@@ -66,6 +66,29 @@ impl Intent {
         ports.find(|known| known.name == port).map(|port| port.protocol).unwrap_or_default()
     }
 
+    /// Removes the optional ports of each workload that `stored` has without them and otherwise unchanged, and the ports of services
+    /// that lead to them. Earlier versions left out the UDP ports of manifests, and the same manifests must not replace a pod.
+    #[must_use]
+    pub(crate) fn with_stored_ports(mut self, stored: &Self) -> Self {
+        for schedule in &mut self.schedules {
+            let Some(known) = stored.schedules.iter().find(|known| known.name == schedule.name) else { continue };
+            for component in &mut schedule.workloads {
+                component.keep_stored_ports(&known.workloads);
+            }
+        }
+        for component in &mut self.workloads {
+            let removed = component.keep_stored_ports(&stored.workloads);
+            self.services.retain_mut(|Service { ports, workloads, .. }| {
+                if ports.is_empty() || !workloads.contains(&component.workload.name) {
+                    return true;
+                }
+                ports.retain(|port| !removed.iter().any(|it| (it.port, it.protocol) == (port.target, port.protocol)));
+                !ports.is_empty()
+            });
+        }
+        self
+    }
+
     /// Checks that only containers ask for UDP or for all ports, and that the latter have their own names.
     pub(super) fn check_protocols(&self) -> Checked {
         for (at, component) in self.workloads.iter().enumerate() {
@@ -99,7 +122,30 @@ impl Intent {
     }
 }
 
+impl Workload {
+    /// Returns the workload without the settings that don't change a running copy.
+    pub(crate) fn comparable(&self) -> Self {
+        let ports = self.ports.iter().map(|port| Port { optional: false, ..port.clone() }).collect();
+        Self { retries: None, images: None, ports, ..self.clone() }
+    }
+}
+
 impl Component {
+    /// Removes and returns the optional ports, if the workload differs from a stored one only in them.
+    fn keep_stored_ports(&mut self, stored: &[Self]) -> Vec<Port> {
+        // A user who gives a port a local number wants it.
+        let is_dispensable = |port: &Port| port.optional && !self.local.contains_key(&port.name);
+        let (removed, ports): (Vec<_>, Vec<_>) = self.workload.ports.iter().cloned().partition(is_dispensable);
+        let without = Workload { ports, ..self.workload.clone() };
+        let is_same =
+            |known: &Self| known.workload.name == without.name && known.workload.comparable() == without.comparable();
+        if !stored.iter().any(is_same) {
+            return Vec::new();
+        }
+        self.workload = without;
+        removed
+    }
+
     /// Returns the workload message for the provider of a replica, under the replica's name.
     pub fn replica(&self, number: u16) -> message::Workload {
         let workload = if self.workload.all_ports { self.open_replica(number) } else { self.workload.clone() };

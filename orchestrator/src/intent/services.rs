@@ -48,9 +48,9 @@ impl ServicePort {
 }
 
 impl Intent {
-    /// Returns the services that the user has set, or else one for each workload with ports.
+    /// Returns the services that the user has set. Unless one of them has a TCP port, each workload with ports has its own, too.
     pub fn services(&self) -> Cow<'_, [Service]> {
-        if !self.services.is_empty() {
+        if self.services.iter().flat_map(|service| &service.ports).any(|port| port.protocol.is_tcp()) {
             return Cow::Borrowed(&self.services);
         }
         let workloads = self.workloads.iter().map(|component| &component.workload);
@@ -62,7 +62,18 @@ impl Intent {
                 workloads: vec![workload.name.clone()],
                 unready: false,
             });
-        Cow::Owned(own_name.collect())
+        let mut services = self.services.clone();
+        for own in own_name {
+            match services.iter_mut().find(|service| service.name == own.name) {
+                None => services.push(own),
+                Some(service) if service.workloads == own.workloads => {
+                    service.ports.extend(own.ports.into_iter().filter(|port| port.protocol.is_tcp()));
+                }
+                // The name leads to other workloads, which may lack these ports.
+                Some(_) => {}
+            }
+        }
+        Cow::Owned(services)
     }
 
     /// Returns whether workloads have names to reach each other. A single replica has nobody to reach, and only the runs of
@@ -138,6 +149,19 @@ mod tests {
         intent.services = vec![Service { name: "shop".into(), ports, workloads: vec!["web".into()], unready: false }];
         assert_eq!(names(&intent), ["shop"]);
         intent.check().unwrap();
+    }
+
+    #[test]
+    fn services_with_only_udp_leave_workloads_their_own_names() {
+        let mut intent = sample();
+        let own = intent.services()[0].clone();
+        let udp = ServicePort { protocol: Protocol::Udp, ..ServicePort::tcp(53, 53) };
+        let dns = Service { name: "dns".into(), ports: vec![udp], ..own.clone() };
+        intent.services = vec![dns.clone()];
+        assert_eq!(*intent.services(), [dns, own.clone()]);
+        intent.services[0].name.clone_from(&own.name);
+        let ports = [vec![udp], own.ports.clone()].concat();
+        assert_eq!(*intent.services(), [Service { ports, ..own }], "one name has the ports of both");
     }
 
     #[test]

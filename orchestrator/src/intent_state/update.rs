@@ -236,10 +236,9 @@ impl IntentState {
                 continue;
             }
             let changed = new.intent.workloads.iter().find(|other| other.workload.name == *name);
-            // These two don't change the running copy.
-            let comparable = |it: &Component| Workload { retries: None, images: None, ..it.workload.clone() };
             let is_same = |changed: &Component| {
-                comparable(changed) == comparable(component) && changed.replicas == component.replicas
+                changed.workload.comparable() == component.workload.comparable()
+                    && changed.replicas == component.replicas
             };
             if is_moved || !changed.is_some_and(is_same) {
                 return Err(without_data(name));

@@ -1,7 +1,9 @@
 //! Workloads with UDP ports and with all ports: their providers, and their names.
 
+use rear_proto::pod::{Container, Pod, Volume, VolumeSource};
+
 use super::*;
-use crate::intent::{Image, Protocol};
+use crate::intent::{Image, Protocol, Service, ServicePort};
 
 /// Returns an intent of containers.
 fn containers(replicas: &[(&str, u16)]) -> Intent {
@@ -64,4 +66,61 @@ fn name_of_a_replica_leads_to_it_from_its_start_and_that_of_its_workload_to_runn
     assert_eq!(behind("worker", Protocol::Tcp).unwrap(), "worker-1:4711");
     assert_eq!(behind("worker-2", Protocol::Tcp).unwrap(), "worker-2:4711");
     assert_eq!((behind("worker", Protocol::Udp), behind("plain", Protocol::Tcp)), (None, None));
+}
+
+fn service(name: &str, ports: &[ServicePort]) -> Service {
+    Service { name: name.into(), ports: ports.into(), workloads: vec!["db".into()], unready: false }
+}
+
+/// Returns an application whose database has a volume: without its UDP port, and with it.
+fn database() -> (Intent, Intent) {
+    let mut plain = containers(&[("db", 1), ("web", 1)]);
+    let mut pod = Pod::single(Container { name: "db".into(), image: "db".into(), ..Container::default() });
+    pod.volumes = vec![Volume { name: "data".into(), source: VolumeSource::Kept { size: 1 } }];
+    plain.workloads[0].workload.image = Image::Pod(Box::new(pod));
+    plain.workloads[0].workload.ports = vec![Port::tcp("sql", 53)];
+    let tcp = ServicePort::tcp(53, 53);
+    plain.services = vec![service("both", &[tcp])];
+    let mut with_udp = plain.clone();
+    let port = Port { protocol: Protocol::Udp, optional: true, ..Port::tcp("gossip", 53) };
+    with_udp.workloads[0].workload.ports.push(port);
+    let udp = ServicePort { protocol: Protocol::Udp, ..tcp };
+    with_udp.services = vec![service("both", &[udp, tcp]), service("gossip", &[udp])];
+    (plain, with_udp)
+}
+
+/// Returns the number of places that an accepted change looks for.
+fn new_places(harness: &mut Harness, intent: Intent) -> usize {
+    let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent });
+    assert!(out.iter().any(|effect| matches!(effect, Effect::Respond { result: Ok(_), .. })), "{out:?}");
+    selectors(&out).len()
+}
+
+#[test]
+fn optional_ports_alone_do_not_change_a_stored_workload() {
+    let (plain, mut with_udp) = database();
+    let mut harness = Harness::new();
+    harness.submit_intent(plain.clone());
+    assert!(harness.manager.is_submitted(&ID, &with_udp));
+    assert_eq!(new_places(&mut harness, with_udp.clone()), 0);
+    with_udp.workloads[1].workload.args = vec!["--new".into()];
+    assert_eq!(new_places(&mut harness, with_udp), 1, "only the other workload is replaced");
+    let stored = harness.manager.intents[&ID].intent();
+    assert_eq!((&stored.workloads[0], &stored.services), (&plain.workloads[0], &plain.services));
+}
+
+#[test]
+fn changed_workload_gets_its_optional_ports() {
+    let (plain, mut with_udp) = database();
+    with_udp.workloads[0].workload.args = vec!["--new".into()];
+    assert_eq!(with_udp.clone().with_stored_ports(&plain), with_udp);
+}
+
+#[test]
+fn workload_with_data_stays_when_its_udp_port_is_demanded() {
+    let (_, mut with_udp) = database();
+    let mut harness = Harness::new();
+    harness.submit_intent(with_udp.clone());
+    with_udp.workloads[0].workload.ports[1].optional = false;
+    assert_eq!(new_places(&mut harness, with_udp), 1, "only the client is replaced");
 }
