@@ -45,6 +45,8 @@ use self::{
 const MAX_CONNECTIONS: usize = 2048;
 /// How long a connection waits for its workload.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a sender of datagrams waits for its workload. It holds a slot meanwhile, and its next datagram tries again.
+const UDP_OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Buffer for each direction between a local connection and its stream.
 const BUFFER: usize = 32 * 1024;
 /// Pause after a connection could not be accepted.
@@ -271,6 +273,14 @@ impl Expose {
     }
 }
 
+/// Returns how long a stream waits for its workload, where a TCP connection waits for `tcp`.
+pub(crate) const fn max_wait(protocol: Protocol, tcp: Duration) -> Duration {
+    match protocol {
+        Protocol::Tcp => tcp,
+        Protocol::Udp => UDP_OPEN_TIMEOUT,
+    }
+}
+
 /// Copies data between a client and a port of a replica until both have closed their sides.
 async fn carry(
     opener: &dyn Opener,
@@ -307,7 +317,7 @@ async fn connect(opener: &dyn Opener, mut destinations: watch::Receiver<Destinat
             }
         };
         tokio::select! {
-            opened = opener.open_with(protocol, &target, port, OPEN_TIMEOUT) => return opened,
+            opened = opener.open_with(protocol, &target, port, max_wait(protocol, OPEN_TIMEOUT)) => return opened,
             () = moved => {}
         }
     }

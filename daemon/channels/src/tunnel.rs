@@ -270,6 +270,7 @@ impl Tunnels {
         max_wait: Duration,
     ) -> io::Result<Box<dyn Stream>> {
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
+        let admission = router.admit(protocol)?;
         let slot = tokio::select! {
             biased;
             () = router.stop.cancelled() => return Err(Failure::NoRouter.into()),
@@ -287,6 +288,6 @@ impl Tunnels {
                 stream = dial::port(&self.0, &router, protocol, workload, port, Arc::clone(&slot)) => stream,
             }
         };
-        Ok(Box::new(retry(max_wait, attempt).await?))
+        Ok(admission.attach(retry(max_wait, attempt).await?))
     }
 }

@@ -1,6 +1,6 @@
 //! Carries a pod's traffic to the further ports of names: UDP ports, and any TCP port.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -17,13 +17,19 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::sockets::{self, ALL_PORTS};
 
+/// Senders of datagrams in one pod; the datagrams of further ones are lost. It is more than one port admits, so that a new sender
+/// can take the place of a silent one there.
+const MAX_SENDERS: usize = 256;
+
 /// The tasks of one pod, which end when this is dropped.
 pub(super) struct Carriers {
     /// The id of the pod.
     id: String,
     network: Arc<dyn Network>,
-    /// Limits the connections of the pod; each sender of datagrams counts as one.
+    /// Limits the TCP connections of the pod.
     connections: Arc<Semaphore>,
+    /// Limits the senders of datagrams apart from them, since a sender holds its slot long after its last datagram.
+    senders: Arc<Semaphore>,
     /// The names that have all TCP ports, by address.
     names: Arc<Mutex<BTreeMap<Ipv4Addr, String>>>,
     all_ports: Option<AbortOnDropHandle<()>>,
@@ -32,7 +38,14 @@ pub(super) struct Carriers {
 
 impl Carriers {
     pub(super) fn new(id: String, network: Arc<dyn Network>, connections: Arc<Semaphore>) -> Self {
-        Self { id, network, connections, names: Arc::default(), all_ports: None, udp: BTreeMap::new() }
+        let senders = Arc::new(Semaphore::new(MAX_SENDERS));
+        Self { id, network, connections, senders, names: Arc::default(), all_ports: None, udp: BTreeMap::new() }
+    }
+
+    /// Carries only the traffic to these UDP ports, and to these addresses with all ports.
+    pub(super) fn retain(&mut self, udp: &BTreeSet<(Ipv4Addr, u16)>, all_ports: &BTreeSet<Ipv4Addr>) {
+        self.udp.retain(|to, _| udp.contains(to));
+        lock(&self.names).retain(|address, _| all_ports.contains(address));
     }
 
     /// Carries the connections to any port of a name's address. One socket gets those of all names, and the kernel knows the
@@ -63,12 +76,12 @@ impl Carriers {
         }
         let mut senders = Senders::new(sockets::listen_udp(folder, to.0, to.1).await?)?;
         let (id, name) = (self.id.clone(), name.to_owned());
-        let (network, connections) = (Arc::clone(&self.network), Arc::clone(&self.connections));
+        let (network, slots) = (Arc::clone(&self.network), Arc::clone(&self.senders));
         let accepting = async move {
             let mut open = JoinSet::new();
             while let Ok(mut near) = senders.accept().await {
                 while open.try_join_next().is_some() {}
-                let Ok(permit) = Arc::clone(&connections).try_acquire_owned() else { continue };
+                let Ok(permit) = Arc::clone(&slots).try_acquire_owned() else { continue };
                 let (id, name, network) = (id.clone(), name.clone(), Arc::clone(&network));
                 open.spawn(async move {
                     let _permit = permit;

@@ -1,6 +1,6 @@
 //! Names of other workloads and of hosts in a pod's namespace: their addresses, and the connections to them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs::{File, Permissions};
 use std::net::Ipv4Addr;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use driver::links::{MAX_CONNECTIONS, Target, carry, outside_name, serve};
+use driver::links::{MAX_CONNECTIONS, Target, carry, reachable, serve};
 use driver::logs::Logs;
 use driver::network::{MorePorts, Name, NamedPort, Names, Network};
 use driver::pod::{POD_ADDRESS, PodSpec};
@@ -19,10 +19,13 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::more_ports::Carriers;
 use super::namespace::NAME_SERVER;
-use super::sockets::{self, Command, MorePublished, Published};
+use super::sockets::{self, Command, Listed, MorePublished, Published};
 
 /// Pause before the program in the namespace is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// UDP ports of all names of one pod. Each costs this node a socket and a buffer; further ones refuse datagrams.
+const MAX_UDP_PORTS: usize = 256;
 
 /// Files of the pod's folder that its containers have in `/etc`.
 pub(super) const NAME_FILES: [&str; 3] = ["hosts", "resolv.conf", "hostname"];
@@ -37,6 +40,8 @@ pub(super) struct PodNames {
     /// Addresses by first form; a name keeps its address while the pod runs.
     addresses: BTreeMap<String, Ipv4Addr>,
     accepting: BTreeMap<(Ipv4Addr, u16), AbortOnDropHandle<()>>,
+    /// The ports for which the program in the namespace keeps sockets; `None` until this run of the node has told it.
+    listed: Option<Listed>,
     connections: Arc<Semaphore>,
     carriers: Carriers,
     /// Whether the program in the namespace can open further ports; `None` until a name has some.
@@ -51,7 +56,19 @@ impl PodNames {
         let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let (addresses, accepting) = (BTreeMap::new(), BTreeMap::new());
         let carriers = Carriers::new(spec.id.clone(), Arc::clone(&network), Arc::clone(&connections));
-        Self { spec, network, folder, names, addresses, accepting, connections, carriers, knows_more_ports: None, logs }
+        Self {
+            spec,
+            network,
+            folder,
+            names,
+            addresses,
+            accepting,
+            listed: None,
+            connections,
+            carriers,
+            knows_more_ports: None,
+            logs,
+        }
     }
 
     /// Publishes all later changes; never ends.
@@ -71,15 +88,14 @@ impl PodNames {
     /// If the program in the namespace fails.
     pub(super) async fn publish(&mut self) -> io::Result<()> {
         let names = Arc::clone(&self.names.borrow_and_update());
-        let outside = self.spec.reach.iter().filter_map(|entry| outside_name(entry));
-        let all: Vec<_> =
-            names.0.iter().map(|name| (name.clone(), false)).chain(outside.map(|it| (it, true))).collect();
+        let all = reachable(&names, &self.spec.reach);
+        let (mut listed, mut all_ports) = (Listed::default(), BTreeSet::new());
         let (mut published, mut more) = (Published::default(), MorePublished::default());
         let mut more_ports = self.more_ports(&names).await?;
         for (Name { forms, ports }, is_outside) in &all {
             let Some(first) = forms.first() else { continue };
-            // Hosts outside come last, so an entry is never theirs.
-            let MorePorts { address: shared, udp } = more_ports.remove(first).unwrap_or_default();
+            let MorePorts { address: shared, udp } =
+                more_ports.remove(first).filter(|_| !is_outside).unwrap_or_default();
             let mut name =
                 |address| published.names.extend(forms.iter().map(|form| (form.to_ascii_lowercase(), address)));
             if !is_outside && self.is_own(first) {
@@ -90,6 +106,7 @@ impl PodNames {
             name(address);
             if shared.is_some() {
                 self.carriers.accept_all(&self.folder, address, first).await?;
+                all_ports.insert(address);
                 more.own.get_or_insert(POD_ADDRESS);
                 if *first == self.spec.name {
                     more.own = Some(address);
@@ -97,10 +114,12 @@ impl PodNames {
                 }
             }
             // These are open without a replica, too: the kernel would go on refusing a sender that it has refused once.
-            for port in udp {
+            for port in udp.into_iter().take(MAX_UDP_PORTS - more.udp.len()) {
                 self.carriers.accept_udp(&self.folder, (address, port), first).await?;
                 more.udp.push((address, port));
             }
+            // Connections to a port that is not ready any more go on.
+            listed.tcp.extend(ports.iter().map(|port| (address, port.port)));
             for NamedPort { port, .. } in ports.iter().filter(|port| port.is_ready && shared.is_none()) {
                 let target = if *is_outside { Target::Outside(first.clone()) } else { Target::Workload(first.clone()) };
                 self.accept(address, *port, target).await?;
@@ -108,10 +127,19 @@ impl PodNames {
             }
         }
         self.write_files(&published.names, more.own.unwrap_or(POD_ADDRESS))?;
+        listed.udp.extend(&more.udp);
         let is_plain = more == MorePublished::default();
         let command = if is_plain { Command::Publish(published) } else { Command::PublishMore(published, more) };
-        sockets::send(&self.folder, command).await?;
-        Ok(())
+        let sent = sockets::send(&self.folder, command).await;
+        // Also after a failure, or each further list would add sockets.
+        self.accepting.retain(|to, _| listed.tcp.contains(to));
+        self.carriers.retain(&listed.udp, &all_ports);
+        if self.listed.take().as_ref() != Some(&listed) {
+            // The program of an earlier version keeps its sockets.
+            sockets::send_if_known(&self.folder, Command::Retain(listed.clone())).await?;
+        }
+        self.listed = Some(listed);
+        sent.map(drop)
     }
 
     /// Returns the further ports of names, by first form; none if an earlier version has started the pod.
@@ -197,8 +225,114 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use std::io::Read as _;
+    use std::net::{TcpListener, UdpSocket};
+    use std::os::fd::{AsFd, OwnedFd};
+    use std::os::unix::net::UnixListener;
+    use std::sync::Mutex;
+
+    use driver::Stream;
+    use driver::logs::lock;
+    use rear_proto::pod::{Container, Pod};
+    use tokio::sync::Notify;
 
     use super::*;
+
+    /// The network of a pod, and the program in its namespace.
+    #[derive(Default)]
+    struct Surroundings {
+        names: watch::Sender<Arc<Names>>,
+        udp: Mutex<Vec<u16>>,
+        /// The ports of the latest [`Command::Retain`].
+        retained: Mutex<Listed>,
+        /// The address of the latest UDP socket.
+        udp_socket: Mutex<Option<std::net::SocketAddr>>,
+        has_sender: Notify,
+    }
+
+    #[async_trait::async_trait]
+    impl Network for Surroundings {
+        async fn names(&self, _id: &str) -> watch::Receiver<Arc<Names>> {
+            self.names.subscribe()
+        }
+
+        async fn open(&self, _id: &str, _name: &str, _port: u16) -> io::Result<Box<dyn Stream>> {
+            Err(io::ErrorKind::ConnectionRefused.into())
+        }
+
+        fn more_ports(&self, _id: &str, _name: &str) -> MorePorts {
+            MorePorts { address: None, udp: lock(&self.udp).clone() }
+        }
+
+        async fn open_udp(&self, _id: &str, _name: &str, _port: u16) -> io::Result<Box<dyn Stream>> {
+            self.has_sender.notify_one();
+            std::future::pending().await
+        }
+    }
+
+    impl Surroundings {
+        async fn start(folder: &Path) -> (Arc<Self>, PodNames) {
+            let (this, listener) =
+                (Arc::new(Self::default()), UnixListener::bind(folder.join(sockets::SOCKET)).unwrap());
+            let program = Arc::clone(&this);
+            std::thread::spawn(move || {
+                for line in listener.incoming().map_while(Result::ok) {
+                    let socket = program.carry_out(sockets::read(&line).unwrap());
+                    sockets::respond(&line, &sockets::Reply::Done(0), socket.as_ref().map(AsFd::as_fd)).unwrap();
+                }
+            });
+            let spec = Arc::new(driver::pod::sample(Pod::single(Container::default())));
+            let names =
+                PodNames::new(spec, Arc::clone(&this) as _, folder.into(), Arc::new(Logs::new(1024, None))).await;
+            (this, names)
+        }
+
+        fn carry_out(&self, command: Command) -> Option<OwnedFd> {
+            match command {
+                Command::Listen(..) => return Some(TcpListener::bind("127.0.0.1:0").unwrap().into()),
+                Command::ListenUdp(..) => {
+                    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+                    *lock(&self.udp_socket) = socket.local_addr().ok();
+                    return Some(socket.into());
+                }
+                Command::Retain(listed) => *lock(&self.retained) = listed,
+                _ => {}
+            }
+            None
+        }
+
+        /// Gives the pod one name, with TCP ports that are ready or not, and with UDP ports.
+        fn list(&self, tcp: &[(u16, bool)], udp: impl IntoIterator<Item = u16>) {
+            *lock(&self.udp) = udp.into_iter().collect();
+            let ports = tcp.iter().map(|&(port, is_ready)| NamedPort { port, is_ready }).collect();
+            self.names.send_replace(Arc::new(Names(vec![Name { forms: vec!["db".into()], ports }])));
+        }
+    }
+
+    #[tokio::test]
+    async fn only_listed_ports_within_the_limit_keep_their_sockets() {
+        let folder = tempfile::tempdir().unwrap();
+        let (around, mut names) = Surroundings::start(folder.path()).await;
+        around.list(&[(80, true), (81, true)], 1..=1000);
+        names.publish().await.unwrap();
+        assert_eq!((names.accepting.len(), lock(&around.retained).udp.len()), (2, MAX_UDP_PORTS));
+        around.list(&[(81, false)], [7]);
+        names.publish().await.unwrap();
+        let address = names.addresses["db"];
+        assert_eq!(names.accepting.keys().collect::<Vec<_>>(), [&(address, 81)]);
+        assert_eq!(*lock(&around.retained), Listed { tcp: [(address, 81)].into(), udp: [(address, 7)].into() });
+    }
+
+    #[tokio::test]
+    async fn sender_of_datagrams_takes_no_slot_of_connections() {
+        let folder = tempfile::tempdir().unwrap();
+        let (around, mut names) = Surroundings::start(folder.path()).await;
+        around.list(&[], [53]);
+        names.publish().await.unwrap();
+        let socket = lock(&around.udp_socket).unwrap();
+        UdpSocket::bind("127.0.0.1:0").unwrap().send_to(b"query", socket).unwrap();
+        tokio::time::timeout(Duration::from_secs(60), around.has_sender.notified()).await.unwrap();
+        assert_eq!(names.connections.available_permits(), MAX_CONNECTIONS);
+    }
 
     #[test]
     fn a_changed_file_stays_in_place_and_is_readable_for_all() {

@@ -22,7 +22,7 @@ use driver::pod::POD_ADDRESS;
 use rustix::process::WaitOptions;
 
 use super::rules::{self, Protocol, Redirect};
-use super::sockets::{self, ALL_PORTS, Command, MorePublished, Preparation, Published, Reply, SOCKET};
+use super::sockets::{self, ALL_PORTS, Command, Listed, MorePublished, Preparation, Published, Reply, SOCKET};
 
 /// The address of the name server.
 pub(super) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
@@ -132,6 +132,11 @@ impl Namespace {
             }
             Command::Publish(published) => self.publish(published, None).map(|()| (0, None)),
             Command::PublishMore(published, more) => self.publish(published, Some(more)).map(|()| (0, None)),
+            Command::Retain(Listed { tcp, udp }) => {
+                lock(&self.listeners).retain(|to, _| *to == ALL_PORTS || tcp.contains(to));
+                lock(&self.udp_sockets).retain(|to, _| udp.contains(to));
+                Ok((0, None))
+            }
             Command::Prepare(volumes) => volumes.into_iter().try_for_each(prepare).map(|()| (0, None)),
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
             Command::Reap => {

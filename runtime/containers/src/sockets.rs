@@ -2,6 +2,7 @@
 //!
 //! The program passes sockets of the namespace through it, so the pod's bytes take no detour.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, IoSlice, IoSliceMut, Read, Write};
 use std::mem::MaybeUninit;
@@ -53,6 +54,15 @@ pub(super) enum Command {
     ListenUdp(Ipv4Addr, u16),
     /// Replace the names, some of which have further ports.
     PublishMore(Published, MorePublished),
+    /// Close the sockets for all other ports of names.
+    Retain(Listed),
+}
+
+/// The ports of names that may have a socket, also if they are not open now.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(super) struct Listed {
+    pub(super) tcp: BTreeSet<(Ipv4Addr, u16)>,
+    pub(super) udp: BTreeSet<(Ipv4Addr, u16)>,
 }
 
 /// The ports of names besides their listed TCP ports.
@@ -197,7 +207,12 @@ fn udp_socket(socket: OwnedFd) -> io::Result<tokio::net::UdpSocket> {
 
 /// Returns whether the program knows [`Command::PublishMore`].
 pub(super) async fn knows_more_ports(folder: &Path) -> io::Result<bool> {
-    match send(folder, Command::Greet).await {
+    send_if_known(folder, Command::Greet).await
+}
+
+/// Sends a request that can't fail, and returns whether the program knows it.
+pub(super) async fn send_if_known(folder: &Path, command: Command) -> io::Result<bool> {
+    match send(folder, command).await {
         Ok(_) => Ok(true),
         // The program has responded, and could not read the request.
         Err(error) if error.kind() == io::ErrorKind::Other => Ok(false),

@@ -13,11 +13,13 @@ use tokio_util::io::InspectReader;
 use tokio_util::sync::CancellationToken;
 
 use crate::Stream;
-use crate::network::{Name, NamedPort, Network};
+use crate::network::{Name, NamedPort, Names, Network};
 use crate::outside;
 
 /// Connections to names that one pod may have open.
 pub const MAX_CONNECTIONS: usize = 512;
+/// Listed TCP ports of all names of one pod. Each costs this node a socket, and customers and other domains choose them.
+const MAX_PORTS: usize = 512;
 /// Buffer for each direction of a connection.
 const BUFFER: usize = 64 * 1024;
 /// How long a client may be silent after the server has closed its side.
@@ -48,6 +50,32 @@ pub fn outside_name(entry: &str) -> Option<Name> {
     is_name.then(|| Name { forms: vec![host.trim_end_matches('.').to_owned()], ports })
 }
 
+/// Returns the names that a pod can open, each with whether it is a host of `reach`. These hosts come last, and no other name has
+/// their forms: another domain could choose one. The last of the other names lose the ports beyond the pod's limit.
+pub fn reachable(names: &Names, reach: &[String]) -> Vec<(Name, bool)> {
+    let mut hosts = Names::default();
+    for name in reach.iter().filter_map(|entry| outside_name(entry)) {
+        // Each port of a host is an entry of its own.
+        match hosts.0.iter_mut().find(|known| known.forms == name.forms) {
+            Some(known) => known.ports.extend(name.ports),
+            None => hosts.0.push(name),
+        }
+    }
+    let is_free = |form: &String| hosts.find(form).is_none();
+    let mut others: Vec<_> = names.0.iter().filter(|name| name.forms.first().is_some_and(is_free)).cloned().collect();
+    for name in &mut others {
+        name.forms.retain(is_free);
+    }
+    let mut left = MAX_PORTS;
+    for Name { ports, .. } in hosts.0.iter_mut().chain(&mut others) {
+        ports.sort_by_key(|port| port.port);
+        ports.dedup_by_key(|port| port.port);
+        ports.truncate(left);
+        left -= ports.len();
+    }
+    others.into_iter().map(|name| (name, false)).chain(hosts.0.into_iter().map(|name| (name, true))).collect()
+}
+
 /// Accepts connections for ever, each in a task of its own, which ends with this future.
 pub async fn serve<F>(listener: TcpListener, connections: Arc<Semaphore>, carry: impl Fn(TcpStream) -> F)
 where
@@ -56,9 +84,10 @@ where
     let mut open = tokio::task::JoinSet::new();
     loop {
         while open.try_join_next().is_some() {}
-        let Ok(permit) = Arc::clone(&connections).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {
+                // Only now: idle listeners would take the slots of a pod with many ports.
+                let Ok(permit) = Arc::clone(&connections).acquire_owned().await else { return };
                 let carrying = carry(stream);
                 open.spawn(async move {
                     let _permit = permit;
@@ -157,5 +186,35 @@ mod tests {
         for other in ["*.example.org", "192.0.2.1", "192.0.2.1:80", "[2001:db8::1]:80", "example.org:http"] {
             assert_eq!(ports(other), None, "{other}");
         }
+    }
+
+    fn name(forms: &[&str], ports: impl IntoIterator<Item = u16>) -> Name {
+        let ports = ports.into_iter().map(|port| NamedPort { port, is_ready: true }).collect();
+        Name { forms: forms.iter().map(|&form| form.to_owned()).collect(), ports }
+    }
+
+    #[test]
+    fn no_name_takes_over_a_host_of_reach() {
+        let names = Names(vec![name(&["example.org", "example.org.shop"], [443]), name(&["db", "db.shop"], [1])]);
+        let all = reachable(&names, &["Example.org:80".to_owned(), "db.shop:2".to_owned()]);
+        let hosts = [name(&["Example.org"], [80]), name(&["db.shop"], [2])].map(|host| (host, true));
+        assert_eq!((&all[0], &all[1..]), (&(name(&["db"], [1]), false), &hosts[..]));
+    }
+
+    #[test]
+    fn last_names_lose_the_ports_beyond_the_limit_and_hosts_keep_theirs() {
+        let names = Names(vec![name(&["db"], [1]), name(&["a.alpha"], 1..=1000), name(&["b.alpha"], [1])]);
+        let all = reachable(&names, &["example.org".to_owned()]);
+        assert_eq!(all.iter().map(|(name, _)| name.ports.len()).collect::<Vec<_>>(), [1, MAX_PORTS - 3, 0, 2]);
+    }
+
+    #[tokio::test]
+    async fn idle_listener_takes_no_slot() -> io::Result<()> {
+        let connections = Arc::new(Semaphore::new(1));
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let mut serving = std::pin::pin!(serve(listener, Arc::clone(&connections), |_| async { Ok(()) }));
+        assert!(futures::FutureExt::now_or_never(&mut serving).is_none());
+        assert_eq!(connections.available_permits(), 1);
+        Ok(())
     }
 }

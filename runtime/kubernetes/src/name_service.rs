@@ -81,6 +81,21 @@ pub(super) struct Membership {
     id: String,
 }
 
+impl Membership {
+    /// Ends the use of a name that the pod no longer has. The last pod closes the name's ports.
+    pub(super) fn leave(self) {
+        let service = Arc::clone(&self.service);
+        drop(self);
+        let clients = lock(&service.clients.0);
+        // Only a client locks the state.
+        if clients.is_empty()
+            && let Ok(mut state) = service.state.try_lock()
+        {
+            *state = State::default();
+        }
+    }
+}
+
 impl Drop for Membership {
     fn drop(&mut self) {
         lock(&self.service.clients.0).remove(&self.id);
@@ -138,6 +153,7 @@ impl NameService {
         target: &Target,
     ) -> Result<Published, Error> {
         let mut state = self.state.lock().await;
+        state.listeners.retain(|number, _| ports.iter().any(|port| port.port == *number));
         for port in ports {
             if state.listeners.get(&port.port).is_none_or(|own| own.serving.is_finished()) {
                 let own = self.listen(cluster, network, port.port, target.clone()).await;

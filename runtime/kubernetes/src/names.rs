@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use driver::dns::{self, MAX_QUERY};
-use driver::links::{MAX_CONNECTIONS, Target, outside_name};
+use driver::links::{MAX_CONNECTIONS, Target, reachable};
 use driver::logs::lock;
 use driver::network::{Name, Names, Network};
 use driver::pod::PodSpec;
@@ -128,19 +128,7 @@ impl PodNames {
     pub(super) async fn publish(&mut self) -> Result<Resolution, Error> {
         let names = Arc::clone(&self.names.borrow_and_update());
         self.endpoint.mark_unchanged();
-        let outside = self.spec.reach.iter().filter_map(|entry| outside_name(entry));
-        let mut all: Vec<(Name, bool)> = names.0.iter().map(|name| (name.clone(), false)).collect();
-        for name in outside {
-            // Each port of a host is an entry of its own.
-            match all.iter_mut().find(|(known, is_outside)| *is_outside && known.forms == name.forms) {
-                Some((known, _)) => known.ports.extend(name.ports),
-                None => all.push((name, true)),
-            }
-        }
-        for (name, _) in &mut all {
-            name.ports.sort_by_key(|port| port.port);
-            name.ports.dedup_by_key(|port| port.port);
-        }
+        let all = reachable(&names, &self.spec.reach);
         let (mut hosts, mut addresses, mut permissions) = (Vec::new(), BTreeMap::new(), Vec::new());
         let (mut own_ports, mut used) = (Vec::new(), BTreeSet::new());
         for (name, is_outside) in &all {
@@ -162,7 +150,7 @@ impl PodNames {
                 hosts.push(HostAlias { ip: address, hostnames: Some(forms) });
             }
         }
-        self.services.retain(|name, _| used.contains(name));
+        self.services.extract_if(.., |name, _| !used.contains(name)).for_each(|(_, unlisted)| unlisted.leave());
         *lock(&self.addresses) = addresses;
         let name_server = self.publish_name_server().await?;
         permissions.push(permitted(&name_server, [(DNS_PORT, "UDP")]));

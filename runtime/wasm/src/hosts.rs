@@ -49,6 +49,11 @@ impl HostPattern {
         Self { name, port }
     }
 
+    /// Returns whether the pattern names exactly this host, with any port.
+    pub(crate) fn names_host(&self, host: &str) -> bool {
+        self.name == Name::of(host)
+    }
+
     /// Returns whether the pattern matches a host and port.
     pub(crate) fn matches_host(&self, host: &str, port: u16) -> bool {
         self.port.is_none_or(|own| own == port) && self.name.covers(&Name::of(host.trim_matches(['[', ']'])))

@@ -79,6 +79,11 @@ impl WasiHttpHooks for Outgoing {
         _processed: Box<dyn Future<Output = Result<()>> + Send>,
     ) -> Box<dyn Future<Output = Sent> + Send> {
         let allowed = self.allows(request.uri());
+        // Another domain could share the name of an allowed host in a network, and get the requests to its other ports.
+        if !allowed && request.uri().host().is_some_and(|host| self.allowed.iter().any(|entry| entry.names_host(host)))
+        {
+            return Box::new(async { Err(Error::HttpRequestDenied) });
+        }
         let dialler = Arc::clone(&self.dialler);
         Box::new(async move { dialler.send(request, options, allowed).await })
     }
@@ -174,6 +179,9 @@ impl Body for TimedBody {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use driver::network::{Name, Names, Network};
+    use tokio::sync::watch;
+
     use super::*;
 
     #[test]
@@ -190,6 +198,32 @@ mod tests {
         let neighbours = Neighbours::new("web".to_owned(), Arc::new(driver::network::Isolated));
         let connections = Arc::new(Semaphore::new(connections));
         Outgoing::new(&allowed, Arc::new(Dialler { neighbours, tls: Arc::default(), connections }))
+    }
+
+    /// A network with the name `example.test`, which refuses connections.
+    struct Namesake;
+
+    #[async_trait::async_trait]
+    impl Network for Namesake {
+        async fn names(&self, _id: &str) -> watch::Receiver<Arc<Names>> {
+            let name = Name { forms: vec!["example.test".to_owned()], ports: Vec::new() };
+            watch::Sender::new(Arc::new(Names(vec![name]))).subscribe()
+        }
+
+        async fn open(&self, _id: &str, _name: &str, _port: u16) -> std::io::Result<Box<dyn Stream>> {
+            Err(std::io::ErrorKind::ConnectionRefused.into())
+        }
+    }
+
+    #[tokio::test]
+    async fn no_name_takes_over_another_port_of_an_allowed_host() {
+        let neighbours = Neighbours::new("web".to_owned(), Arc::new(Namesake));
+        let dialler = Arc::new(Dialler { neighbours, tls: Arc::default(), connections: Arc::new(Semaphore::new(1)) });
+        let error = async |allowed: &[String]| {
+            sent(&mut Outgoing::new(allowed, Arc::clone(&dialler)), "http://example.test/".to_owned()).await.err()
+        };
+        assert!(matches!(error(&[]).await, Some(Error::Connect(_))));
+        assert!(matches!(error(&["example.test:443".to_owned()]).await, Some(Error::HttpRequestDenied)));
     }
 
     async fn sent(outgoing: &mut Outgoing, uri: String) -> Sent {

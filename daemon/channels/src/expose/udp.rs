@@ -37,3 +37,32 @@ pub(super) async fn carry(
     })?;
     tokio::io::copy_bidirectional(&mut sender, &mut remote).await.map(drop)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::{sync::Arc, time::Duration};
+
+    use kernel::ContractId;
+    use orchestrator::intent::Protocol;
+    use vfabric::messages::Target;
+
+    use super::*;
+
+    /// Fails at once, with the time that it was allowed to wait.
+    struct WithoutUdp;
+
+    #[async_trait::async_trait]
+    impl Opener for WithoutUdp {
+        async fn open_with(&self, _: Protocol, _: &Target, _: u16, max_wait: Duration) -> io::Result<Box<dyn Stream>> {
+            Err(io::Error::other(format!("{max_wait:?}")))
+        }
+    }
+
+    #[tokio::test]
+    async fn sender_waits_only_a_second_for_its_workload() {
+        let target = Arc::new(Target::There { contract: ContractId([7; 16]), workload: "dns".to_owned() });
+        let (_port, destinations) = watch::channel(Destination { target, protocol: Protocol::Udp, port: 53 });
+        let carried = carry(&WithoutUdp, destinations, Box::new(tokio::io::duplex(1).0), &Once::new()).await;
+        assert_eq!(carried.unwrap_err().to_string(), "1s");
+    }
+}

@@ -8,10 +8,11 @@ use std::{
 
 use kernel::{ContractId, NodeId};
 use network::messages::{RelayRoute, Route};
+use orchestrator::intent::Protocol;
 use rear_proto::{Code, Refusal, local::Side};
 use runtime::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_util::sync::CancellationToken;
+use tokio_util::{io::InspectReader, sync::CancellationToken};
 use zeroize::Zeroizing;
 
 use super::{
@@ -29,6 +30,9 @@ use super::{
 /// How long the streams of a contract go on after its end.
 const CUT_GRACE: Duration = Duration::from_secs(1);
 
+/// One in so many connections of a contract may be a sender of datagrams, which holds its slot long after its last datagram.
+const CONNECTIONS_PER_SENDER: u32 = 4;
+
 /// The virtual router at one end of a contract.
 pub(super) struct Router {
     pub(super) contract: ContractId,
@@ -38,6 +42,8 @@ pub(super) struct Router {
     pub(super) keys: Keys,
     /// Limits the connections to ports, in both directions together.
     pub(super) connections: Arc<Semaphore>,
+    /// Limits the senders of datagrams among them.
+    senders: Arc<Semaphore>,
     /// Limits the other streams that the remote end opens.
     pub(super) inbound: Arc<Semaphore>,
     /// Receives one component at a time from each peer, across all its contracts.
@@ -62,7 +68,30 @@ pub(super) struct Router {
     connections_limit: u32,
 }
 
+/// A connection's part of the limit for its protocol. TCP has no such limit.
+pub(super) struct Admission(Option<OwnedSemaphorePermit>);
+
+impl Admission {
+    /// Returns a stream that holds the admission until it is dropped.
+    pub(super) fn attach(self, stream: impl Stream + 'static) -> Box<dyn Stream> {
+        match self.0 {
+            None => Box::new(stream),
+            Some(permit) => Box::new(InspectReader::new(stream, move |_: &[u8]| {
+                let _held = &permit;
+            })),
+        }
+    }
+}
+
 impl Router {
+    /// Admits a connection, which then needs a slot. It refuses a sender of datagrams at once if there are too many.
+    pub(super) fn admit(&self, protocol: Protocol) -> Result<Admission, Failure> {
+        Ok(Admission(match protocol {
+            Protocol::Tcp => None,
+            Protocol::Udp => Some(Arc::clone(&self.senders).try_acquire_owned().map_err(|_| Failure::Busy)?),
+        }))
+    }
+
     /// The failure of a connection over the limit.
     pub(super) const fn full(&self) -> Failure {
         Failure::Full { side: self.side, limit: self.connections_limit }
@@ -151,6 +180,7 @@ impl Routers {
             peer: peer.node,
             keys,
             connections: Arc::new(Semaphore::new(streams as usize)),
+            senders: Arc::new(Semaphore::new(streams.div_ceil(CONNECTIONS_PER_SENDER) as usize)),
             inbound: Arc::new(Semaphore::new(INBOUND)),
             module: of_peer.unwrap_or_else(|| Arc::new(Semaphore::new(1))),
             // The meter counts all traffic of a contract, across changes of its keys.
@@ -239,5 +269,33 @@ fn clear(entries: &mut Entries, contract: ContractId) {
                 entries.remove(&contract);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rear_proto::flavour::Party;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn senders_of_datagrams_get_a_quarter_of_the_connections_until_their_streams_end() {
+        let routers = Routers::new(Arc::default(), CancellationToken::new());
+        let (contract, peer) = (ContractId([7; 16]), Party { node: NodeId([1; 32]), addresses: Vec::new() });
+        routers.install(Route {
+            contract,
+            side: Side::Consumer,
+            peer,
+            secret: [1; 32],
+            remote_key: [2; 32],
+            streams: 8,
+        });
+        let router = routers.of(&contract).unwrap();
+        let open = |protocol| router.admit(protocol).ok().map(|admission| admission.attach(tokio::io::duplex(1).0));
+        let mut senders: Vec<_> = (0..8).filter_map(|_| open(Protocol::Udp)).collect();
+        assert_eq!(senders.len(), 2);
+        assert!(open(Protocol::Tcp).is_some());
+        senders.pop();
+        assert!(open(Protocol::Udp).is_some());
     }
 }

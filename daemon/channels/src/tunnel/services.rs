@@ -42,7 +42,7 @@ use super::{
     router::Router,
     secure::Secure,
 };
-use crate::expose::Opener as _;
+use crate::expose::{Opener as _, max_wait};
 
 /// Maximum length of a list: the names and replicas of the largest intent.
 const MAX_LIST: u32 = 256 << 10;
@@ -180,13 +180,14 @@ impl Tunnels {
         to: ServicePort,
     ) -> Result<Box<dyn Stream>, Refusal> {
         let router = self.0.routers.of(&contract).ok_or(Failure::NoRouter)?;
+        let admission = router.admit(protocol)?;
         let slot = Arc::clone(&router.connections).try_acquire_owned().map_err(|_| router.full())?;
         let workload = workload.to_owned();
         let purpose = match protocol {
             Protocol::Tcp => Purpose::Service { workload, to },
             Protocol::Udp => Purpose::UdpService { workload, to },
         };
-        Ok(Box::new(dial::accepted(&self.0, &router, purpose, Some(Arc::new(slot))).await?))
+        Ok(admission.attach(dial::accepted(&self.0, &router, purpose, Some(Arc::new(slot))).await?))
     }
 
     /// Opens a connection to a service of this node's own intent, for a workload under the `recipient`'s contract or on this
@@ -228,7 +229,7 @@ impl Tunnels {
             Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
             Placement::Remote(contract) => Target::There { contract, workload },
         };
-        let opened = self.open_with(protocol, &target, backend.port, OPEN_TIMEOUT).await;
+        let opened = self.open_with(protocol, &target, backend.port, max_wait(protocol, OPEN_TIMEOUT)).await;
         opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))
     }
 }
@@ -348,7 +349,7 @@ pub(super) async fn connect(
     to: ServicePort,
 ) -> Result<(), Failure> {
     let opened = async {
-        let _slot = router.connections.try_acquire().map_err(|_| router.full())?;
+        let _slot = (router.admit(protocol)?, router.connections.try_acquire().map_err(|_| router.full())?);
         if to.service.len() > MAX_WORD {
             return Err(Refusal::from(Code::NotFound));
         }

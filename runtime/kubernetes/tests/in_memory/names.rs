@@ -212,6 +212,20 @@ async fn running_pod_learns_a_new_name_and_loses_an_old_one() {
     assert_eq!(answer(ask(2, server, "db").await).await, Value::Null);
 }
 
+#[tokio::test]
+async fn node_closes_its_sockets_for_ports_and_names_that_are_no_longer_listed() {
+    let (provider, peers) = start().await;
+    let pod = run_at(&provider, WEB, 2).await;
+    let (db, policy) = (service(&provider, &pod), beside(&pod, "networkpolicies/web"));
+    for (name, port) in [("db", 5433), ("queue", 5433)] {
+        let (socket, before) = (target(&provider, &db), provider.object(&policy));
+        let forms = vec![name.to_owned(), format!("{name}.Shop.svc")];
+        peers.0.send_replace(Arc::new(Names(vec![Name { forms, ports: vec![NamedPort { port, is_ready: true }] }])));
+        provider.until("the policy has changed", || provider.object(&policy) != before).await;
+        assert!(std::net::TcpListener::bind(socket).is_ok(), "{name}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn service_has_an_endpoint_only_while_its_port_is_ready_also_after_a_failed_call() {
     let (provider, peers) = start().await;
