@@ -6,10 +6,10 @@ use kernel::{Digest, Span, Time};
 
 use crate::{
     Store, StoreError, UploadId,
-    copy::Transfer,
     error::During as _,
     folders::{self, Folders, PROGRESS},
     state::{LastUse, State, idle, lock},
+    unfinished::Transfer,
 };
 
 /// How long an unused blob stays. A client that heard that the blob is here pushes its manifest within this time.

@@ -22,6 +22,7 @@ use crate::{
     pieces::Pieces,
     prefix::Prefix,
     state::{KnownCopy, LastUse, lock},
+    unfinished::{Progress, Stage, Transfer},
 };
 
 /// One caller's part in the copy of a blob. All callers that copy the same blob share its pieces.
@@ -33,36 +34,6 @@ pub struct Copy {
     transfer: Arc<Transfer>,
     /// Distinguishes the claims of callers.
     claimant: u64,
-}
-
-/// The shared state of a copy.
-pub(crate) struct Transfer {
-    blob: Blob,
-    path: PathBuf,
-    /// Locked for reading during each write, so that the end waits for them.
-    stage: RwLock<Stage>,
-    progress: Mutex<Progress>,
-    /// The hash of the received bytes up to the first gap. Locked before `progress`.
-    prefix: Mutex<Prefix>,
-    /// Held while the progress is written to the disk, so that a newer note follows an older one.
-    saving: Mutex<()>,
-}
-
-enum Stage {
-    Running,
-    /// The blob is in the store.
-    Stored,
-    /// The content had this digest.
-    Refused(Digest),
-    /// The file was damaged.
-    Damaged,
-}
-
-struct Progress {
-    pieces: Pieces,
-    /// The hash at the end of a piece, when this and all pieces before it were on the disk. After a restart, others
-    /// arrive again, maybe with other bytes.
-    checkpoint: Prefix,
 }
 
 /// The file beside a copy's bytes.

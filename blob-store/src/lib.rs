@@ -18,6 +18,7 @@ mod scan;
 mod state;
 mod store;
 mod tree;
+mod unfinished;
 mod upload;
 
 #[cfg(test)]
@@ -29,4 +30,4 @@ pub use error::{DiskError, StoreError};
 pub use folders::BLOBS;
 pub use pieces::Piece;
 pub use store::{Blob, Limits, Store};
-pub use upload::{ParseUploadIdError, UploadId};
+pub use unfinished::{ParseUploadIdError, UploadId};

@@ -8,7 +8,10 @@ use std::{
 
 use kernel::{Digest, Span, Time};
 
-use crate::{StoreError, UploadId, copy::Transfer, upload::Upload};
+use crate::{
+    StoreError, UploadId,
+    unfinished::{Transfer, Upload},
+};
 
 /// The time of the last use or progress. `None` stands for a time since the last cleaning, which replaces it by its
 /// own: reads and writes have no time.

@@ -1,12 +1,10 @@
 //! Uploads: somebody pushes a blob from the start to the end, and its digest is known only then.
 
 use std::{
-    fmt,
     fs::{self, File},
     io,
     os::unix::fs::FileExt as _,
     path::Path,
-    str::FromStr,
     sync::{Arc, Mutex},
 };
 
@@ -19,26 +17,8 @@ use crate::{
     folders::{self, PROGRESS},
     prefix::Prefix,
     state::{KnownUpload, LastUse, lock},
+    unfinished::{Upload, UploadId},
 };
-
-/// The id of an upload, printed as 32 hexadecimal digits. No two uploads have the same, also after a restart.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct UploadId([u8; 16]);
-
-/// The error for text that is not the id of an upload.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("an upload's id has 32 hexadecimal digits")]
-pub struct ParseUploadIdError;
-
-/// The progress of an upload.
-pub(crate) struct Upload {
-    /// The number of bytes in the file that count.
-    length: u64,
-    /// Behind `length` only after a restart.
-    prefix: Prefix,
-    /// The length at the last sync.
-    saved: u64,
-}
 
 /// The file beside the upload's bytes.
 #[derive(Serialize, Deserialize)]
@@ -214,26 +194,4 @@ pub(crate) fn restore(path: &Path, length: u64) -> KnownUpload {
     let Saved { last_progress, prefix } = saved.unwrap_or(Saved { last_progress: None, prefix: Prefix::default() });
     let upload = Upload { length, saved: prefix.length(), prefix };
     KnownUpload { upload: Arc::new(Mutex::new(upload)), reserved: length, last_progress, noted: last_progress }
-}
-
-impl fmt::Display for UploadId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(self.0))
-    }
-}
-
-impl fmt::Debug for UploadId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "UploadId({self})")
-    }
-}
-
-impl FromStr for UploadId {
-    type Err = ParseUploadIdError;
-
-    fn from_str(text: &str) -> Result<Self, ParseUploadIdError> {
-        let mut id = [0; 16];
-        hex::decode_to_slice(text, &mut id).map_err(|_| ParseUploadIdError)?;
-        Ok(Self(id))
-    }
 }

@@ -22,6 +22,7 @@ mod patient;
 #[cfg(test)]
 mod reference;
 mod response;
+mod shell;
 mod sim;
 mod submit;
 mod subscription;

@@ -18,7 +18,6 @@ use tokio::{io::AsyncReadExt as _, time::timeout};
 use super::{
     Library,
     client::{ask, broken},
-    domain::parse,
     on_disk,
 };
 
@@ -213,6 +212,10 @@ pub(super) async fn receive_manifest(
     let (store, now) = (library.0.store.clone(), library.0.clock.read());
     on_disk(move || store.add(bytes.as_slice(), now)).await?;
     Ok(manifest)
+}
+
+pub(super) fn parse(bytes: &[u8]) -> Result<Manifest, Refusal> {
+    Manifest::parse(bytes).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use transport::Tunnel;
 use super::{
     Library,
     client::{ANSWER_TIMEOUT, ask_within, broken},
-    copy::{Node, receive_manifest},
+    copy::{Node, parse, receive_manifest},
     pin::revision,
     send,
 };
@@ -205,10 +205,6 @@ pub(super) fn find(managers: &agent::Managers, reader: LibraryReader, reference:
         LibraryReader::Member => revision(managers, reference).map_or_else(LibraryAnswer::from, LibraryAnswer::Found),
         LibraryReader::Partner(_) => Code::NotFound.into(),
     }
-}
-
-pub(super) fn parse(bytes: &[u8]) -> Result<Manifest, Refusal> {
-    Manifest::parse(bytes).map_err(|error| Refusal::new(Code::Malformed, error.to_string()))
 }
 
 fn nowhere() -> Refusal {

@@ -26,9 +26,8 @@ use tokio::{
 use super::{
     Library,
     client::{ask_within, proof_timeout},
-    copy::Source,
-    domain::{self, parse},
-    receive, send,
+    copy::{Source, parse},
+    domain, receive, send,
 };
 
 /// The most bytes of a request.

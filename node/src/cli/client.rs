@@ -13,12 +13,15 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{Global, api_path::ApiPath, exit::NoDaemon, names, response, terminal};
+use super::{Global, api_path::ApiPath, exit::NoDaemon, names, response, shell::quoted, terminal};
 
 /// Size of the parts in which files are sent.
 const CHUNK: usize = 256 * 1024;
 /// Time for reading a table. The daemon itself waits for at most 30 s, such as for changes.
 const READ_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// Time for each response to `doctor` and `debug`, which must end although the daemon hangs.
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Holds the daemon's address and API token.
 pub(crate) struct Client {
@@ -227,15 +230,5 @@ impl Client {
             anyhow::bail!("only the owner of the system's node may do this: `sudo tombolo {}`", words.join(" "));
         }
         Err(ApiError::read(status, &value).into())
-    }
-}
-
-/// Returns a word of a command line, quoted for a shell if that is necessary.
-pub(super) fn quoted(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_alphanumeric() || "/._-~=,:@%+".contains(letter);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }

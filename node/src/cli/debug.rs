@@ -4,7 +4,6 @@ use std::{
     fs::File,
     io::{self, IsTerminal as _, Write},
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 mod anonymous;
@@ -18,15 +17,13 @@ use futures::future::join_all;
 use super::{
     Global,
     api_path::ApiPath,
-    client::Client,
+    client::{CHECK_TIMEOUT, Client},
     doctor,
     exit::WrongUsage,
     intents, paths,
     terminal::{self, DIM},
 };
 
-/// Time for each response of the daemon.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of intents whose steps the archive has.
 const INTENTS: usize = 20;
 /// The tables in the archive. None of them has secrets.
@@ -155,7 +152,7 @@ async fn ask(global: &Global) -> (Vec<Entry>, Vec<String>) {
 
 /// Waits for a response of a daemon that may hang.
 async fn within<T>(response: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
-    tokio::time::timeout(TIMEOUT, response).await.context("the daemon did not answer within 5 s")?
+    tokio::time::timeout(CHECK_TIMEOUT, response).await.context("the daemon did not answer within 5 s")?
 }
 
 fn pack(to: impl Write, entries: &[Entry], seconds: u64) -> anyhow::Result<()> {

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, ensure};
 use daemon::{api::schema::Check, data_dir::DataDir, system::DATA};
 
-use super::{Global, client::quoted, exit::AlreadyReported, terminal};
+use super::{Global, exit::AlreadyReported, shell::quoted, terminal};
 
 /// The user of the service, which the package creates.
 const USER: &str = "tombolo";

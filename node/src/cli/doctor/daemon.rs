@@ -13,7 +13,12 @@ use rear_proto::flavour::DOMAIN_ONLY;
 use serde_json::Value;
 
 use super::{
-    super::{Global, client::Client, debug::TIMEOUT, exit::NoDaemon, system::start_command},
+    super::{
+        Global,
+        client::{CHECK_TIMEOUT, Client},
+        exit::NoDaemon,
+        system::start_command,
+    },
     Check, limits, network,
 };
 
@@ -41,7 +46,7 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     // Earlier daemons can't have their addresses tested.
     let test = async { Client::find(global).ok()?.read::<Vec<Reachability>>("/v1/reachability").await.ok() };
     let (read, tests) =
-        tokio::join!(tokio::time::timeout(TIMEOUT, read), tokio::time::timeout(REACHABILITY_TIMEOUT, test));
+        tokio::join!(tokio::time::timeout(CHECK_TIMEOUT, read), tokio::time::timeout(REACHABILITY_TIMEOUT, test));
     let tests = tests.ok().flatten().unwrap_or_default();
     let read = read.unwrap_or_else(|_| Err(anyhow!("the daemon did not answer within 5 s")));
     let (status, partners, peers, zones, virtual_nodes, flavours): Tables = match read {

@@ -1,0 +1,83 @@
+//! The state of copies and uploads that are under way. `copy.rs` and `upload.rs` change it.
+
+use std::{
+    fmt,
+    path::PathBuf,
+    str::FromStr,
+    sync::{Mutex, RwLock},
+};
+
+use kernel::Digest;
+
+use crate::{Blob, pieces::Pieces, prefix::Prefix};
+
+/// The id of an upload, printed as 32 hexadecimal digits. No two uploads have the same, also after a restart.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct UploadId(pub(crate) [u8; 16]);
+
+/// The error for text that is not the id of an upload.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("an upload's id has 32 hexadecimal digits")]
+pub struct ParseUploadIdError;
+
+impl fmt::Display for UploadId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex::encode(self.0))
+    }
+}
+
+impl fmt::Debug for UploadId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "UploadId({self})")
+    }
+}
+
+impl FromStr for UploadId {
+    type Err = ParseUploadIdError;
+
+    fn from_str(text: &str) -> Result<Self, ParseUploadIdError> {
+        let mut id = [0; 16];
+        hex::decode_to_slice(text, &mut id).map_err(|_| ParseUploadIdError)?;
+        Ok(Self(id))
+    }
+}
+
+/// The progress of an upload.
+pub(crate) struct Upload {
+    /// The number of bytes in the file that count.
+    pub(crate) length: u64,
+    /// Behind `length` only after a restart.
+    pub(crate) prefix: Prefix,
+    /// The length at the last sync.
+    pub(crate) saved: u64,
+}
+
+/// The shared state of a copy.
+pub(crate) struct Transfer {
+    pub(crate) blob: Blob,
+    pub(crate) path: PathBuf,
+    /// Locked for reading during each write, so that the end waits for them.
+    pub(crate) stage: RwLock<Stage>,
+    pub(crate) progress: Mutex<Progress>,
+    /// The hash of the received bytes up to the first gap. Locked before `progress`.
+    pub(crate) prefix: Mutex<Prefix>,
+    /// Held while the progress is written to the disk, so that a newer note follows an older one.
+    pub(crate) saving: Mutex<()>,
+}
+
+pub(crate) enum Stage {
+    Running,
+    /// The blob is in the store.
+    Stored,
+    /// The content had this digest.
+    Refused(Digest),
+    /// The file was damaged.
+    Damaged,
+}
+
+pub(crate) struct Progress {
+    pub(crate) pieces: Pieces,
+    /// The hash at the end of a piece, when this and all pieces before it were on the disk. After a restart, others
+    /// arrive again, maybe with other bytes.
+    pub(crate) checkpoint: Prefix,
+}
