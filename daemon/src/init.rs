@@ -91,12 +91,11 @@ pub fn init<'a>(
         if programs.containers == ContainerEngine::Kubernetes {
             cluster::check().await?;
         }
-        let prepared =
-            begin(lock, data, &domain, role.unwrap_or(Role::Supernode), offer, programs).inspect_err(|_| {
-                if is_new {
-                    let _ = fs::remove_dir_all(data.path());
-                }
-            })?;
+        let prepared = begin(lock, data, &domain, role, offer, programs).inspect_err(|_| {
+            if is_new {
+                let _ = fs::remove_dir_all(data.path());
+            }
+        })?;
         let PreparedNode { mut ledger, secret, config } = prepared;
         let signer = Signer::from_secret(&secret);
         let (rows, name, founded) = match domain {
@@ -151,12 +150,13 @@ fn begin(
     lock: DirLock,
     data: &DataDir,
     domain: &Domain,
-    role: Role,
+    role: Option<Role>,
     offer: bool,
     programs: Programs,
 ) -> anyhow::Result<PreparedNode> {
     let secret = data.stage_key()?;
-    let mut config = Config { role, ..Config::default() };
+    let role_is_default = role.is_none() && matches!(domain, Domain::Found(_));
+    let mut config = Config { role: role.unwrap_or(Role::Supernode), role_is_default, ..Config::default() };
     if let Domain::Join(token) = domain {
         // With the id, the node opens one connection, and not one for each address or to whichever node has it.
         let Party { node, addresses } = &token.issuer;

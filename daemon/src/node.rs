@@ -329,7 +329,7 @@ fn membership(
         return Ok((status.domain, config.role, Some(row)));
     }
     // A first node becomes a supernode without being asked, so a script may go on starting it as a plain one.
-    if (status.role, config.role) == (Role::Supernode, Role::Node) && status.issuer {
+    if (status.role, config.role) == (Role::Supernode, Role::Node) && config.role_is_default {
         tracing::warn!(
             "this node has become the supernode of its domain, and runs as that: start it with `tombolo run`"
         );

@@ -37,6 +37,9 @@ kernel::settings! {
         /// stores the offers of its nodes; or "catalogue", which stores offers of other domains. It must match the node's
         /// certificate; only the first node of a domain may become a supernode.
         pub role: Role,
+        /// Whether `init` has chosen the role by itself. `tombolo node run` then starts this supernode with a warning, instead of
+        /// refusing it.
+        pub role_is_default: bool,
         /// The name of this node in tables and logs of its domain; by default, that of its machine. Partners don't learn
         /// it.
         pub name: String,
@@ -148,6 +151,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             role: Role::Node,
+            role_is_default: false,
             name: String::new(),
             listen: ["/ip4/0.0.0.0/udp/0/quic-v1", "/ip4/0.0.0.0/tcp/0", "/ip6/::/udp/0/quic-v1", "/ip6/::/tcp/0"]
                 .map(str::to_owned)
