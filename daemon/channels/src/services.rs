@@ -287,7 +287,8 @@ impl WorkloadNetwork {
             User::Own(Instance { allocation, workload }) => {
                 let services = parts.tunnels.services_of(Placement::Local(allocation), &workload, None).await;
                 let services = services.ok_or(io::ErrorKind::NotConnected)?;
-                parts.tunnels.open_own_service(&services, None, protocol, &to).await.map_err(refused)
+                let stream = parts.tunnels.open_own_service(&services, None, protocol, &to).await.map_err(refused)?;
+                Ok(parts.tunnels.end_with_network(Placement::Local(allocation), workload, services, name, stream))
             }
             User::Customer(contract, Instance { workload, .. }) => {
                 let known = self.known(id).ok_or(io::ErrorKind::NotConnected)?;
