@@ -2,7 +2,7 @@
 //! one member can connect to another. If it can't, the supernode shows itself as the seller of the other's offers.
 
 use core::net::IpAddr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{NodeId, Reach, Span, Time, TimerKey, Timers, Wake, ip_of};
 use rear_proto::flavour::Party;
@@ -17,6 +17,8 @@ const TEST_PAUSE: Span = Span::secs(10);
 pub(crate) struct MemberAddresses {
     /// The address from which each node is connected.
     seen: BTreeMap<NodeId, IpAddr>,
+    /// The nodes that are connected through holes in routers.
+    punched: BTreeSet<NodeId>,
     tests: BTreeMap<NodeId, Test>,
     timers: Timers<NextTest>,
 }
@@ -51,9 +53,14 @@ impl MemberAddresses {
         self.seen.extend(ip_of(from).map(|ip| (node, ip)));
     }
 
+    pub(crate) fn punched(&mut self, node: NodeId) {
+        self.punched.insert(node);
+    }
+
     /// Forgets a node. It may come back in another network, so its next offer causes a new test.
     pub(crate) fn disconnected(&mut self, node: &NodeId) {
         self.seen.remove(node);
+        self.punched.remove(node);
         match self.tests.get_mut(node).filter(|test| test.is_running) {
             // Otherwise each new connection could add a test to the daemon's queue.
             Some(test) => *test = Test { is_running: true, ..Test::default() },
@@ -103,11 +110,13 @@ impl MemberAddresses {
         self.timers.set(NextTest(node), if test.is_outdated { test.not_before } else { now + TEST_INTERVAL });
     }
 
-    /// Returns whether a node is connected from one of its own addresses, so without NAT in between.
-    pub(crate) fn is_connected_at(&self, party: &Party) -> bool {
-        self.seen
-            .get(&party.node)
-            .is_some_and(|seen| party.addresses.iter().any(|address| ip_of(address) == Some(*seen)))
+    /// Returns whether this node could open its connection with another again: it is a hole, or has no NAT in between.
+    pub(crate) fn can_reopen(&self, party: &Party) -> bool {
+        self.punched.contains(&party.node)
+            || self
+                .seen
+                .get(&party.node)
+                .is_some_and(|seen| party.addresses.iter().any(|address| ip_of(address) == Some(*seen)))
     }
 
     /// Returns whether a member may be able to connect to a provider. An address counts as working until its test has failed.

@@ -166,6 +166,19 @@ fn a_consumer_prefers_a_provider_that_is_connected_without_nat_to_the_supernode(
 }
 
 #[test]
+fn a_consumer_takes_a_hole_for_an_offer_that_it_knows_from_the_supernode() {
+    let mut world = consumer(SUPERNODE);
+    let connected = PathNews::Connected { from: address("198.51.100.2") };
+    tell(&mut world, PROVIDER, connected.clone());
+    tell(&mut world, PROVIDER, PathNews::Punched);
+    world.up(PROVIDER);
+    assert_eq!(sellers(&mut world), [PROVIDER, SUPERNODE]);
+    tell(&mut world, PROVIDER, PathNews::Disconnected);
+    tell(&mut world, PROVIDER, connected);
+    assert_eq!(sellers(&mut world), [SUPERNODE], "the next connection is no hole");
+}
+
+#[test]
 fn a_disconnected_provider_counts_again_when_the_supernode_reports_it() {
     let mut world = consumer(PROVIDER);
     world.up(PROVIDER);

@@ -249,7 +249,7 @@ impl Net {
                 }
                 Some(transport::Event::Punched { peer }) => {
                     self.connections.punched(&peer);
-                    Ok(())
+                    self.agent.send_event(Event::Path { node: peer, news: PathNews::Punched }).await
                 }
                 Some(transport::Event::Disconnected { peer }) => {
                     tracing::debug!(%peer, "disconnected");

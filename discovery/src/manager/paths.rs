@@ -4,7 +4,7 @@
 //!  this node knows                        the offer names the owner     the offer names a supernode
 //!  nothing                                direct, then supernodes       the supernode
 //!  a dial or an order has just failed     supernodes, then direct       the supernode
-//!  the owner is connected without NAT     direct, then supernodes       direct, then the supernode
+//!  connected by a hole, or without NAT    direct, then supernodes       direct, then the supernode
 //!  the owner has disconnected since       none                          the supernode
 //! ```
 //! A supernode names itself if it expects that the reader can't connect to the owner (`addresses.rs`). Each path is a candidate.
@@ -28,6 +28,7 @@ impl Manager {
     pub(super) fn handle_path_news(&mut self, now: Time, node: NodeId, news: PathNews) {
         match news {
             PathNews::Connected { from } => self.addresses.connected(node, &from),
+            PathNews::Punched => self.addresses.punched(node),
             PathNews::Disconnected => self.addresses.disconnected(&node),
             PathNews::Tested { failed } => self.addresses.tested(now, node, failed),
             PathNews::Unreachable => self.unreachable.add(now, node),
@@ -72,8 +73,7 @@ impl Manager {
         if named.node != owner {
             let connected = self.endpoints.get(&owner).filter(|it| it.up && it.realm == Realm::Own && !has_failed);
             let direct = connected.map(|it| Party { node: owner, addresses: it.addresses.clone() });
-            // Otherwise this node could not open the connection again.
-            return direct.filter(|direct| self.addresses.is_connected_at(direct)).into_iter().chain([named]).collect();
+            return direct.filter(|direct| self.addresses.can_reopen(direct)).into_iter().chain([named]).collect();
         }
         let via = offer.reception.map(|reception| reception.via);
         let mut sellers: Vec<_> = self.endpoints.all(Group::Supernode).filter(|party| party.node != owner).collect();

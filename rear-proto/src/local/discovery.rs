@@ -107,6 +107,8 @@ pub enum PathNews {
         /// The address of its end, as this node sees it.
         from: String,
     },
+    /// That connection is a hole through routers, which a supernode can help to open again.
+    Punched,
     /// The last connection has closed.
     Disconnected,
     /// A dial has failed, or an order got no response.
