@@ -9,19 +9,38 @@ function Field({ field, value, set }) {
   const { name, label, kind = "text", hint, choices, ...rest } = field;
   const change = (event) => set(name, kind === "check" ? event.target.checked : event.target.value);
   const id = `field-${name}`;
-  if (kind === "check") return html`<label class="check"><input type="checkbox" checked=${value} onChange=${change} /> ${label}</label>`;
+  if (kind === "check")
+    return html`<label class="check"><input type="checkbox" checked=${value} onChange=${change} /> ${label}</label>`;
   const common = { ...rest, id, value: value ?? "", onInput: change };
   return html`
     <label for=${id}>${label}</label>
-    ${choices ? html`<select ...${common}>${choices.map(([key, text]) => html`<option value=${key}>${text}</option>`)}</select>`
-      : kind === "long" ? html`<textarea ...${common} rows="14" spellcheck=${false} />`
-      : html`<input type="text" autocomplete="off" spellcheck=${false} ...${common} />`}
+    ${
+      choices
+        ? html`<select ...${common}>${choices.map(([key, text]) => html`<option value=${key}>${text}</option>`)}</select>`
+        : kind === "long"
+          ? html`<textarea ...${common} rows="14" spellcheck=${false} />`
+          : html`<input type="text" autocomplete="off" spellcheck=${false} ...${common} />`
+    }
     ${hint && html`<small>${hint}</small>`}`;
 }
 
-function Dialog({ label, title = label, text, fields = [], command, run, tidy = (values) => values, isDanger, verb = label, extra, onClose }) {
+function Dialog({
+  label,
+  title = label,
+  text,
+  fields = [],
+  command,
+  run,
+  tidy = (values) => values,
+  isDanger,
+  verb = label,
+  extra,
+  onClose,
+}) {
   const dialog = useRef(null);
-  const [values, setValues] = useState(Object.fromEntries(fields.map((field) => [field.name, field.value ?? field.choices?.[0]?.[0] ?? ""])));
+  const [values, setValues] = useState(
+    Object.fromEntries(fields.map((field) => [field.name, field.value ?? field.choices?.[0]?.[0] ?? ""])),
+  );
   const [result, setResult] = useState({});
   useEffect(() => {
     dialog.current.showModal();

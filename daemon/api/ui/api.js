@@ -98,11 +98,17 @@ export async function call(method, path, body, signal) {
   const isText = typeof body === "string";
   const headers = session ? { Authorization: `Bearer ${session.token}` } : {};
   if (body !== undefined) headers["Content-Type"] = isText ? "application/yaml" : "application/json";
-  const response = await fetch(address(path), { method, headers, signal, body: isText ? body : JSON.stringify(body) }).catch((error) => {
+  const response = await fetch(address(path), {
+    method,
+    headers,
+    signal,
+    body: isText ? body : JSON.stringify(body),
+  }).catch((error) => {
     throw error instanceof TypeError ? new Error("The node doesn't answer. Is its daemon running?") : error;
   });
   const text = await response.text();
-  const value = text.startsWith("{") || text.startsWith("[") ? JSON.parse(text, SUSPECT.test(text) ? readable : undefined) : text;
+  const value =
+    text.startsWith("{") || text.startsWith("[") ? JSON.parse(text, SUSPECT.test(text) ? readable : undefined) : text;
   if (response.ok) return value;
   if (response.status === 401 && session) end();
   throw new Error(value.detail ?? (text || response.statusText));

@@ -34,7 +34,8 @@ function useConnection() {
       clearInterval(timer);
     };
   }, []);
-  if (connection.hasEnded) return html`This session has ended. <code>tombolo ui</code> opens a new one, with which this page goes on, too.`;
+  if (connection.hasEnded)
+    return html`This session has ended. <code>tombolo ui</code> opens a new one, with which this page goes on, too.`;
   return connection.lost && `Not connected for ${relative(connection.lost).replace(" ago", "")}: what you see is old.`;
 }
 
@@ -54,7 +55,11 @@ function App() {
     addEventListener("hashchange", change);
     return () => removeEventListener("hashchange", change);
   }, []);
-  const [title, Page] = isScreen() ? PAGES.overview : page === "intents" && id ? ["Intent", Intent] : (PAGES[page] ?? PAGES.overview);
+  const [title, Page] = isScreen()
+    ? PAGES.overview
+    : page === "intents" && id
+      ? ["Intent", Intent]
+      : (PAGES[page] ?? PAGES.overview);
   const node = status?.[0];
   const trouble = useConnection();
   useEffect(() => {
@@ -64,10 +69,15 @@ function App() {
     <header class="top">
       <a class="skip" href="#main" onClick=${skip}>To the content</a>
       <p class="name"><img src="ui/icon.svg" alt="" width="24" height="24" /> <b>${node?.domain.name}</b> / ${node?.name ?? node?.id.slice(-8)} <span class="soft">${node?.role}</span></p>
-      ${!isScreen() && html`
-        <nav aria-label="Pages">${Object.entries(PAGES).map(([name, [text]]) => html`
-          <a href=${`#/${name}`} aria-current=${(PAGES[page] ? page : "overview") === name ? "page" : undefined}>${text}</a>`)}
-        </nav>`}
+      ${
+        !isScreen() &&
+        html`
+        <nav aria-label="Pages">${Object.entries(PAGES).map(
+          ([name, [text]]) => html`
+          <a href=${`#/${name}`} aria-current=${(PAGES[page] ? page : "overview") === name ? "page" : undefined}>${text}</a>`,
+        )}
+        </nav>`
+      }
       ${!trouble && html`<p class="live">live</p>`}
     </header>
     <p class="trouble" role="status">${trouble}</p>
@@ -87,7 +97,14 @@ const Closed = ({ why }) => html`
 
 /** `/` goes to the search, as in many tools. */
 addEventListener("keydown", (event) => {
-  if (event.key !== "/" || event.ctrlKey || event.metaKey || event.altKey || event.target.closest?.("input, textarea, select, dialog")) return;
+  if (
+    event.key !== "/" ||
+    event.ctrlKey ||
+    event.metaKey ||
+    event.altKey ||
+    event.target.closest?.("input, textarea, select, dialog")
+  )
+    return;
   const search = document.querySelector("main input[type=search], main input[type=text]");
   if (search) {
     event.preventDefault();

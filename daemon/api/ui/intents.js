@@ -21,10 +21,15 @@ export const Phase = ({ intent }) => html`<${State} name=${intent.phase} />`;
 const isWeb = (address) => /^https?:\/\//.test(address ?? "");
 
 /** Links to the pages of its workloads. */
-export const Pages = ({ intent }) => intent.workloads.flatMap((workload) => workload.endpoints).map((endpoint) => {
-  const address = endpoint.page ?? endpoint.url;
-  return isWeb(address) ? html`<a href=${address} target="_blank" rel="noreferrer noopener">${endpoint.name}</a> ` : html`<code>${endpoint.url}</code> `;
-});
+export const Pages = ({ intent }) =>
+  intent.workloads
+    .flatMap((workload) => workload.endpoints)
+    .map((endpoint) => {
+      const address = endpoint.page ?? endpoint.url;
+      return isWeb(address)
+        ? html`<a href=${address} target="_blank" rel="noreferrer noopener">${endpoint.name}</a> `
+        : html`<code>${endpoint.url}</code> `;
+    });
 
 /** Submits a text, or only checks it. */
 async function submit(text, isCheck) {
@@ -34,8 +39,17 @@ async function submit(text, isCheck) {
     location.hash = `#/intents/${all[0].id}`;
     return undefined;
   }
-  const workloads = all.flatMap((it) => it.workloads.map((workload) => `${workload.replicas} × ${workload.name} (cpu ${workload.resources.cpu}, memory ${workload.resources.memory})`));
-  return { isDone: !isCheck, text: isCheck ? "This is valid. Its workloads:" : "Submitted, with these remarks:", list: isCheck ? [...workloads, ...notes] : notes };
+  const workloads = all.flatMap((it) =>
+    it.workloads.map(
+      (workload) =>
+        `${workload.replicas} × ${workload.name} (cpu ${workload.resources.cpu}, memory ${workload.resources.memory})`,
+    ),
+  );
+  return {
+    isDone: !isCheck,
+    text: isCheck ? "This is valid. Its workloads:" : "Submitted, with these remarks:",
+    list: isCheck ? [...workloads, ...notes] : notes,
+  };
 }
 
 const example = await fetch("ui/example.yaml").then((response) => response.text());
@@ -73,7 +87,11 @@ export function Intents() {
   const rows = data.value?.filter((it) => !phase || it.phase === phase).sort(newestFirst("createdAt"));
   const names = Map.groupBy(data.value ?? [], (it) => it.name);
   const columns = [
-    ["Name", (it) => html`<a href=${`#/intents/${it.id}`}>${it.name}</a>${names.get(it.name).length > 1 && html` <small>${it.id.slice(0, 8)}</small>`}`],
+    [
+      "Name",
+      (it) =>
+        html`<a href=${`#/intents/${it.id}`}>${it.name}</a>${names.get(it.name).length > 1 && html` <small>${it.id.slice(0, 8)}</small>`}`,
+    ],
     ["Phase", (it) => html`<${Phase} intent=${it} />`],
     ["Submitted", (it) => html`<${Age} at=${it.createdAt} />`],
     ["Reason", (it) => html`<${Words} text=${it.reason} />`],
@@ -81,10 +99,13 @@ export function Intents() {
   ];
   return html`
     <${Section} title="All intents" actions=${html`
-      ${phases.length > 1 && html`
+      ${
+        phases.length > 1 &&
+        html`
         <select aria-label="Phase" value=${phase} onChange=${(event) => setPhase(event.target.value)}>
           <option value="">all phases</option>${phases.map((it) => html`<option>${it}</option>`)}
-        </select>`}
+        </select>`
+      }
       <${NewIntent} />`}>
       <${Table} data=${{ ...data, value: rows }} columns=${columns} label="Intents" id=${(it) => it.id} find empty="There are no intents. An intent describes a workload, and runs wherever there is room." />
     <//>`;
@@ -111,15 +132,22 @@ function Needs({ workload, nameOf }) {
         ${nodes.length > 0 && ` ${[...new Set(nodes.map(nameOf))].join(", ")} made the best offer at that time.`}
         ${paths.map(({ kind, via }) => ` ${PATHS[kind](nameOf(via))}`)}
         ${disconnected?.length > 0 && html` <b>Not connected now: ${[...new Set(disconnected.map(nameOf))].join(", ")}</b>`}</p>
-      ${!isPlaced && html`
+      ${
+        !isPlaced &&
+        html`
         <p>${count(offers, "offer")} known${offers ? ":" : ""}</p>
         <ul>
           ${matching.map((offer) => html`<li>${nameOf(offer.node)} has room: ${offer.why}, ${price(offer.price)}</li>`)}
           ${failed.map((it) => html`<li>${count(it.offers, "offer")} without <code>${it.condition}</code></li>`)}
-        </ul>`}
-      ${!isPlaced && remedies.length > 0 && html`
+        </ul>`
+      }
+      ${
+        !isPlaced &&
+        remedies.length > 0 &&
+        html`
         <p>Any of these would let it run:</p>
-        <ul>${remedies.map((remedy) => html`<li><${Words} text=${remedy} /></li>`)}</ul>`}
+        <ul>${remedies.map((remedy) => html`<li><${Words} text=${remedy} /></li>`)}</ul>`
+      }
     </div>`;
 }
 
@@ -135,8 +163,14 @@ function Explanation({ intent, nameOf }) {
     if (isWaiting) explain();
     else setResult(null);
   }, [isWaiting && intent.reason, intent.phase === "Running"]);
-  const ask = (label) => html`<p><button type="button" disabled=${result?.isBusy} onClick=${explain}>${result?.isBusy ? "Asking other nodes…" : label}</button></p>`;
-  if (!result?.workloads) return result?.error ? html`<p class="problem">${result.error}</p>` : QUESTIONS[intent.phase] || result ? ask(QUESTIONS[intent.phase]) : null;
+  const ask = (label) =>
+    html`<p><button type="button" disabled=${result?.isBusy} onClick=${explain}>${result?.isBusy ? "Asking other nodes…" : label}</button></p>`;
+  if (!result?.workloads)
+    return result?.error
+      ? html`<p class="problem">${result.error}</p>`
+      : QUESTIONS[intent.phase] || result
+        ? ask(QUESTIONS[intent.phase])
+        : null;
   const { waitedS: waited, remainingS: remaining, workloads } = result;
   return html`
     ${waited != null && html`<p>It has waited for ${span(waited)}, and ${remaining == null ? "goes on trying" : `gives up in ${span(remaining)}`}.</p>`}
@@ -163,9 +197,11 @@ function Log({ intent }) {
       const note = (text) => show([{ stream: "soft", text: `(${text})` }]);
       while (!abort.signal.aborted) {
         const query = new URLSearchParams({ from, waitMs: 20_000, ...(workload && { workload }) });
-        const log = await call("GET", `/v1/intents/${intent.id}/logs?${query}`, undefined, abort.signal).catch((problem) => {
-          if (!abort.signal.aborted) setError(problem.message);
-        });
+        const log = await call("GET", `/v1/intents/${intent.id}/logs?${query}`, undefined, abort.signal).catch(
+          (problem) => {
+            if (!abort.signal.aborted) setError(problem.message);
+          },
+        );
         if (!log) {
           // The replica of a live intent gets a place again, and daemons restart.
           if (ENDED.includes(intent.phase)) return;
@@ -196,10 +232,13 @@ function Log({ intent }) {
     if (box && box.scrollHeight - box.scrollTop - box.clientHeight < 200) box.scrollTop = box.scrollHeight;
   }, [lines]);
   return html`
-    <${Section} title="Log" actions=${intent.workloads.length > 1 && html`
+    <${Section} title="Log" actions=${
+      intent.workloads.length > 1 &&
+      html`
       <select aria-label="Workload" value=${workload} onChange=${(event) => setWorkload(event.target.value)}>
         ${intent.workloads.map((it, number) => html`<option value=${number ? it.name : ""}>${it.name}</option>`)}
-      </select>`}>
+      </select>`
+    }>
       ${error && html`<p class="soft">${error}</p>`}
       <pre ref=${end} tabindex="0" role="region" aria-label="Log">${lines.length ? lines.map((line) => html`<span key=${line.key} class=${line.stream}>${line.text.replace(COLOURS, "")}${"\n"}</span>`) : "No output yet."}</pre>
     <//>`;

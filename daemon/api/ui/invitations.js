@@ -5,7 +5,10 @@ import { call } from "./api.js";
 import { options, word } from "./values.js";
 import { html } from "./vendor/preact.js";
 
-const ROLES = [["node", "Node: offers and uses capacity"], ["supernode", "Supernode: also represents the domain"]];
+const ROLES = [
+  ["node", "Node: offers and uses capacity"],
+  ["supernode", "Supernode: also represents the domain"],
+];
 
 export const InviteNode = () => html`
   <${Act} label="Invite a node" needs="admin" verb="Create the token"
@@ -22,7 +25,8 @@ export const InvitePartner = () => html`
     command=${({ name }) => `tombolo partner invite --name ${word(name)}`}
     run=${async ({ name }) => {
       const { command, warning } = await call("POST", "/v1/partners/invite", { name });
-      const text = "Send this to the other operator over a channel that is safe for passwords. It works once, within an hour.";
+      const text =
+        "Send this to the other operator over a channel that is safe for passwords. It works once, within an hour.";
       return { text, copy: command, warning };
     }} />`;
 
@@ -34,6 +38,9 @@ function readInvitation({ token, name }) {
 
 export const AcceptPartner = () => html`
   <${Act} label="Accept an invitation" needs="admin" verb="Accept" tidy=${readInvitation}
-    fields=${[{ name: "token", label: "Token or command from the other operator", required: true }, { name: "name", label: "Your name for the partner", required: true, placeholder: "beta" }]}
+    fields=${[
+      { name: "token", label: "Token or command from the other operator", required: true },
+      { name: "name", label: "Your name for the partner", required: true, placeholder: "beta" },
+    ]}
     command=${({ token, name }) => `tombolo partner accept ${token || "TOKEN"} --name ${word(name || "NAME")}`}
     run=${async (values) => void (await call("POST", "/v1/partners/accept", values))} />`;

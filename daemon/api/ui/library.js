@@ -11,23 +11,40 @@ function RevisionActions({ it, partners }) {
   const name = word(`${item}:${revision}`);
   const post = (action, body) => change("POST", `/v1/library/${action}`, body);
   return html`
-    ${it.presentBytes < it.bytes && html`
+    ${
+      it.presentBytes < it.bytes &&
+      html`
       <${Act} label="Copy" title=${`Copy ${item} to this machine?`} text=${`${bytes(it.bytes - it.presentBytes)} are missing.`} command=${() => `tombolo library fetch ${name}`}
         run=${async () => {
           const { bytes: all, presentBytes } = await call("POST", "/v1/library/fetch", { item, revision });
           return { isDone: presentBytes === all, text: `${bytes(presentBytes)} of ${bytes(all)} are here.` };
-        }} />`}
-    ${!it.from && it.state === "Draft" && html`
+        }} />`
+    }
+    ${
+      !it.from &&
+      it.state === "Draft" &&
+      html`
       <${Act} label="Release" title=${`Release ${item} ${revision}`} needs="admin" text="A release can't be changed any more."
-        fields=${[{ name: "licence", label: "Licence, such as Apache-2.0", required: true }, { name: "description", label: "Description" }]}
-        command=${(values) => `tombolo library release ${name}${options(values)}`} run=${(values) => post("release", { item, revision, ...values })} />`}
-    ${!it.from && it.state === "Released" && html`
+        fields=${[
+          { name: "licence", label: "Licence, such as Apache-2.0", required: true },
+          { name: "description", label: "Description" },
+        ]}
+        command=${(values) => `tombolo library release ${name}${options(values)}`} run=${(values) => post("release", { item, revision, ...values })} />`
+    }
+    ${
+      !it.from &&
+      it.state === "Released" &&
+      html`
       <${Act} label="Share" title=${`Share ${item}`} needs="admin" fields=${[{ name: "partner", label: "Partner", choices: partners }]}
         command=${({ partner }) => `tombolo library share ${word(item)} --partner ${word(partner)}`} run=${({ partner }) => post("share", { item, partner })} />
       <${Act} label="Withdraw" title=${`Withdraw ${item} ${revision}?`} needs="admin" isDanger fields=${[{ name: "reason", label: "Reason, for partners", required: true }]}
-        command=${(values) => `tombolo library withdraw ${name}${options(values)}`} run=${(values) => post("withdraw", { item, revision, ...values })} />`}
-    ${!it.from && html`
-      <${Act} label="Remove" title=${`Remove ${item} ${revision}?`} needs="admin" isDanger command=${() => `tombolo library remove ${name}`} run=${() => post("remove", { item, revision })} />`}`;
+        command=${(values) => `tombolo library withdraw ${name}${options(values)}`} run=${(values) => post("withdraw", { item, revision, ...values })} />`
+    }
+    ${
+      !it.from &&
+      html`
+      <${Act} label="Remove" title=${`Remove ${item} ${revision}?`} needs="admin" isDanger command=${() => `tombolo library remove ${name}`} run=${() => post("remove", { item, revision })} />`
+    }`;
 }
 
 export function Library() {
@@ -36,7 +53,12 @@ export function Library() {
   const partners = (useApi("/v1/partners", "partners").value ?? []).map((it) => [it.name, it.name]);
   const subscribe = html`
     <${Act} label="Subscribe" title="Subscribe to a partner's library" text="The node then asks for new revisions regularly."
-      fields=${[{ name: "partner", label: "Partner", choices: partners }, { name: "pattern", label: "Items, such as models/*", value: "*", required: true }, { name: "interval", label: "How often", value: "1h" }, { name: "files", label: "Copy the files at once", kind: "check" }]}
+      fields=${[
+        { name: "partner", label: "Partner", choices: partners },
+        { name: "pattern", label: "Items, such as models/*", value: "*", required: true },
+        { name: "interval", label: "How often", value: "1h" },
+        { name: "files", label: "Copy the files at once", kind: "check" },
+      ]}
       command=${({ partner, pattern, interval, files }) => `tombolo library subscribe ${word(partner)} ${word(pattern)}${options({ every: interval })}${files ? " --files" : ""}`}
       run=${async (values) => void (await call("POST", "/v1/library/subscriptions", { ...values, files: Boolean(values.files) }))} />`;
   return html`
@@ -59,9 +81,12 @@ export function Library() {
           ["Items", (it) => html`<code>${it.pattern}</code>`],
           ["Every", (it) => it.interval],
           ["Last asked", (it) => html`<${Age} at=${it.askedAt} /> <small>${it.failure}</small>`],
-          ["", (it) => html`
+          [
+            "",
+            (it) => html`
             <${Act} label="Ask now" command=${() => `tombolo library ask ${it.id}`} run=${async () => void (await call("POST", `/v1/library/subscriptions/${it.id}/run`))} />
-            <${Act} label="End" title="End this subscription?" isDanger command=${() => `tombolo library unsubscribe ${it.id}`} run=${async () => void (await call("DELETE", `/v1/library/subscriptions/${it.id}`))} />`],
+            <${Act} label="End" title="End this subscription?" isDanger command=${() => `tombolo library unsubscribe ${it.id}`} run=${async () => void (await call("DELETE", `/v1/library/subscriptions/${it.id}`))} />`,
+          ],
         ]} />
     <//>`;
 }

@@ -40,7 +40,11 @@ const Domain = ({ domain }) => html`
   </li>`;
 
 /** Returns the nodes that are not connected, by name. */
-export const lostNodes = (map) => map.nodes.filter((node) => !node.connected).sort(byName).map(nameOf);
+export const lostNodes = (map) =>
+  map.nodes
+    .filter((node) => !node.connected)
+    .sort(byName)
+    .map(nameOf);
 
 /** The map, and its summary for people who don't see it. */
 export function NodeMap({ map, domain }) {

@@ -7,7 +7,8 @@ import { Age, Copy, newestFirst, Section, State, Table } from "./parts.js";
 import { amounts, count, isLive, options, price, withText, word } from "./values.js";
 import { html, useState } from "./vendor/preact.js";
 
-const capacity = (offer) => html`${amounts(offer.available)} <small>of ${amounts({ cpu: offer.characteristics.cpu, memory: offer.characteristics.memory })}</small>`;
+const capacity = (offer) =>
+  html`${amounts(offer.available)} <small>of ${amounts({ cpu: offer.characteristics.cpu, memory: offer.characteristics.memory })}</small>`;
 
 function Search({ nameOf }) {
   const [selector, setSelector] = useState("");
@@ -15,11 +16,21 @@ function Search({ nameOf }) {
   const search = async (event) => {
     event?.preventDefault();
     setFound({ ...found, isBusy: true });
-    setFound(await call("POST", "/v1/discover", { selector, explain: true }).catch((error) => ({ error: error.message })));
+    setFound(
+      await call("POST", "/v1/discover", { selector, explain: true }).catch((error) => ({ error: error.message })),
+    );
   };
   const rows = found.candidates && [
     ...found.candidates.map((it) => ({ ...it, text: it.rank ? `${it.rank}. ${it.why}` : it.why })),
-    ...found.ruledOut.map((it) => ({ ...it.candidate, text: it.filter?.startsWith("a partition of") ? `no room left: ${it.has}` : it.filter ? `${it.filter}: has ${it.has}` : it.rejected, isOut: true })),
+    ...found.ruledOut.map((it) => ({
+      ...it.candidate,
+      text: it.filter?.startsWith("a partition of")
+        ? `no room left: ${it.has}`
+        : it.filter
+          ? `${it.filter}: has ${it.has}`
+          : it.rejected,
+      isOut: true,
+    })),
   ];
   const columns = [
     ["Fits", (it) => html`<${State} name=${it.isOut || !it.rank ? "no" : "yes"} />`],
@@ -36,10 +47,13 @@ function Search({ nameOf }) {
         <button class="main" disabled=${found.isBusy}>${found.isBusy ? "Asking…" : "Ask all nodes"}</button>
       </form>
       ${found.error && html`<p class="problem"><${Words} text=${found.error} /></p>`}
-      ${rows && html`
+      ${
+        rows &&
+        html`
         <p class="soft" role="status">${count(found.asked, "node")} asked${found.silent ? `, ${found.silent} without an answer` : ""}. ${found.remarks.join(" ")}</p>
         <${Table} data=${{ value: rows }} columns=${columns} label="Offers" id=${(it) => it.id + it.provider} empty="No other node offers anything." />
-        ${found.candidates.length > 1 && html`<p class="soft">The first offer has the least waste (unneeded capacity), price, latency and doubt (little experience with its provider).</p>`}`}
+        ${found.candidates.length > 1 && html`<p class="soft">The first offer has the least waste (unneeded capacity), price, latency and doubt (little experience with its provider).</p>`}`
+      }
       <details><summary>The same as a command</summary><${Copy} text=${`tombolo discover ${selector && `${word(selector)} `}--explain`} /></details>
     <//>`;
 }
@@ -47,15 +61,29 @@ function Search({ nameOf }) {
 const Reserve = ({ offer, search }) => html`
   <${Act} label="Reserve" title=${`Reserve a part of ${offer.id.slice(0, 8)}`} verb="Sign the contract"
     text="An intent reserves by itself. This is for capacity that you want to have before."
-    fields=${[{ name: "cpu", label: "cpu", value: "500m" }, { name: "memory", label: "memory", value: "64Mi" }]}
+    fields=${[
+      { name: "cpu", label: "cpu", value: "500m" },
+      { name: "memory", label: "memory", value: "64Mi" },
+    ]}
     command=${(values) => `tombolo reserve ${offer.id}${options(values)}`}
     run=${async (resources) => {
-      const { contract, price: agreed } = await call("POST", "/v1/reservations", { flavour: offer.id, provider: offer.provider, resources });
+      const { contract, price: agreed } = await call("POST", "/v1/reservations", {
+        flavour: offer.id,
+        provider: offer.provider,
+        resources,
+      });
       search();
-      return { text: `The contract costs ${price(agreed)}. It ends unless an intent uses it within 5 minutes:`, copy: `tombolo submit --wait --contract ${contract} FILE` };
+      return {
+        text: `The contract costs ${price(agreed)}. It ends unless an intent uses it within 5 minutes:`,
+        copy: `tombolo submit --wait --contract ${contract} FILE`,
+      };
     }} />`;
 
-const OFFER = { name: "spare", characteristics: { cpu: "1", memory: "1Gi", pods: "10" }, price: { amount: "0.08", currency: "EUR", period: "hour" } };
+const OFFER = {
+  name: "spare",
+  characteristics: { cpu: "1", memory: "1Gi", pods: "10" },
+  price: { amount: "0.08", currency: "EUR", period: "hour" },
+};
 
 const Offer = () => html`
   <${Act} label="Offer capacity" verb="Offer"
@@ -97,7 +125,11 @@ export function Market({ node }) {
       <${Table} data=${{ ...contracts, value: sorted }} label="Contracts" id=${(it) => it.id} empty="There are no contracts."
         columns=${[
           ["Contract", (it) => html`<code>${it.id.slice(0, 8)}</code>`],
-          ["State", (it) => html`<${State} name=${it.state} /> <small>${it.state === "Signed" ? "not in use yet" : it.reason === it.state ? "" : it.reason}</small>`],
+          [
+            "State",
+            (it) =>
+              html`<${State} name=${it.state} /> <small>${it.state === "Signed" ? "not in use yet" : it.reason === it.state ? "" : it.reason}</small>`,
+          ],
           ["This node is", (it) => it.role],
           ["Other party", other],
           ["Capacity", (it) => amounts(it.partition)],

@@ -12,7 +12,10 @@ function read(own, partners) {
   if (known && known.own === own && known.partners === partners) return known;
   const count = new Map();
   for (const name of Object.values(own ?? {})) count.set(name, (count.get(name) ?? 0) + 1);
-  const names = Object.entries(own ?? {}).map(([id, name]) => [id, count.get(name) > 1 ? `${name} …${endOf(id)}` : name]);
+  const names = Object.entries(own ?? {}).map(([id, name]) => [
+    id,
+    count.get(name) > 1 ? `${name} …${endOf(id)}` : name,
+  ]);
   // Supernodes of partners are called like their domain.
   const others = (partners ?? []).flatMap((partner) => (partner.supernodes ?? []).map((it) => [it.node, partner.name]));
   const all = new Map([...names, ...others]);

@@ -40,7 +40,12 @@ function Members({ node, nameOf }) {
   const connections = new Map(useApi("/v1/peers", "peers").value?.map((it) => [it.node, it.connection]));
   const path = (connection) => connection && (connection.punched ? "punched" : "direct");
   // Problems first.
-  const rows = members.value?.toSorted((one, two) => one.revoked - two.revoked || one.connected - two.connected || nameOf(one.node).localeCompare(nameOf(two.node), undefined, { numeric: true }));
+  const rows = members.value?.toSorted(
+    (one, two) =>
+      one.revoked - two.revoked ||
+      one.connected - two.connected ||
+      nameOf(one.node).localeCompare(nameOf(two.node), undefined, { numeric: true }),
+  );
   return html`
     <${Section} title="Nodes of the domain" actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">The node that created the domain invites and removes nodes.</span>`}>
       <${Table} data=${{ ...members, value: rows }} label="Nodes" id=${(it) => it.node} empty=""
@@ -52,7 +57,11 @@ function Members({ node, nameOf }) {
           ["Heard", (it) => !it.self && !it.connected && html`<${Age} at=${it.lastHeardAt} />`],
           ["Certificate ends", (it) => html`<${Age} at=${it.expiresAt} />`],
           ["Id", (it) => html`<small>${it.node}</small>`],
-          ["", (it) => node.issuer && !it.self && !it.revoked && html`<${Remove} node=${it.node} name=${nameOf(it.node)} />`],
+          [
+            "",
+            (it) =>
+              node.issuer && !it.self && !it.revoked && html`<${Remove} node=${it.node} name=${nameOf(it.node)} />`,
+          ],
         ]} />
     <//>`;
 }
@@ -61,7 +70,19 @@ function Tokens() {
   const tokens = useApi("/v1/tokens", "tokens");
   const create = html`
     <${Act} label="New token" needs="admin" verb="Create" text="For another person or program."
-      fields=${[{ name: "name", label: "Name", required: true }, { name: "scope", label: "Rights", choices: [["read", "read: see everything but logs and secrets"], ["operate", "operate: also run workloads and trade"], ["admin", "admin: everything"]] }, { name: "ttl", label: "Valid for", value: "90d" }]}
+      fields=${[
+        { name: "name", label: "Name", required: true },
+        {
+          name: "scope",
+          label: "Rights",
+          choices: [
+            ["read", "read: see everything but logs and secrets"],
+            ["operate", "operate: also run workloads and trade"],
+            ["admin", "admin: everything"],
+          ],
+        },
+        { name: "ttl", label: "Valid for", value: "90d" },
+      ]}
       command=${({ name, ...rest }) => `tombolo token create ${word(name)}${options(rest)}`}
       run=${async (values) => ({ text: "Nobody can read it again. Use it as TOMBOLO_TOKEN.", copy: (await call("POST", "/v1/tokens", values)).token })} />`;
   return html`
@@ -71,9 +92,12 @@ function Tokens() {
           ["Name", (it) => it.name],
           ["Rights", (it) => it.scope],
           ["Ends", (it) => html`<${Age} at=${it.expiresAt} />`],
-          ["", (it) => html`
+          [
+            "",
+            (it) => html`
             <${Act} label="Revoke" title=${`Revoke ${it.name}?`} needs="admin" isDanger command=${() => `tombolo token revoke ${word(it.name)}`}
-              run=${async () => void (await call("DELETE", `/v1/tokens/${encodeURIComponent(it.name)}`))} />`],
+              run=${async () => void (await call("DELETE", `/v1/tokens/${encodeURIComponent(it.name)}`))} />`,
+          ],
         ]} />
     <//>`;
 }
@@ -97,7 +121,9 @@ export function ThisNode({ node }) {
           ["Price", (it) => price(it.price)],
         ]} />
     <//>
-    ${virtual.value?.length > 0 && html`
+    ${
+      virtual.value?.length > 0 &&
+      html`
       <${Section} title="Virtual nodes">
         <${Table} data=${virtual} label="Virtual nodes" id=${(it) => it.id} empty=""
           columns=${[
@@ -107,6 +133,7 @@ export function ThisNode({ node }) {
             ["Pods", (it) => it.pods],
             ["Price", (it) => price(it.price)],
           ]} />
-      <//>`}
+      <//>`
+    }
     ${may("admin") && html`<${Tokens} />`}`;
 }

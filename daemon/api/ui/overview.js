@@ -17,8 +17,14 @@ function Capacity({ flavours, allocations }) {
   const bar = (label, name, write) => {
     const total = sum(flavours, (it) => quantity(it.characteristics[name]));
     const free = sum(flavours, (it) => quantity(it.available[name]));
-    const held = Math.min(total - free, sum(waiting, (it) => quantity(it.resources[name])));
-    const parts = [["used", total - free - held], ["held", held]];
+    const held = Math.min(
+      total - free,
+      sum(waiting, (it) => quantity(it.resources[name])),
+    );
+    const parts = [
+      ["used", total - free - held],
+      ["held", held],
+    ];
     return html`<${Bar} label=${label} parts=${parts} total=${total} text=${`${write(free)} of ${write(total)} ${name === "cpu" ? "cores " : ""}free`} />`;
   };
   return html`
@@ -40,11 +46,23 @@ function Contracts({ all, empty }) {
 function Warnings({ node, map }) {
   const lost = lostNodes(map);
   const more = lost.length > 5 ? ` and ${lost.length - 5} more` : "";
-  const missing = { text: `Not connected: ${lost.slice(0, 5).join(", ")}${more}`, remedy: html`Start the daemon there, or remove it under <a href="#/node">This node</a>.` };
-  const requests = useApi(node.role === "supernode" && "/v1/partners/requests", "requests").value?.filter((it) => it.state === "Waiting") ?? [];
-  const asked = { text: `${requests.map((it) => it.domain).join(", ")}: a request to become a partner`, remedy: html`Decide under <a href="#/partners">Partners</a>.` };
+  const missing = {
+    text: `Not connected: ${lost.slice(0, 5).join(", ")}${more}`,
+    remedy: html`Start the daemon there, or remove it under <a href="#/node">This node</a>.`,
+  };
+  const requests =
+    useApi(node.role === "supernode" && "/v1/partners/requests", "requests").value?.filter(
+      (it) => it.state === "Waiting",
+    ) ?? [];
+  const asked = {
+    text: `${requests.map((it) => it.domain).join(", ")}: a request to become a partner`,
+    remedy: html`Decide under <a href="#/partners">Partners</a>.`,
+  };
   const all = [...node.warnings, ...(lost.length ? [missing] : []), ...(requests.length ? [asked] : [])];
-  return all.length > 0 && html`<ul class="warnings" aria-label="Warnings">${all.map((it) => html`<li><b><${Words} text=${it.text} /></b><span>${typeof it.remedy === "string" ? html`<${Words} text=${it.remedy} />` : it.remedy}</span></li>`)}</ul>`;
+  return (
+    all.length > 0 &&
+    html`<ul class="warnings" aria-label="Warnings">${all.map((it) => html`<li><b><${Words} text=${it.text} /></b><span>${typeof it.remedy === "string" ? html`<${Words} text=${it.remedy} />` : it.remedy}</span></li>`)}</ul>`
+  );
 }
 
 const WAITING = ["Pending", "Discovering", "Reserving", "Peering", "Deploying"];
@@ -58,11 +76,15 @@ function Work({ intents }) {
   const down = intents.filter(isDown).length;
   // First what has stopped, then what waits, then what has failed, each from the newest on.
   const order = (it) => (isDown(it) ? 0 : WAITING.includes(it.phase) ? 1 : ({ Failed: 2, Running: 3 }[it.phase] ?? 9));
-  const open = intents.filter((it) => order(it) < 9).sort((one, two) => order(one) - order(two) || newestFirst("createdAt")(one, two));
+  const open = intents
+    .filter((it) => order(it) < 9)
+    .sort((one, two) => order(one) - order(two) || newestFirst("createdAt")(one, two));
   return html`
     <p class="large">${number(["Running"])} run, ${down ? `${down} interrupted, ` : ""}${number(WAITING) - down} wait, ${number(["Failed"])} failed</p>
-    <ul class="plain">${open.slice(0, 5).map((it) => html`
-      <li><a href=${`#/intents/${it.id}`}>${it.name}</a> <${Phase} intent=${it} /> ${it.reason ? html`<span class="brief"><${Words} text=${it.reason} /></span>` : html`<${Pages} intent=${it} />`}</li>`)}
+    <ul class="plain">${open.slice(0, 5).map(
+      (it) => html`
+      <li><a href=${`#/intents/${it.id}`}>${it.name}</a> <${Phase} intent=${it} /> ${it.reason ? html`<span class="brief"><${Words} text=${it.reason} /></span>` : html`<${Pages} intent=${it} />`}</li>`,
+    )}
     </ul>
     ${open.length > 5 && html`<a href="#/intents">${open.length - 5} more</a>`}`;
 }
@@ -73,9 +95,19 @@ const HIDDEN = "tombolo-no-steps";
 function NextSteps({ map, node, intents }) {
   const [isHidden, setHidden] = useState(localStorage.getItem(HIDDEN) === "yes");
   const steps = [
-    !intents.length && ["Run something", "An example comes with Tombolo: a page that says hello.", html`<${NewIntent} label="Run the example" />`],
-    map.nodes.length < 2 && node.issuer && ["Add a second machine", "Nodes of one domain share their capacity.", html`<${InviteNode} />`],
-    !map.domains.length && node.role === "supernode" && ["Invite a partner", "Another organisation then shares what it wants to share, and so do you.", html`<${InvitePartner} />`],
+    !intents.length && [
+      "Run something",
+      "An example comes with Tombolo: a page that says hello.",
+      html`<${NewIntent} label="Run the example" />`,
+    ],
+    map.nodes.length < 2 &&
+      node.issuer && ["Add a second machine", "Nodes of one domain share their capacity.", html`<${InviteNode} />`],
+    !map.domains.length &&
+      node.role === "supernode" && [
+        "Invite a partner",
+        "Another organisation then shares what it wants to share, and so do you.",
+        html`<${InvitePartner} />`,
+      ],
   ].filter(Boolean);
   const hide = () => {
     localStorage.setItem(HIDDEN, "yes");
@@ -89,7 +121,13 @@ function NextSteps({ map, node, intents }) {
 }
 
 export function Overview({ node }) {
-  const tables = [useApi("/v1/map", "map"), useApi("/v1/flavours", "flavours"), useApi("/v1/allocations", "allocations"), useApi("/v1/contracts", "contracts"), useApi("/v1/intents", "intents")];
+  const tables = [
+    useApi("/v1/map", "map"),
+    useApi("/v1/flavours", "flavours"),
+    useApi("/v1/allocations", "allocations"),
+    useApi("/v1/contracts", "contracts"),
+    useApi("/v1/intents", "intents"),
+  ];
   const missing = tables.find((it) => !it.value);
   if (missing) return html`<p class=${missing.error ? "problem" : "soft"}>${missing.error ?? "Loading…"}</p>`;
   const [map, flavours, allocations, contracts, intents] = tables.map((it) => it.value);

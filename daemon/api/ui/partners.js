@@ -25,7 +25,13 @@ function PartnerActions({ it }) {
       command=${() => `tombolo partner remove ${name}`}
       extra=${{
         label: "Show the steps",
-        run: async () => ({ text: "In this order:", list: (await call("GET", of(it.name, "/leave-plan"))).map((step) => html`${step.what}${step.command ? html`<br /><code>${step.command}</code>` : html`<br /><small>only the partner can do this</small>`}`) }),
+        run: async () => ({
+          text: "In this order:",
+          list: (await call("GET", of(it.name, "/leave-plan"))).map(
+            (step) =>
+              html`${step.what}${step.command ? html`<br /><code>${step.command}</code>` : html`<br /><small>only the partner can do this</small>`}`,
+          ),
+        }),
       }}
       run=${async () => void (await call("DELETE", of(it.name)))} />`;
 }
@@ -56,9 +62,12 @@ function ZoneActions({ it, partners }) {
   const others = partners.filter(([name]) => !shared.some(([known]) => known === name));
   return html`
     ${others.length > 0 && html`<${Share} label="Share" title=${`Share ${it.zone}`} zone=${it.zone} partners=${others} />`}
-    ${shared.length > 0 && html`
+    ${
+      shared.length > 0 &&
+      html`
       <${Act} label="Unshare" title=${`Stop sharing ${it.zone}?`} needs="admin" isDanger fields=${[{ name: "partner", label: "Partner", choices: shared }]}
-        command=${({ partner }) => `tombolo zone unshare ${zone} --partner ${word(partner)}`} run=${({ partner }) => change("POST", path("/unshare"), { partner })} />`}
+        command=${({ partner }) => `tombolo zone unshare ${zone} --partner ${word(partner)}`} run=${({ partner }) => change("POST", path("/unshare"), { partner })} />`
+    }
     <${Act} label="Delete" title=${`Delete ${it.zone}?`} needs="admin" isDanger command=${() => `tombolo zone delete ${zone}`} run=${() => change("DELETE", path(""))} />`;
 }
 
@@ -67,20 +76,38 @@ const Share = ({ label, title, zone, partners, limit = {}, guaranteed = {} }) =>
   <${Act} label=${label} title=${title} needs="admin" verb="Share" text="Lower limits don't affect running workloads."
     fields=${[
       { name: "partner", label: "Partner", choices: partners },
-      { name: "limit", label: "Limit", value: writeAmounts(limit), placeholder: "cpu=500m,memory=256Mi", hint: "Empty for no limit." },
-      { name: "guaranteed", label: "Guaranteed", value: writeAmounts(positive(guaranteed)), placeholder: "cpu=500m", hint: "Other partners can't use this part. Empty for nothing." },
+      {
+        name: "limit",
+        label: "Limit",
+        value: writeAmounts(limit),
+        placeholder: "cpu=500m,memory=256Mi",
+        hint: "Empty for no limit.",
+      },
+      {
+        name: "guaranteed",
+        label: "Guaranteed",
+        value: writeAmounts(positive(guaranteed)),
+        placeholder: "cpu=500m",
+        hint: "Other partners can't use this part. Empty for nothing.",
+      },
     ]}
     command=${(all) => `tombolo zone share ${word(zone)}${options({ ...all, limit: all.limit || "none", guaranteed: all.guaranteed || "none" })}`}
     run=${({ partner, ...all }) => {
       const read = (text) => (text.trim() ? parseAmounts(text) : {});
-      return change("POST", `/v1/zones/${encodeURIComponent(zone)}/share`, { partner, limit: read(all.limit), guaranteed: read(all.guaranteed) });
+      return change("POST", `/v1/zones/${encodeURIComponent(zone)}/share`, {
+        partner,
+        limit: read(all.limit),
+        guaranteed: read(all.guaranteed),
+      });
     }} />`;
 
 /** What a partner uses of its limits. */
 const Quota = ({ user, zone }) => html`
   <p>${user.name} <${State} name=${user.state} /> <${Share} label="Change limits" title=${`Limits of ${user.name} in ${zone}`} zone=${zone} partners=${[[user.name, user.name]]} limit=${user.limit} guaranteed=${user.guaranteed} /></p>
-  ${Object.entries(user.limit).map(([name, limit]) => html`
-    <${Bar} label=${name} parts=${[["used", quantity(user.used[name])]]} total=${quantity(limit)} text=${`${user.used[name]} of ${limit}`} />`)}
+  ${Object.entries(user.limit).map(
+    ([name, limit]) => html`
+    <${Bar} label=${name} parts=${[["used", quantity(user.used[name])]]} total=${quantity(limit)} text=${`${user.used[name]} of ${limit}`} />`,
+  )}
   ${amounts(user.guaranteed) !== "nothing" && html`<small>guaranteed: ${amounts(user.guaranteed)}</small>`}
   ${!Object.keys(user.limit).length && html`<small>uses ${amounts(user.used)}, without a limit</small>`}`;
 
@@ -96,20 +123,36 @@ function Requests() {
           ["Message", (it) => it.message],
           ["Since", (it) => html`<${Age} at=${it.since} />`],
           ["State", (it) => html`<${State} name=${it.state} />`],
-          ["", (it) => html`
+          [
+            "",
+            (it) => html`
             <${Act} label="Approve" title=${`Become a partner of ${it.domain}?`} needs="admin"
               text=${`Any domain can use any name. Compare this id with the one that its operator gave you: ${it.key}`}
               fields=${[{ name: "name", label: "Your name for it", value: it.domain, required: true }]}
               command=${({ name }) => `tombolo partner approve ${word(it.domain)} --name ${word(name)}`}
               run=${({ name }) => change("POST", path(it, "approve"), { name })} />
-            <${Act} label="Reject" title=${`Reject ${it.domain}?`} needs="admin" isDanger command=${() => `tombolo partner reject ${word(it.domain)}`} run=${() => change("POST", path(it, "reject"))} />`],
+            <${Act} label="Reject" title=${`Reject ${it.domain}?`} needs="admin" isDanger command=${() => `tombolo partner reject ${word(it.domain)}`} run=${() => change("POST", path(it, "reject"))} />`,
+          ],
         ]} />
     <//>`;
 }
 
-const POLICIES = [["Majority", "Majority: more than half vote yes"], ["All", "All: everybody votes yes"], ["OneVoteVeto", "OneVoteVeto: a single no rejects it"]];
+const POLICIES = [
+  ["Majority", "Majority: more than half vote yes"],
+  ["All", "All: everybody votes yes"],
+  ["OneVoteVeto", "OneVoteVeto: a single no rejects it"],
+];
 
-const PURPOSES = { CreateFederation: "Create it", AddMember: "Add", RemoveMember: "Remove", DissolveFederation: "Dissolve it", ChangePolicy: "New rules", CreateNetwork: "New network", DissolveNetwork: "Dissolve the network", LeaveNetwork: "Leave the network" };
+const PURPOSES = {
+  CreateFederation: "Create it",
+  AddMember: "Add",
+  RemoveMember: "Remove",
+  DissolveFederation: "Dissolve it",
+  ChangePolicy: "New rules",
+  CreateNetwork: "New network",
+  DissolveNetwork: "Dissolve the network",
+  LeaveNetwork: "Leave the network",
+};
 
 function Federations({ partners, domain }) {
   const data = useApi("/v1/federations", "federations");
@@ -117,7 +160,12 @@ function Federations({ partners, domain }) {
     <${Act} label="Propose a federation" needs="admin" verb="Propose"
       fields=${[
         { name: "name", label: "Name: small letters, digits and hyphens", required: true },
-        { name: "members", label: "Partners, separated by commas", value: partners.map(([name]) => name).join(","), required: true },
+        {
+          name: "members",
+          label: "Partners, separated by commas",
+          value: partners.map(([name]) => name).join(","),
+          required: true,
+        },
         { name: "policy", label: "Votes", choices: POLICIES },
       ]}
       command=${({ name, ...rest }) => `tombolo federation propose create ${word(name)}${options(rest)}`}
@@ -135,9 +183,22 @@ function Federations({ partners, domain }) {
           ["State", (it) => html`<${State} name=${it.state} />`],
           ["Votes", (it) => it.policy],
           ["Members", (it) => it.members.map((member) => member.domain).join(", ")],
-          ["Networks", (it) => (it.networks ?? []).map((network) => html`<div key=${network.id}><b>${network.name}</b> <small>${network.members.join(", ")}</small></div>`)],
-          ["Open proposals", (it) => it.proposals.map((proposal) => html`
-            <div key=${proposal.id}><b>${PURPOSES[proposal.purpose] ?? proposal.purpose}</b> ${proposal.about}: ${proposal.yes} yes, ${proposal.no} no of ${proposal.electorate}, ends <${Age} at=${proposal.endsAt} /> ${proposal.waitsFor.includes(domain) ? html`${vote(proposal, true)} ${vote(proposal, false)}` : html`<small>this domain has voted</small>`}</div>`)],
+          [
+            "Networks",
+            (it) =>
+              (it.networks ?? []).map(
+                (network) =>
+                  html`<div key=${network.id}><b>${network.name}</b> <small>${network.members.join(", ")}</small></div>`,
+              ),
+          ],
+          [
+            "Open proposals",
+            (it) =>
+              it.proposals.map(
+                (proposal) => html`
+            <div key=${proposal.id}><b>${PURPOSES[proposal.purpose] ?? proposal.purpose}</b> ${proposal.about}: ${proposal.yes} yes, ${proposal.no} no of ${proposal.electorate}, ends <${Age} at=${proposal.endsAt} /> ${proposal.waitsFor.includes(domain) ? html`${vote(proposal, true)} ${vote(proposal, false)}` : html`<small>this domain has voted</small>`}</div>`,
+              ),
+          ],
         ]} />
     <//>`;
 }
@@ -155,25 +216,46 @@ export function Partners({ node }) {
     <${Section} title="Partner domains" actions=${isSupernode && html`<${InvitePartner} /><${AcceptPartner} />`}>
       <${Table} data=${partners} label="Partners" id=${(it) => it.key ?? it.name} empty="This domain has no partners."
         columns=${[
-          ["Partner", (it) => html`${it.name}${it.domain && it.domain !== it.name && html` <small>${it.domain}</small>`}`],
-          ["State", (it) => html`<${State} name=${it.state} />${it.trouble && html`<br /><small>${it.trouble}</small>`}`],
+          [
+            "Partner",
+            (it) => html`${it.name}${it.domain && it.domain !== it.name && html` <small>${it.domain}</small>`}`,
+          ],
+          [
+            "State",
+            (it) => html`<${State} name=${it.state} />${it.trouble && html`<br /><small>${it.trouble}</small>`}`,
+          ],
           ["May use ours", (it) => yes(it.usedBy)],
           // Only supernodes hear that from a partner.
           ...(isSupernode ? [["We may use theirs", (it) => yes(it.uses)]] : []),
           ["", (it) => isSupernode && html`<${PartnerActions} it=${it} />`],
         ]} />
     <//>
-    ${isSupernode && html`
+    ${
+      isSupernode &&
+      html`
       <${Requests} />
       <${Section} title="Zones" actions=${html`<${NewZone} nodes=${members.filter((it) => !it.revoked).map((it) => [it.node, nameOf(it.node)])} />`}>
         <${Table} data=${zones} label="Zones" id=${(it) => [it.owner, it.zone].join()} empty="There are no zones. Without one, partners see nothing of this domain."
           columns=${[
             ["Zone", (it) => html`${it.zone}<br /><small>${it.place ?? it.where}</small>`],
             ["Owner", (it) => (it.owner === "own" ? "this domain" : it.owner)],
-            ["State", (it) => html`<${State} name=${it.state} />${(it.federations ?? []).map((federation) => html`<div key=${federation.id}><small>with federation ${federation.name}</small></div>`)}${it.warning && html`<br /><small>${it.warning}</small>`}`],
-            ["Shared with, or limit", (it) => (it.partners ? it.partners.map((user) => html`<${Quota} key=${user.name} user=${user} zone=${it.zone} />`) : amounts(it.limit) === "nothing" ? "" : amounts(it.limit))],
+            [
+              "State",
+              (it) =>
+                html`<${State} name=${it.state} />${(it.federations ?? []).map((federation) => html`<div key=${federation.id}><small>with federation ${federation.name}</small></div>`)}${it.warning && html`<br /><small>${it.warning}</small>`}`,
+            ],
+            [
+              "Shared with, or limit",
+              (it) =>
+                it.partners
+                  ? it.partners.map((user) => html`<${Quota} key=${user.name} user=${user} zone=${it.zone} />`)
+                  : amounts(it.limit) === "nothing"
+                    ? ""
+                    : amounts(it.limit),
+            ],
             ["", (it) => html`<${ZoneActions} it=${it} partners=${names} />`],
           ]} />
-      <//>`}
+      <//>`
+    }
     <${Federations} partners=${isSupernode ? names : []} domain=${node.domain.name} />`;
 }

@@ -11,7 +11,20 @@ export const Section = ({ title, actions, children }) => html`
     ${children}
   </section>`;
 
-const GOOD = ["Running", "Active", "Succeeded", "Registered", "Activated", "Released", "Open", "On", "Shared", "ok", "connected", "yes"];
+const GOOD = [
+  "Running",
+  "Active",
+  "Succeeded",
+  "Registered",
+  "Activated",
+  "Released",
+  "Open",
+  "On",
+  "Shared",
+  "ok",
+  "connected",
+  "yes",
+];
 const BAD = ["Failed", "Lost", "Silent", "Rejected", "Refused", "failed", "Crashed", "BackingOff", "Left"];
 
 /** Words of the API that say the same. */
@@ -74,8 +87,10 @@ export function Table({ data, columns, id, empty, find = false, label }) {
     <div class="scroll" tabindex="0" role="region" aria-label=${label}>
       <table>
         <thead><tr>${columns.map(([name]) => html`<th scope="col">${name || html`<span class="hidden">Actions</span>`}</th>`)}</tr></thead>
-        <tbody>${shown.slice(0, 500).map((row) => html`
-          <tr key=${id(row)}>${columns.map(([name, cell]) => html`<td data-label=${name}><div>${cell(row)}</div></td>`)}</tr>`)}
+        <tbody>${shown.slice(0, 500).map(
+          (row) => html`
+          <tr key=${id(row)}>${columns.map(([name, cell]) => html`<td data-label=${name}><div>${cell(row)}</div></td>`)}</tr>`,
+        )}
         </tbody>
       </table>
     </div>

@@ -2,7 +2,12 @@
 
 import { html } from "./vendor/preact.js";
 
-const PHASES = [["discover", "find offers"], ["reserve", "sign contracts"], ["peer", "connect"], ["deploy", "start"]];
+const PHASES = [
+  ["discover", "find offers"],
+  ["reserve", "sign contracts"],
+  ["peer", "connect"],
+  ["deploy", "start"],
+];
 
 /** Nodes of other domains appear only as the letters of their role. */
 const ROLES = { P: "provider", SP: "provider's supernode", SC: "customer's supernode", C: "customer", K: "catalogue" };

@@ -20,10 +20,14 @@ export function bytes(number) {
 }
 
 /** Returns the amounts that are not zero. */
-export const positive = (all) => Object.fromEntries(Object.entries(all ?? {}).filter(([, value]) => quantity(value) > 0));
+export const positive = (all) =>
+  Object.fromEntries(Object.entries(all ?? {}).filter(([, value]) => quantity(value) > 0));
 
 /** Writes amounts of resources, without those that are zero. */
-export const amounts = (all) => Object.entries(positive(all)).map(([name, value]) => `${name} ${value}`).join(", ") || "nothing";
+export const amounts = (all) =>
+  Object.entries(positive(all))
+    .map(([name, value]) => `${name} ${value}`)
+    .join(", ") || "nothing";
 
 /** Whether a contract is in force. */
 export const isLive = (contract) => ["Signed", "Active"].includes(contract.state);
@@ -34,7 +38,12 @@ export const count = (number, thing) => `${number} ${thing}${number === 1 ? "" :
 /** Writes a price. */
 export const price = (rate) => (rate ? `${rate.amount} ${rate.currency}/${rate.period}` : "");
 
-const STEPS = [[86400, "d"], [3600, "h"], [60, "min"], [1, "s"]];
+const STEPS = [
+  [86400, "d"],
+  [3600, "h"],
+  [60, "min"],
+  [1, "s"],
+];
 
 /** Writes a number of seconds as one unit. */
 export function span(seconds) {
@@ -57,7 +66,10 @@ export function word(text) {
 
 /** Returns the options of a command that have a value. */
 export const options = (all) =>
-  Object.entries(all).filter(([, value]) => value).map(([name, value]) => ` --${name} ${word(value)}`).join("");
+  Object.entries(all)
+    .filter(([, value]) => value)
+    .map(([name, value]) => ` --${name} ${word(value)}`)
+    .join("");
 
 /** Returns a command that reads this text as its file. */
 export function withText(command, text) {
@@ -76,4 +88,7 @@ export function parseAmounts(text) {
 }
 
 /** Writes amounts as commands take them. */
-export const writeAmounts = (all) => Object.entries(all ?? {}).map(([name, value]) => `${name}=${value}`).join(",");
+export const writeAmounts = (all) =>
+  Object.entries(all ?? {})
+    .map(([name, value]) => `${name}=${value}`)
+    .join(",");
