@@ -53,6 +53,11 @@ dashboard:
     node .ci/dashboard/test.mjs target/debug/tombolo
     node .ci/dashboard/measure.mjs target/debug/tombolo
 
+# Formats the scripts and the style sheet of the dashboard (wants Node.js)
+ui-format:
+    npm ci --prefix .ci/dashboard
+    .ci/dashboard/node_modules/.bin/prettier --write daemon/api/ui/*.js daemon/api/ui/*.css
+
 # Joins the two libraries of the dashboard in one file, after a change of their versions (wants Node.js)
 ui-vendor:
     npm install --prefix daemon/api/ui/vendor
