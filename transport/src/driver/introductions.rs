@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use kernel::{NodeId, Reach, Rng};
+use kernel::{Backoff, NodeId, Reach, Rng, Span};
 use libp2p::{
     core::transport::ListenerId,
     multiaddr::Protocol,
@@ -35,14 +35,12 @@ use crate::{
 const DIRECT_FIRST: Duration = Duration::from_millis(500);
 /// The most milliseconds that are added to it at random: a relay passes on only ten circuits to one member at once.
 const JITTER: u64 = 500;
-/// Pause before the first dial of QUIC to a supernode that is connected by TCP.
-const QUIC_RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// Pause after the first refused reservation: the supernode may not have read this node's certificate yet.
-const RESERVATION_RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// Pause after the first introduction that led to no connection.
-const HOLE_RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// Each pause doubles this often, to a minute and to over an hour: some pairs of routers never allow a hole.
-const DOUBLINGS: u32 = 9;
+/// Pauses before the dials of QUIC to a supernode that is connected by TCP. They grow long, since a firewall may drop all UDP.
+const QUIC_BACKOFF: Backoff = Backoff { first: Span::secs(5), longest: Span::secs(2560) };
+/// Pauses after refused reservations. The first is short: the supernode may not have read this node's certificate yet.
+const RESERVATION_BACKOFF: Backoff = Backoff { first: Span::millis(100), longest: Span::millis(51_200) };
+/// Pauses after introductions that led to no connection. They grow to over an hour: some pairs of routers never allow a hole.
+const HOLE_BACKOFF: Backoff = Backoff { first: Span::secs(10), longest: Span::secs(5120) };
 
 /// The state of hole punching.
 pub(super) struct Introductions {
@@ -184,13 +182,9 @@ impl Introductions {
         let Some((supernode, old)) = self.supernodes.iter_mut().find(|(_, it)| it.listener == Some(listener)) else {
             return;
         };
-        self.timers.insert(Due::Reservation(*supernode), doubled(RESERVATION_RETRY_PAUSE, old.refusals));
+        self.timers.insert(Due::Reservation(*supernode), RESERVATION_BACKOFF.wait(old.refusals).to_std());
         (old.listener, old.is_accepted, old.refusals) = (None, false, old.refusals.saturating_add(1));
     }
-}
-
-fn doubled(first: Duration, times: u32) -> Duration {
-    first * (1 << times.min(DOUBLINGS))
 }
 
 impl Driver {
@@ -229,7 +223,7 @@ impl Driver {
             self.introductions.supernodes.get_mut(&supernode).filter(|it| lacks_quic && !it.is_quic_planned)
         {
             state.is_quic_planned = true;
-            self.introductions.timers.insert(Due::Quic(supernode), doubled(QUIC_RETRY_PAUSE, state.quic_dials));
+            self.introductions.timers.insert(Due::Quic(supernode), QUIC_BACKOFF.wait(state.quic_dials).to_std());
         }
     }
 
@@ -330,7 +324,7 @@ impl Driver {
             }
             let count = failures.get(&peer).map_or(0, |it| it.count.saturating_add(1));
             failures.insert(peer, Failures { count, is_paused: true });
-            self.introductions.timers.insert(Due::PauseEnd(peer), doubled(HOLE_RETRY_PAUSE, count));
+            self.introductions.timers.insert(Due::PauseEnd(peer), HOLE_BACKOFF.wait(count).to_std());
         }
     }
 }
