@@ -97,11 +97,6 @@ pub(crate) fn through(supernode: &NodeId) -> Multiaddr {
     nowhere().with(Protocol::P2p(id::peer(supernode))).with(Protocol::P2pCircuit)
 }
 
-/// Returns whether an address is that of a circuit.
-pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
-    address.iter().any(|part| part == Protocol::P2pCircuit)
-}
-
 /// Stands for the address of a relay. libp2p would dial a real one by itself.
 fn nowhere() -> Multiaddr {
     Protocol::Memory(0).into()

@@ -1,6 +1,7 @@
 //! The task that owns the swarm: handles commands, polls the network, and sends events. It never waits for anything
 //! else.
 
+mod check;
 mod dialling;
 mod duplicate_self;
 mod instances;
@@ -51,10 +52,10 @@ use crate::{
     swarm::TUNNELS_PER_PEER,
 };
 
+use check::Check;
 use duplicate_self::Original;
 use instances::QueryResult;
 use introductions::Introductions;
-use moves::Check;
 
 /// How long the start waits for listeners to report their addresses; an interface may be slow to come up.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(5);

@@ -33,6 +33,7 @@ mod handle;
 mod id;
 mod listen;
 mod named;
+mod network;
 mod node_instance;
 mod peer_stream;
 mod proxy;

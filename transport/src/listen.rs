@@ -10,7 +10,7 @@ use kernel::{NodeId, Reach};
 use libp2p::{Multiaddr, TransportError, multiaddr::Protocol};
 use socket2::{Domain, Socket, Type};
 
-use crate::{address_book, circuits};
+use crate::address_book;
 
 /// Why the transport could not start.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +48,7 @@ pub enum StartError {
 pub(crate) fn parse(address: &str) -> Result<Multiaddr, StartError> {
     let wrong = |reason| StartError::Address { address: address.to_owned(), reason };
     let parsed: Multiaddr = address.parse().map_err(|error| wrong(root(&error)))?;
-    if circuits::is_circuit(&parsed) {
+    if is_circuit(&parsed) {
         return Err(wrong("circuits only introduce nodes: use the node's own address".to_owned()));
     }
     if parsed.is_empty() { Err(wrong("it is empty".to_owned())) } else { Ok(parsed) }
@@ -131,6 +131,11 @@ pub(crate) fn ip(address: &Multiaddr) -> Option<IpAddr> {
     socket_address(address).map(|(at, _)| at.ip())
 }
 
+/// Returns whether an address is that of a circuit.
+pub(crate) fn is_circuit(address: &Multiaddr) -> bool {
+    address.iter().any(|part| part == Protocol::P2pCircuit)
+}
+
 /// Returns the reach of an address. Names count as public.
 pub(crate) fn reach(address: &Multiaddr) -> Reach {
     ip(address).map_or(Reach::World, Reach::of)
@@ -188,8 +193,7 @@ pub(crate) fn has_ip6() -> bool {
 /// Returns whether other machines can dial a listener's address. An IPv6 link-local address needs the name of an
 /// interface, which differs between machines.
 pub(crate) fn is_dialable(address: &Multiaddr) -> bool {
-    !circuits::is_circuit(address)
-        && !matches!(address.iter().next(), Some(Protocol::Ip6(ip)) if ip.is_unicast_link_local())
+    !is_circuit(address) && !matches!(address.iter().next(), Some(Protocol::Ip6(ip)) if ip.is_unicast_link_local())
 }
 
 /// Returns a sort key: addresses with the widest reach come first, then IPv4 and QUIC, which both sides prefer to dial.

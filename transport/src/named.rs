@@ -21,7 +21,7 @@ use libp2p::{
 };
 use tokio::net::lookup_host;
 
-use crate::swarm::Network;
+use crate::network::Network;
 
 /// The most numbers of one name to dial.
 const MOST_NUMBERS: usize = 16;

@@ -26,7 +26,7 @@ use tokio::{net::TcpStream, time::timeout};
 use tokio_util::compat::{Compat, TokioAsyncReadCompatExt as _};
 use tower::ServiceExt as _;
 
-use crate::{listen, swarm::Network};
+use crate::{listen, network::Network};
 
 /// The head start of a direct dial: a proxy is slower, and many allow only port 443.
 const DIRECT_FIRST: Duration = Duration::from_millis(500);

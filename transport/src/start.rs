@@ -16,8 +16,9 @@ use crate::{
     handle::{Handle, PendingSettings, Shared},
     id,
     listen::{self, StartError},
+    network::Network,
     session::Sessions,
-    swarm::{self, Network},
+    swarm,
 };
 
 /// Length of the command queue; callers wait while it is full.

@@ -26,7 +26,7 @@ use libp2p::{
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::{circuits, id, peer_stream::PeerStream};
+use crate::{id, listen, peer_stream::PeerStream};
 
 /// Maximum number of inbound streams of one connection that wait for the driver; further ones are reset.
 const WAITING: usize = 64;
@@ -200,7 +200,7 @@ impl Behaviour {
 
     fn handler(&self, peer: &PeerId, address: &Multiaddr) -> Result<Handler, ConnectionDenied> {
         let node = id::node(peer).ok_or_else(|| ConnectionDenied::new("the peer's key is not ed25519"))?;
-        let is_circuit = circuits::is_circuit(address);
+        let is_circuit = listen::is_circuit(address);
         Ok(Handler {
             peer: node,
             is_circuit,

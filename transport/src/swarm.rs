@@ -5,13 +5,9 @@ use std::{io, time::Duration};
 
 use futures::{AsyncRead, AsyncWrite, future::Either};
 use libp2p::{
-    PeerId, Swarm, Transport, allow_block_list,
+    Swarm, Transport, allow_block_list,
     connection_limits::{self, ConnectionLimits},
-    core::{
-        muxing::StreamMuxerBox,
-        transport::{Boxed, timeout::TransportTimeout},
-        upgrade::Version,
-    },
+    core::{muxing::StreamMuxerBox, transport::timeout::TransportTimeout, upgrade::Version},
     identify,
     identity::Keypair,
     mdns, noise, ping, quic, relay,
@@ -27,6 +23,7 @@ use crate::{
     filtered::Filtered,
     listen,
     named::Named,
+    network::Network,
     proxy::WithProxy,
     quic_port::FromListeningPort,
     streams,
@@ -57,9 +54,6 @@ const KEEP_ALIVES: u32 = 4;
 
 /// Interval of mDNS queries. The first one may get lost, and libp2p's default of five minutes is long.
 const MDNS_INTERVAL: Duration = Duration::from_secs(30);
-
-/// Base of a swarm: connections to verified peers, each with its streams.
-pub(crate) type Network = Boxed<(PeerId, StreamMuxerBox)>;
 
 /// Builds a swarm that doesn't listen yet.
 pub(crate) fn build(

@@ -11,7 +11,7 @@ use kernel::NodeId;
 use libp2p::swarm::ConnectionId;
 use tokio::{sync::oneshot, time::timeout};
 
-use super::{Driver, moves::Check};
+use super::{Driver, check::Check};
 use crate::{
     event::Event,
     node_instance::{self, Answer, InstanceStatus, Message},

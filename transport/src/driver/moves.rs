@@ -9,7 +9,11 @@ use kernel::Reach;
 use libp2p::{Multiaddr, swarm::ConnectionId};
 use tokio::time::timeout;
 
-use super::{Connection, Driver, instances::QueryResult};
+use super::{
+    Connection, Driver,
+    check::{Check, LATE_AFTER},
+    instances::QueryResult,
+};
 use crate::{
     listen,
     node_instance::{Answer, Message},
@@ -18,30 +22,6 @@ use crate::{
 
 /// Time between two checks.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(1500);
-/// Time after which a response is late, on a line that is not congested.
-const LATE_AFTER: Duration = Duration::from_secs(1);
-/// After a false alarm, a response is late only after this multiple of the round-trip time, or of [`LATE_AFTER`].
-const TOLERANCE: u32 = 4;
-
-/// The checks of a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Check {
-    /// The next response may take this long.
-    Idle(Duration),
-    Open,
-    Late,
-}
-
-impl Check {
-    pub(super) const FIRST: Self = Self::Idle(LATE_AFTER);
-
-    /// Handles any response: a late connection was only congested.
-    pub(super) fn responded(&mut self, round_trip: Duration) {
-        if *self == Self::Late {
-            *self = Self::Idle(round_trip.max(LATE_AFTER) * TOLERANCE);
-        }
-    }
-}
 
 /// Returns whether two connections to one address prove that the node has moved. Both of QUIC leave from one port, so a router
 /// treats them as one. Those of TCP may leave through different proxies or uplinks.

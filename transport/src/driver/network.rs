@@ -17,7 +17,7 @@ use libp2p::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Connection, Driver, Peer, duplicate_self::duplicate_error, moves::Check};
+use super::{Connection, Driver, Peer, check::Check, duplicate_self::duplicate_error};
 use crate::{
     address_book::{self, Source},
     behaviour::BehaviourEvent,
