@@ -6,7 +6,7 @@ use base64::Engine as _;
 use bollard::auth::DockerCredentials;
 use serde::Deserialize;
 
-use super::images::{DEFAULT_REGISTRY, registry_of};
+use super::registry::{DEFAULT_REGISTRY, registry_of};
 
 /// Credentials for registries, in the format of Docker's `config.json`.
 #[derive(Deserialize)]

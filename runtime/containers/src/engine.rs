@@ -13,7 +13,7 @@ use bollard::query_parameters::{
     ListVolumesOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder, RemoveVolumeOptions,
     StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
-use bollard::{API_DEFAULT_VERSION, Docker, container::LogOutput};
+use bollard::{Docker, container::LogOutput};
 use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
@@ -35,8 +35,6 @@ const KEPT: &str = "io.tombolo.kept";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks at a container before an engine that doesn't respond counts as lost.
 const LOOKS: u32 = 30;
-/// Timeout for one call, in seconds. Pulls are streams, to which it doesn't apply.
-pub(super) const CALL_TIMEOUT: u64 = 120;
 
 /// An engine, as one node uses it.
 pub(super) struct Engine {
@@ -56,15 +54,10 @@ pub(super) enum Exit {
     Restarted,
 }
 
-/// Connects to the engine behind a Unix socket.
-pub(super) async fn connect(socket: &Path) -> Result<Docker, Error> {
-    Docker::connect_with_unix(&socket.to_string_lossy(), CALL_TIMEOUT, API_DEFAULT_VERSION)?.negotiate_version().await
-}
-
 impl Engine {
     /// Connects to the engine behind a Unix socket; `folder` is for the driver's own files.
     pub(super) async fn connect(socket: &Path, owner: String, folder: &Path) -> Result<Self, Error> {
-        let docker = connect(socket).await?;
+        let docker = finding::connect(socket).await?;
         let info = docker.info().await?;
         if let Some(problem) = finding::judge(&info) {
             return Err(Error::DockerStreamError { error: problem.to_string() });

@@ -2,7 +2,7 @@
 
 use bollard::errors::Error;
 
-use super::images::registry_of;
+use super::registry::registry_of;
 
 /// The message for an image over the limit of this node.
 pub(super) const TOO_LARGE: &str = "the image is too large for this node";

@@ -4,12 +4,16 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::{env, fmt, io};
 
+use bollard::errors::Error;
 use bollard::models::SystemInfo;
+use bollard::{API_DEFAULT_VERSION, Docker};
 use futures::future::BoxFuture;
 
 use super::EngineError;
-use super::engine::connect;
 use super::errors::message;
+
+/// Timeout for one call, in seconds. Pulls are streams, to which it doesn't apply.
+const CALL_TIMEOUT: u64 = 120;
 
 /// Why an engine can't run containers of this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,6 +72,11 @@ pub fn open_engine(socket: &Path) -> Result<(), EngineProblem> {
             remedy: start_remedy(is_podman(socket)).to_owned(),
         }),
     }
+}
+
+/// Connects to the engine behind a Unix socket.
+pub(super) async fn connect(socket: &Path) -> Result<Docker, Error> {
+    Docker::connect_with_unix(&socket.to_string_lossy(), CALL_TIMEOUT, API_DEFAULT_VERSION)?.negotiate_version().await
 }
 
 /// Returns the command that starts an engine.

@@ -15,9 +15,8 @@ use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 
-use super::engine::connect;
 use super::errors::{PullFailure, TOO_LARGE, is_missing};
-use super::finding::find_engine;
+use super::finding::{connect, find_engine};
 use super::library_images::{self, name_in_engine};
 
 /// Most bytes of a pulled image, compressed.
@@ -239,17 +238,6 @@ fn with_tag(image: &str) -> String {
     if name.contains([':', '@']) { image.to_owned() } else { format!("{image}:latest") }
 }
 
-/// The registry of images without one in their reference.
-pub(super) const DEFAULT_REGISTRY: &str = "docker.io";
-
-/// Returns the registry in the reference of an image.
-pub fn registry_of(image: &str) -> &str {
-    // Engines also take a first part with capital letters for a host: names of images have none.
-    let marks_host = |it: char| matches!(it, '.' | ':' | 'A'..='Z');
-    let is_host = |host: &&str| *host == "localhost" || host.contains(marks_host);
-    image.split_once('/').map(|(host, _)| host).filter(is_host).unwrap_or(DEFAULT_REGISTRY)
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -260,12 +248,5 @@ mod tests {
     fn images_without_tag_or_digest_mean_the_latest() {
         let tagged = ["nginx", "nginx:1.27", "registry:5000/web", "ghcr.io/a/web@sha256:00"].map(with_tag);
         assert_eq!(tagged, ["nginx:latest", "nginx:1.27", "registry:5000/web:latest", "ghcr.io/a/web@sha256:00"]);
-    }
-
-    #[test]
-    fn registries_are_read_from_references() {
-        let images = ["nginx", "library/nginx:1", "ghcr.io/a/web@sha256:00", "localhost/x", "10.0.0.5:5000/x", "LAN/x"];
-        let registries = ["docker.io", "docker.io", "ghcr.io", "localhost", "10.0.0.5:5000", "LAN"];
-        assert_eq!(images.map(registry_of), registries);
     }
 }

@@ -9,7 +9,7 @@
 //! | `task.rs`, `supervisor.rs` | the task of one pod, and of one of its containers |
 //! | `board.rs`, `probes.rs` | the states of containers; their probes |
 //! | `finding.rs`, `engine.rs` | the engine of this machine; calls to it |
-//! | `images.rs`, `credentials.rs` | images; the credentials for their registries |
+//! | `images.rs`, `registry.rs`, `credentials.rs` | images; their registries; the credentials for these |
 //! | `library_images.rs` | loads images from the libraries of customers |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
@@ -36,6 +36,7 @@ mod namespace;
 mod own_image;
 mod probes;
 mod program;
+mod registry;
 mod rules;
 mod settings;
 mod sockets;
@@ -73,10 +74,11 @@ use self::task::PodTask;
 use self::workload::Workload;
 
 pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
-pub use self::images::{image_ids, registry_of};
+pub use self::images::image_ids;
 pub use self::leftovers::remove_containers;
 pub use self::namespace::serve_sockets;
 pub use self::own_image::{create_image, remove_image};
+pub use self::registry::registry_of;
 
 /// Time for the containers that are stopping when the node stops, so that databases close their files.
 const CLOSING_GRACE: Duration = Duration::from_secs(10);

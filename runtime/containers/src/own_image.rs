@@ -8,8 +8,8 @@ use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 
-use super::engine::connect;
 use super::errors::{is_missing, message};
+use super::finding::connect;
 use super::program::Program;
 use super::{EngineError, find_engine};
 

@@ -1,0 +1,24 @@
+//! The registry that the reference of an image names.
+
+/// The registry of images without one in their reference.
+pub(super) const DEFAULT_REGISTRY: &str = "docker.io";
+
+/// Returns the registry in the reference of an image.
+pub fn registry_of(image: &str) -> &str {
+    // Engines also take a first part with capital letters for a host: names of images have none.
+    let marks_host = |it: char| matches!(it, '.' | ':' | 'A'..='Z');
+    let is_host = |host: &&str| *host == "localhost" || host.contains(marks_host);
+    image.split_once('/').map(|(host, _)| host).filter(is_host).unwrap_or(DEFAULT_REGISTRY)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn registries_are_read_from_references() {
+        let images = ["nginx", "library/nginx:1", "ghcr.io/a/web@sha256:00", "localhost/x", "10.0.0.5:5000/x", "LAN/x"];
+        let registries = ["docker.io", "docker.io", "ghcr.io", "localhost", "10.0.0.5:5000", "LAN"];
+        assert_eq!(images.map(registry_of), registries);
+    }
+}
