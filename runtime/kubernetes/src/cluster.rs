@@ -63,7 +63,7 @@ pub(super) struct Cluster {
     /// The Services behind the names that customers' pods can open.
     pub(super) name_services: NameServices,
     /// The number of Services of customers' pods.
-    pub(super) services: ServiceSlots,
+    pub(super) services: Arc<ServiceSlots>,
     /// The endpoint at which pods reach this node; `None` until there is one.
     pub(super) endpoint: watch::Sender<Option<Endpoint>>,
     /// Connects this node with the cluster's network; `None` if it is there.
@@ -115,7 +115,7 @@ impl Cluster {
             writes_slices: AtomicBool::new(false),
             without_endpoints: Mutex::default(),
             name_services: NameServices::default(),
-            services: ServiceSlots::default(),
+            services: Arc::default(),
             endpoint: watch::Sender::new(endpoint),
             reaches_pods: settings.reaches_pods || is_inside || relay.is_some(),
             relay,

@@ -190,7 +190,7 @@ impl PodNames {
 
     /// Counts one more Service. A pod that exists keeps all its names.
     async fn take_slot(&self) -> Result<PodServices, Error> {
-        let mut slot = PodServices::new(Arc::clone(&self.cluster));
+        let mut slot = PodServices::new(Arc::clone(&self.cluster.services));
         if !slot.resize(1, false) {
             if self.cluster.api::<Pod>(&self.key.0).get_opt(&self.key.1).await?.is_none() {
                 return Err(Error::Service(NO_SERVICES.into()));

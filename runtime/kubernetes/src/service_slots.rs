@@ -1,9 +1,8 @@
 //! The number of Services that customers' pods use. Each name that a pod can open has one with an address, of which clusters have
 //! few: 4,096 in new ones of Google, for instance.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-
-use super::cluster::Cluster;
 
 /// The reason for a pod that needs more.
 pub(super) const NO_SERVICES: &str = "the node has no addresses left for the names that the pod can open";
@@ -43,24 +42,24 @@ impl ServiceSlots {
 
 /// The Services of one pod, which are free again when this is dropped.
 pub(super) struct PodServices {
-    cluster: std::sync::Arc<Cluster>,
+    slots: Arc<ServiceSlots>,
     count: usize,
 }
 
 impl PodServices {
-    pub(super) const fn new(cluster: std::sync::Arc<Cluster>) -> Self {
-        Self { cluster, count: 0 }
+    pub(super) const fn new(slots: Arc<ServiceSlots>) -> Self {
+        Self { slots, count: 0 }
     }
 
     /// Returns whether the pod may have this number of Services. One that exists may.
     pub(super) fn resize(&mut self, wanted: usize, exists: bool) -> bool {
-        self.cluster.services.change(&mut self.count, wanted, exists)
+        self.slots.change(&mut self.count, wanted, exists)
     }
 }
 
 impl Drop for PodServices {
     fn drop(&mut self) {
-        self.cluster.services.change(&mut self.count, 0, true);
+        self.slots.change(&mut self.count, 0, true);
     }
 }
 
