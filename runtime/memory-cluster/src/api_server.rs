@@ -1,5 +1,9 @@
 //! The HTTP interface of the API server in memory, and the faults that a test plans for it.
 
+mod logs;
+mod sessions;
+mod watches;
+
 use std::{
     convert::Infallible,
     error::Error,
@@ -27,14 +31,17 @@ use tokio::{
     time::{sleep, timeout},
 };
 
+pub use self::sessions::Session;
+use self::{
+    logs::Logs,
+    sessions::{BUFFER, Sessions},
+    watches::Watches,
+};
 use crate::{
     admission::Refusal,
     clock::Clock,
-    logs::Logs,
-    objects::{Objects, Query, Refused},
-    selectors::is_selected,
-    sessions::{BUFFER, Sessions},
-    watches::Watches,
+    objects::{Objects, Refused},
+    selectors::{Query, is_selected},
 };
 
 /// The token of a user with the right to call virtual nodes.
@@ -44,7 +51,7 @@ pub const GUEST: &str = "guest";
 /// Time after which the connection of a call without a response breaks.
 const READ_TIMEOUT: Duration = Duration::from_secs(295);
 
-pub(crate) type Body = UnsyncBoxBody<Bytes, io::Error>;
+type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A fault of a call.
 #[derive(Debug, Clone, Copy)]
@@ -74,9 +81,9 @@ pub struct ApiServer {
     /// The second number of its version.
     pub(crate) minor: u32,
     has_admission: bool,
-    pub(crate) watches: watch::Sender<Watches>,
-    pub(crate) logs: watch::Sender<Logs>,
-    pub(crate) sessions: Sessions,
+    watches: watch::Sender<Watches>,
+    logs: watch::Sender<Logs>,
+    sessions: Sessions,
 }
 
 impl Deref for ApiServer {

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use crate::{
     clock::{Clock, timestamp},
-    selectors::is_selected,
+    selectors::{Query, is_selected},
 };
 
 /// The collection of all nodes.
@@ -20,9 +20,6 @@ pub const NODES: &str = "/api/v1/nodes";
 pub const NAMESPACES: &str = "/api/v1/namespaces";
 /// The collection of the pods in all namespaces.
 pub const PODS: &str = "/api/v1/pods";
-
-/// The selectors of a request, and its other parameters.
-pub(crate) type Query = BTreeMap<String, String>;
 
 /// The HTTP status of a refusal.
 pub(crate) type Refused = u16;

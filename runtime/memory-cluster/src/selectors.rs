@@ -1,8 +1,11 @@
 //! Selectors of labels and of fields.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
-use crate::objects::Query;
+/// The selectors of a request, and its other parameters.
+pub(crate) type Query = BTreeMap<String, String>;
 
 /// Returns whether the selectors of a request select an object.
 pub(crate) fn is_selected(object: &Value, query: &Query) -> bool {

@@ -18,10 +18,11 @@ use tokio_tungstenite::{
     tungstenite::{Message, handshake::derive_accept_key, protocol::Role},
 };
 
-use crate::{ApiServer, admission::Refusal, api_server::Body, kubelet::status_of, objects::Query};
+use super::{ApiServer, Body};
+use crate::{admission::Refusal, kubelet::status_of, selectors::Query};
 
 /// Bytes that a connection in memory holds.
-pub(crate) const BUFFER: usize = 64 << 10;
+pub(super) const BUFFER: usize = 64 << 10;
 /// Sessions that wait for the test; the server refuses further ones.
 const QUEUE: usize = 64;
 
@@ -35,7 +36,7 @@ pub struct Session {
 }
 
 /// The sessions that the test has not taken yet.
-pub(crate) struct Sessions(mpsc::Sender<Session>, Mutex<mpsc::Receiver<Session>>);
+pub(super) struct Sessions(mpsc::Sender<Session>, Mutex<mpsc::Receiver<Session>>);
 
 impl Default for Sessions {
     fn default() -> Self {
@@ -50,7 +51,7 @@ impl ApiServer {
         self.sessions.1.lock().await.recv().await.unwrap()
     }
 
-    pub(crate) fn upgrade(&self, mut head: Parts, query: &Query) -> Result<Response<Body>, Refusal> {
+    pub(super) fn upgrade(&self, mut head: Parts, query: &Query) -> Result<Response<Body>, Refusal> {
         let pod = self.find(head.uri.path().rsplit_once('/').unwrap().0).ok_or(404_u16)?;
         let runs = |name: &String| status_of(&pod, name).is_some_and(|it| it["state"]["running"].is_object());
         if !query.get("container").map_or(pod["status"]["podIP"].is_string(), runs) {

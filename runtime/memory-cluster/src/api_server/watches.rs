@@ -10,11 +10,12 @@ use hyper::{
 };
 use serde_json::{Value, json};
 
-use crate::{ApiServer, api_server::Body, objects::Query};
+use super::{ApiServer, Body};
+use crate::selectors::Query;
 
 /// The state of all watches.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Watches {
+pub(super) struct Watches {
     /// How often the server has closed all of them.
     closings: usize,
     is_stalled: bool,
@@ -39,7 +40,7 @@ impl ApiServer {
         self.close_watches();
     }
 
-    pub(crate) fn watch(self: Arc<Self>, collection: String, query: Query) -> Response<Body> {
+    pub(super) fn watch(self: Arc<Self>, collection: String, query: Query) -> Response<Body> {
         let line = |event: Value| Ok(Frame::data(Bytes::from(format!("{event}\n"))));
         let from: usize = query["resourceVersion"].parse().unwrap();
         let Watches { closings, oldest, .. } = *self.watches.borrow();

@@ -11,11 +11,12 @@ use hyper::{
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-use crate::{ApiServer, admission::Refusal, api_server::Body, kubelet::status_of, objects::Query};
+use super::{ApiServer, Body};
+use crate::{admission::Refusal, kubelet::status_of, selectors::Query};
 
 /// The output of all containers.
 #[derive(Default)]
-pub(crate) struct Logs {
+pub(super) struct Logs {
     /// The lines with their times, by the uid of the pod and the name of the container.
     lines: BTreeMap<(String, String), Vec<(Timestamp, String)>>,
     /// How often the server has closed all streams.
@@ -39,7 +40,7 @@ impl ApiServer {
         self.logs.send_modify(|logs| logs.closings += 1);
     }
 
-    pub(crate) fn log(self: Arc<Self>, path: &str, query: &Query) -> Result<Response<Body>, Refusal> {
+    pub(super) fn log(self: Arc<Self>, path: &str, query: &Query) -> Result<Response<Body>, Refusal> {
         let path = path.strip_suffix("/log").unwrap().to_owned();
         let (pod, container) = (self.find(&path).ok_or(404_u16)?, query["container"].clone());
         let has_run = |status: &Value| status["state"]["waiting"].is_null() || !status["lastState"].is_null();
