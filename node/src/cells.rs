@@ -2,7 +2,10 @@
 
 use std::borrow::Cow;
 
-use daemon::api::schema::{Amounts, FederationState, Limits, OwnZone, Rate, ZoneUser};
+use daemon::{
+    api::schema::{Amounts, FederationState, Intent, KeptData, Limits, OwnZone, Rate, Silent, ZoneUser},
+    clock,
+};
 use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId};
 use serde_json::Value;
 
@@ -170,4 +173,22 @@ fn users(users: &[ZoneUser]) -> String {
         format!("{} ({}{})", user.name.cell(), user.state.cell(), quota.collect::<String>())
     };
     if users.is_empty() { none() } else { users.iter().map(shown).collect::<Vec<_>>().join(", ") }
+}
+
+/// Says since when a provider has been silent, and when its workload moves.
+pub(crate) fn silence(Silent { node, since, until }: &Silent) -> String {
+    let (now, node) = (clock::wall(), short_node_id(node));
+    let lasts = now.since(*since).rounded();
+    let until = until.map(|until| format!("; in {} the workload moves", now.until(until).rounded()));
+    format!("silent: {node} has not answered for {lasts}{}", until.unwrap_or_default())
+}
+
+/// Says where the data of an ended intent is.
+pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
+    let now = clock::wall();
+    let place = |KeptData { workload, node, until }: &KeptData| {
+        let left = now.until(*until).rounded();
+        format!("the data of {} stays on {} for {left}", workload.cell(), short_node_id(node))
+    };
+    kept.iter().map(place).collect()
 }

@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, time::Duration};
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use daemon::{
-    api::schema::{ApiError, Intent, KeptData, Silent, Step, Submitted, Workload},
-    clock::{self, Stopwatch},
+    api::schema::{ApiError, Intent, Step, Submitted, Workload},
+    clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
 use serde_json::{Value, json};
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
-    cells::{Cell, short_node_id},
+    cells::{Cell, places_of_kept, short_node_id, silence},
     client::Client,
     complete, names,
     response::read,
@@ -201,14 +201,6 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Says since when a provider has been silent, and when its workload moves.
-pub(super) fn silence(Silent { node, since, until }: &Silent) -> String {
-    let (now, node) = (clock::wall(), short_node_id(node));
-    let lasts = now.since(*since).rounded();
-    let until = until.map(|until| format!("; in {} the workload moves", now.until(until).rounded()));
-    format!("silent: {node} has not answered for {lasts}{}", until.unwrap_or_default())
-}
-
 /// Says where the data of an ended intent is, and names the commands for it.
 pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     let (mut notes, id) = (places_of_kept(intent), intent.id);
@@ -217,16 +209,6 @@ pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
         notes.push(format!("delete the data: tombolo delete {id} --delete-data"));
     }
     notes
-}
-
-/// Says where the data of an ended intent is.
-pub(super) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
-    let now = clock::wall();
-    let place = |KeptData { workload, node, until }: &KeptData| {
-        let left = now.until(*until).rounded();
-        format!("the data of {} stays on {} for {left}", workload.cell(), short_node_id(node))
-    };
-    kept.iter().map(place).collect()
 }
 
 /// Starts an ended intent again, with its data.

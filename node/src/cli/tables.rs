@@ -15,10 +15,13 @@ use serde_json::Value;
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
-    cells::{Cell, connected_count, count, federation_names, limits, shared_with, short_id, short_node_id, size},
+    cells::{
+        Cell, connected_count, count, federation_names, limits, places_of_kept, shared_with, short_id, short_node_id,
+        silence, size,
+    },
     client::Client,
     empty::{EmptyTable, EntriesAt},
-    intents, names,
+    names,
     patient::PatientClient,
     response,
     terminal::{self, ShrinkableColumn},
@@ -441,8 +444,8 @@ fn kept_data(KeptAllocation { customer, workloads, bytes, left_s, .. }: &KeptAll
 fn intent_reason(intent: &Intent) -> String {
     let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref());
     match (&intent.reason, silent()) {
-        (None, Some(silent)) => intents::silence(silent),
-        (None, None) if !intent.kept.is_empty() => intents::places_of_kept(intent).join("; "),
+        (None, Some(silent)) => silence(silent),
+        (None, None) if !intent.kept.is_empty() => places_of_kept(intent).join("; "),
         (reason, _) => names::in_text(&reason.cell()),
     }
 }
