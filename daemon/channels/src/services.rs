@@ -7,21 +7,21 @@ use std::{
     time::Duration,
 };
 
-use agent::{Managers, Watch};
 use daemon_host::host::AgentHandle;
 use futures::{FutureExt as _, future::BoxFuture};
-use kernel::{ContractId, Key, Time};
-use orchestrator::{intent::Protocol, services::Services};
+use kernel::{ContractId, Key};
+use orchestrator::intent::Protocol;
 use rear_proto::{Refusal, local::Placement};
 use runtime::{Driver, MorePorts, Name, NamedPort, Names, Network, Stream};
-use tokio::sync::{broadcast::error::RecvError, watch};
+use tokio::sync::watch;
 use vfabric::messages::Instance;
 
 use crate::tunnel::{
     Tunnels,
     messages::ServicePort,
     more_ports::{ListedMore, MoreList},
-    services::{ListedBackend, ListedPort, Rotation, ServiceList},
+    service_list::{ListedBackend, ListedPort, ServiceList},
+    services::Rotation,
 };
 
 /// The ending of services' full names in Kubernetes.
@@ -71,29 +71,6 @@ impl KnownServices {
 enum User {
     Own(Instance),
     Customer(ContractId, Instance),
-}
-
-/// Returns the services of the intent whose replica runs in a place, once they differ from `seen`; `None` if there is no
-/// such replica.
-pub(crate) async fn of(agent: &AgentHandle, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
-    let mut changes = agent.watch();
-    loop {
-        let name = workload.to_owned();
-        let query =
-            move |managers: &Managers, _: Time| managers.orchestrator.services(managers.vfabric.request_at(on, &name)?);
-        let services = agent.read(query).await.ok()??;
-        if seen.as_ref() != Some(&services) {
-            return Some(services);
-        }
-        loop {
-            match changes.recv().await {
-                Ok(Watch::Intent(changed)) if changed == services.intent => break,
-                Ok(_) => {}
-                Err(RecvError::Lagged(_)) => break,
-                Err(RecvError::Closed) => return None,
-            }
-        }
-    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -313,7 +290,7 @@ impl WorkloadNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tunnel::services::ListedService;
+    use crate::tunnel::service_list::ListedService;
     use rear_proto::Extensions;
 
     #[tokio::test]

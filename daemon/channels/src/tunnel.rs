@@ -21,7 +21,7 @@
 //! | `dial.rs`, `serve.rs` | the two sides of a stream: initiator and responder |
 //! | `connect.rs`, `carry.rs` | opening an encrypted stream; copying data between it and a workload |
 //! | `spare.rs`, `standby.rs` | streams that are ready before they are needed |
-//! | `services.rs` | connections between the workloads of one intent |
+//! | `services.rs`, `service_list.rs` | connections between the workloads of one intent; the list of their names |
 //! | `networks.rs` | names and connections in the networks of federations, without a contract |
 //! | `more_ports.rs` | UDP ports and all TCP ports in the lists of services |
 //! | `library.rs` | requests of providers to the library of their customer |
@@ -57,6 +57,7 @@ mod retry;
 mod router;
 mod secure;
 mod serve;
+pub(crate) mod service_list;
 pub(crate) mod services;
 mod shares;
 mod spare;

@@ -6,7 +6,7 @@ use orchestrator::intent::Protocol;
 use rear_proto::{Extensions, wire::codec};
 use serde::{Deserialize, Serialize};
 
-use super::services::{ListedBackend, ListedPort};
+use super::service_list::{ListedBackend, ListedPort};
 
 /// The number of the extension.
 const MORE_PORTS: u16 = 3;

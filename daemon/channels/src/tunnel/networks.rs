@@ -45,7 +45,6 @@ use runtime::Stream;
 use tokio::{io::AsyncWriteExt as _, sync::watch, time::timeout};
 use zeroize::Zeroizing;
 
-pub(super) use self::using::listed_name;
 use self::{
     directory::Directory,
     gate::Gate,

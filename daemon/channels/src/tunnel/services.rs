@@ -20,7 +20,6 @@ use orchestrator::{
 };
 use rear_proto::{Code, Extensions, Refusal, limits::MAX_WORD, local::Placement, tunnel};
 use runtime::Stream;
-use serde::{Deserialize, Serialize};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     sync::OwnedSemaphorePermit,
@@ -38,9 +37,9 @@ use super::{
     messages::{self, Purpose, ServicePort, Verdict},
     metered::MeteredStream,
     more_ports::{ListedAll, ListedMore, MoreList},
-    networks::listed_name,
     router::Router,
     secure::Secure,
+    service_list::{ListedBackend, ListedPort, ListedService, ServiceList, listed_name},
 };
 use crate::expose::{Opener as _, max_wait};
 
@@ -48,40 +47,6 @@ use crate::expose::{Opener as _, max_wait};
 const MAX_LIST: u32 = 256 << 10;
 /// How long a connection to a service waits for its replica.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The services that a workload can open.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ServiceList {
-    /// The namespace in their full names.
-    pub(crate) namespace: String,
-    pub(crate) services: Vec<ListedService>,
-    /// Has the [`MoreList`].
-    pub(crate) extensions: Extensions,
-}
-
-/// A service in a list.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ListedService {
-    pub(crate) name: String,
-    pub(crate) ports: Vec<ListedPort>,
-}
-
-/// A port of a service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ListedPort {
-    pub(crate) port: u16,
-    /// The replicas that accept connections now.
-    pub(crate) backends: Vec<ListedBackend>,
-}
-
-/// A replica behind a port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ListedBackend {
-    /// Identifies it at its own provider.
-    pub(crate) token: Key,
-    /// The port on which it listens.
-    pub(crate) port: u16,
-}
 
 impl Router {
     /// Returns the token of a replica under this contract, in a list for a workload under the `recipient`'s contract. Only

@@ -2,16 +2,18 @@
 
 use std::{sync::Arc, time::Duration};
 
+use agent::{Managers, Watch};
+use daemon_host::host::AgentHandle;
 use futures::{
     FutureExt as _,
     future::{BoxFuture, select_all},
 };
-use kernel::Key;
+use kernel::Time;
 use orchestrator::services::{NetworkName, Services};
 use rear_proto::{Code, Refusal, local::Placement, tunnel};
 use runtime::Stream;
 use tokio::{
-    sync::watch,
+    sync::{broadcast::error::RecvError, watch},
     time::{sleep, timeout},
 };
 use zeroize::Zeroizing;
@@ -22,14 +24,10 @@ use super::{
     not_shared,
     revocable::Revocable,
 };
-use crate::{
-    services::of,
-    tunnel::{
-        Tunnels,
-        failure::Failure,
-        secure::{self, Keys},
-        services::{ListedBackend, ListedPort, ListedService},
-    },
+use crate::tunnel::{
+    Tunnels,
+    failure::Failure,
+    secure::{self, Keys},
 };
 
 /// Time between two requests for the names of a network that is in use: workloads find a new name this soon.
@@ -77,7 +75,7 @@ impl Tunnels {
         let watching = async {
             // The names of networks end in a domain, so most other connections cause no query.
             let networks = self.networks().ok().filter(|_| name.contains('.'))?;
-            let own = || of(&networks.state.agent, on, workload, None);
+            let own = || own_services(&networks.state.agent, on, workload, None);
             let services = match known {
                 Some(services) => services,
                 None => own().await?,
@@ -103,7 +101,7 @@ impl Tunnels {
     pub(crate) async fn services_of(&self, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
         let networks = self.networks().ok()?;
         let agent = &networks.state.agent;
-        let mut own = of(agent, on, workload, None).await?;
+        let mut own = own_services(agent, on, workload, None).await?;
         loop {
             let mut followed: Vec<_> = own.networks.iter().map(|network| networks.follow(network)).collect();
             let mut names = Vec::new();
@@ -119,7 +117,7 @@ impl Tunnels {
             let changed = select_all(changes.chain([std::future::pending().boxed()]));
             tokio::select! {
                 biased;
-                next = of(agent, on, workload, Some(own.clone())) => own = next?,
+                next = own_services(agent, on, workload, Some(own.clone())) => own = next?,
                 _ = changed => {}
             }
         }
@@ -211,19 +209,32 @@ impl Networks {
     }
 }
 
+/// Returns the services of the intent whose replica runs in a place, once they differ from `seen`; `None` if there is no
+/// such replica.
+async fn own_services(agent: &AgentHandle, on: Placement, workload: &str, seen: Option<Services>) -> Option<Services> {
+    let mut changes = agent.watch();
+    loop {
+        let name = workload.to_owned();
+        let query =
+            move |managers: &Managers, _: Time| managers.orchestrator.services(managers.vfabric.request_at(on, &name)?);
+        let services = agent.read(query).await.ok()??;
+        if seen.as_ref() != Some(&services) {
+            return Some(services);
+        }
+        loop {
+            match changes.recv().await {
+                Ok(Watch::Intent(changed)) if changed == services.intent => break,
+                Ok(_) => {}
+                Err(RecvError::Lagged(_)) => break,
+                Err(RecvError::Closed) => return None,
+            }
+        }
+    }
+}
+
 /// Returns the latest names, after waiting for the first ones.
 async fn first_names(latest: &mut watch::Receiver<Names>) -> Arc<[Entry]> {
     latest.wait_for(Option::is_some).await.ok().and_then(|names| names.clone()).unwrap_or_default()
-}
-
-/// Returns a name as the lists of services have it. No provider knows its replicas, so each asks this node.
-pub(in crate::tunnel) fn listed_name(NetworkName { name, ports }: &NetworkName) -> ListedService {
-    let token = Key::derive("name in a network", &[name.as_bytes()]);
-    let port = |&(port, is_ready): &(u16, bool)| ListedPort {
-        port,
-        backends: is_ready.then_some(ListedBackend { token, port }).into_iter().collect(),
-    };
-    ListedService { name: name.clone(), ports: ports.iter().map(port).collect() }
 }
 
 fn name_of(entry: &Entry) -> NetworkName {
