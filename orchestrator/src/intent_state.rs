@@ -1,6 +1,7 @@
 //! The life of one intent, from its arrival until everything is released.
 
 mod all_ports;
+mod backoff;
 mod capacity_intents;
 mod data;
 mod exit;

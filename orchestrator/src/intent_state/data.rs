@@ -23,7 +23,8 @@ use rear_proto::{
 
 use super::{
     IntentState, PendingRelease, TargetState, Why,
-    replica::{Replica, State},
+    backoff::backoff,
+    replica::{Replica, ReplicaData, State},
     silence::is_job,
 };
 use crate::{
@@ -38,32 +39,6 @@ const SEARCH_PAUSE: Span = Span::secs(600);
 pub(super) const RESULT_RETRIES: u8 = 8;
 /// Tells how to give up the data of a replica that waits.
 const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
-
-/// The data of a replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ReplicaData {
-    /// Where its provider keeps it.
-    pub(crate) place: DataPlace,
-    /// The provider, for people.
-    pub(crate) node: NodeId,
-    /// How long the provider keeps it after the contract; zero if it is an earlier version.
-    pub(crate) kept_for: Span,
-    /// Whether the replica has run there, so that there is data.
-    pub(crate) is_written: bool,
-    /// When the provider removes it, once the replica has lost its place.
-    pub(crate) until: Option<Time>,
-    /// Whether the provider no longer has it.
-    pub(crate) is_gone: bool,
-}
-
-kernel::rebase!(ReplicaData: until);
-
-impl ReplicaData {
-    /// Makes the entry of a replica that gets a place.
-    pub(crate) const fn new(place: DataPlace, node: NodeId, kept_for: Span) -> Self {
-        Self { place, node, kept_for, is_written: false, until: None, is_gone: false }
-    }
-}
 
 impl Replica {
     /// Returns the data that the replica must find again before it runs.
@@ -268,7 +243,7 @@ impl IntentState {
         self.reason = Some(Why { text: self.about(index, &why), obstacle: Some(Obstacle::Refused(refusal.code())) });
         let losses = &mut self.replicas[index].losses;
         *losses = losses.saturating_add(1);
-        let delay = super::placing::backoff(context.config, *losses, self.replicas[index].origin.0[0]);
+        let delay = backoff(context.config, *losses, self.replicas[index].origin.0[0]);
         let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(context.config.longest_retry);
         self.wait(context, index, delay.max(requested));
         (self.is_dirty, self.changed) = (true, true);

@@ -11,9 +11,8 @@ use rear_proto::{
 
 use super::{
     IntentState, PendingRelease, TargetState,
-    data::ReplicaData,
     exit::ReplicaExit,
-    replica::{Replica, State},
+    replica::{Replica, ReplicaData, State},
     update::Replaced,
 };
 use crate::{

@@ -3,13 +3,13 @@
 use kernel::{ClockCorrection, ContractId, Key, NodeId, Rebase, RequestId, Span, Time};
 use rear_proto::{
     Action,
-    local::Placement,
+    local::{DataPlace, Placement},
     price::Rate,
     workload::{Status, Workload},
 };
 use std::collections::BTreeMap;
 
-use super::{data::ReplicaData, exit::ReplicaExit};
+use super::exit::ReplicaExit;
 use crate::view::{Endpoint, Phase, Silence, WorkloadView};
 
 #[derive(Debug)]
@@ -47,6 +47,32 @@ pub(crate) struct Replica {
 }
 
 kernel::rebase!(Replica: state, silence, data);
+
+/// The data of a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ReplicaData {
+    /// Where its provider keeps it.
+    pub(crate) place: DataPlace,
+    /// The provider, for people.
+    pub(crate) node: NodeId,
+    /// How long the provider keeps it after the contract; zero if it is an earlier version.
+    pub(crate) kept_for: Span,
+    /// Whether the replica has run there, so that there is data.
+    pub(crate) is_written: bool,
+    /// When the provider removes it, once the replica has lost its place.
+    pub(crate) until: Option<Time>,
+    /// Whether the provider no longer has it.
+    pub(crate) is_gone: bool,
+}
+
+kernel::rebase!(ReplicaData: until);
+
+impl ReplicaData {
+    /// Makes the entry of a replica that gets a place.
+    pub(crate) const fn new(place: DataPlace, node: NodeId, kept_for: Span) -> Self {
+        Self { place, node, kept_for, is_written: false, until: None, is_gone: false }
+    }
+}
 
 /// When each phase of one attempt ended.
 #[derive(Debug, Clone, Copy, Default)]

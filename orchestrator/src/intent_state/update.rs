@@ -12,9 +12,8 @@ use rear_proto::{
 
 use super::{
     IntentState, PendingRelease, TargetState,
-    data::ReplicaData,
     finished::key,
-    replica::{Assignment, Replica, Run, State},
+    replica::{Assignment, Replica, ReplicaData, Run, State},
     waiting::Search,
 };
 use crate::{

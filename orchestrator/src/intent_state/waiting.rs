@@ -9,7 +9,7 @@ use rear_proto::{Code, Refusal};
 
 use super::{
     IntentState, Why,
-    placing::backoff,
+    backoff::backoff,
     replica::{Replica, State},
 };
 use crate::{
