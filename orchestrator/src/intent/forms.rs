@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{IntentId, Span};
-use rear_proto::{pod::Pod, record::stored, workload as message};
+use rear_proto::{record::stored, workload as message};
 
 use super::{
     CAPACITY, Component, Constraints, Image, Intent, Overlap, Port, Protocol, Run, Schedule, Service, ServicePort,
@@ -66,6 +66,9 @@ impl Intent {
     }
 
     /// Converts a row back to the intent.
+    ///
+    /// # Errors
+    /// If the image of a workload is unreadable.
     #[allow(clippy::too_many_arguments, reason = "each argument is a different part of the row")]
     pub(crate) fn from_stored(
         stored: StoredIntent,
@@ -76,15 +79,15 @@ impl Intent {
         unready: &Unready,
         scheduled: Scheduled,
         uses: Vec<StoredUse>,
-    ) -> Self {
+    ) -> Result<Self, String> {
         let StoredIntent { name, mut workloads, place, ceiling, term } = stored;
         let capacity = workloads.pop_if(|component| component.workload.image == stored::Image::Capacity);
         let component = |(at, StoredComponent { workload, replicas })| {
             let local = added.chosen_ports.get(at).cloned().unwrap_or_default();
-            Component { local, ..Component::new(workload.into(), replicas) }
+            Ok(Component { local, ..Component::new(Workload::try_from(workload)?, replicas) })
         };
-        let workloads = workloads.into_iter().enumerate().map(component).collect();
-        Self {
+        let workloads = workloads.into_iter().enumerate().map(component).collect::<Result<_, String>>()?;
+        Ok(Self {
             name,
             workloads,
             place: place.into(),
@@ -96,10 +99,10 @@ impl Intent {
             namespace: names.namespace,
             capacity: capacity.map(|component| component.workload.resources.into()),
             within,
-            schedules: scheduled.schedules.into_iter().map(Into::into).collect(),
+            schedules: scheduled.schedules.into_iter().map(Schedule::try_from).collect::<Result<_, _>>()?,
             run: scheduled.run.map(|(of, schedule, at)| Run { of, schedule, at }),
             uses: uses.into_iter().map(Into::into).collect(),
-        }
+        })
     }
 }
 
@@ -236,8 +239,10 @@ impl From<Schedule> for StoredSchedule {
     }
 }
 
-impl From<StoredSchedule> for Schedule {
-    fn from(it: StoredSchedule) -> Self {
+impl TryFrom<StoredSchedule> for Schedule {
+    type Error = String;
+
+    fn try_from(it: StoredSchedule) -> Result<Self, String> {
         let StoredSchedule {
             name,
             times,
@@ -254,9 +259,10 @@ impl From<StoredSchedule> for Schedule {
             StoredOverlap::Forbid => Overlap::Forbid,
             StoredOverlap::Replace => Overlap::Replace,
         };
-        let component = |StoredComponent { workload, replicas }| Component::new(workload.into(), replicas);
-        let workloads = workloads.into_iter().map(component).collect();
-        Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended }
+        let component =
+            |StoredComponent { workload, replicas }| Ok(Component::new(Workload::try_from(workload)?, replicas));
+        let workloads = workloads.into_iter().map(component).collect::<Result<_, String>>()?;
+        Ok(Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended })
     }
 }
 
@@ -359,20 +365,26 @@ impl From<Workload> for stored::Workload {
     }
 }
 
-impl From<stored::Workload> for Workload {
-    fn from(it: stored::Workload) -> Self {
+impl TryFrom<stored::Workload> for Workload {
+    type Error = String;
+
+    fn try_from(it: stored::Workload) -> Result<Self, String> {
         let stored::Workload { name, image, resources, ports, args, env, restart, wall, reach } = it;
         let image = match image {
             stored::Image::Wasm { digest, size } => Image::Wasm { digest, size, mounts: BTreeMap::new() },
             stored::Image::Component { digest, size, mounts } => Image::Wasm { digest, size, mounts },
             stored::Image::Oci(reference) => Image::Oci(reference),
-            // An unreadable pod has no containers, so its provider refuses it with a reason.
-            stored::Image::Pod(text) => Image::Pod(Box::new(Pod::from_json(&text).unwrap_or_default())),
-            // No row of an intent has these here. A provider refuses an image without a name.
-            stored::Image::Capacity | stored::Image::Service(_) => Image::Oci(String::new()),
+            // `Pod::from_json` would apply today's checks, so a pod that an earlier version accepted could keep the node from
+            // starting. Its provider checks it.
+            stored::Image::Pod(text) => Image::Pod(
+                serde_json::from_str(&text).map_err(|error| format!("the pod '{name}' is unreadable: {error}"))?,
+            ),
+            stored::Image::Capacity | stored::Image::Service(_) => {
+                return Err(format!("the workload '{name}' has no image"));
+            }
         };
         let ports = ports.into_iter().map(|stored::Port { name, port }| Port::tcp(name, port)).collect();
-        Self {
+        Ok(Self {
             name,
             image,
             resources: resources.into(),
@@ -385,7 +397,7 @@ impl From<stored::Workload> for Workload {
             reach,
             retries: None,
             images: None,
-        }
+        })
     }
 }
 

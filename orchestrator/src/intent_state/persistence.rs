@@ -45,7 +45,8 @@ impl IntentState {
             unready,
             scheduled,
             services,
-        );
+        )
+        .map_err(|why| RecordError { table: Table::Intents.name(), why: format!("intent {id}: {why}") })?;
         kept.programs.add_to(&mut intent);
         kept.protocols.add_to(&mut intent);
         kept.networks.add_to(&mut intent);

@@ -3,11 +3,11 @@
 #![allow(clippy::unwrap_used)]
 
 use kernel::{IntentId, Quantity};
-use rear_proto::{Table, record, workload::Status};
+use rear_proto::{RecordError, Table, pod::Pod, record, workload::Status};
 
 use super::*;
 use crate::{
-    intent::{Component, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
+    intent::{Component, Image, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
     intent_state::{IntentState, ReplicaExit, TargetState},
     view::Phase,
 };
@@ -56,7 +56,8 @@ fn a_record_of_version_1_is_read_whole() {
         &record.unready,
         record.scheduled.clone(),
         Vec::new(),
-    );
+    )
+    .unwrap();
     assert_eq!((&intent.name[..], intent.term, intent.wait), ("hello", Span::secs(3600), None));
     let web = &intent.workloads[0];
     assert_eq!((&web.workload.name[..], web.replicas, web.workload.ports[0].port), ("web", 1, 80));
@@ -136,6 +137,37 @@ fn intent_record_encoding_is_stable() {
     intent.workloads[0].networks = vec!["lab".to_owned()];
     intent.workloads[0].shared = [("http".to_owned(), "ward".to_owned())].into();
     assert_eq!(state.intent(), &intent);
+}
+
+/// Restores the record of version 10 with another image in the workload that `choose` returns.
+fn restore_with(
+    choose: fn(&mut IntentRecord) -> &mut StoredComponent,
+    image: stored::Image,
+) -> Result<IntentState, RecordError> {
+    let mut record: IntentRecord = record::decode(Table::Intents, &bytes(VERSION_10)).unwrap();
+    choose(&mut record).workload.image = image;
+    IntentState::restore(IntentId([9; 16]), &record::encode(&record))
+}
+
+#[test]
+fn a_record_with_an_unreadable_image_is_an_error() {
+    let pod = || stored::Image::Pod(r#"{"containers": ["#.to_owned());
+    for (restored, why) in [
+        (restore_with(|it| &mut it.intent.workloads[0], pod()), "the pod 'web' is unreadable"),
+        (restore_with(|it| &mut it.scheduled.schedules[0].workloads[0], pod()), "the pod 'web' is unreadable"),
+        (restore_with(|it| &mut it.intent.workloads[0], stored::Image::Capacity), "the workload 'web' has no image"),
+    ] {
+        let error = restored.unwrap_err();
+        assert!(error.why.contains(why), "{error}");
+    }
+}
+
+#[test]
+fn a_stored_pod_that_fails_the_present_checks_is_read_whole() {
+    let text = r#"{"containers": [{"name": "twin", "image": "nginx"}, {"name": "twin", "image": "nginx"}]}"#;
+    assert!(Pod::from_json(text).is_err());
+    let state = restore_with(|it| &mut it.intent.workloads[0], stored::Image::Pod(text.to_owned())).unwrap();
+    assert!(matches!(&state.intent().workloads[0].workload.image, Image::Pod(pod) if pod.containers.len() == 2));
 }
 
 /// Returns the intent that the record of version 9 holds.
