@@ -1,11 +1,18 @@
 //! All calls of the API, with the scope that each needs and a sentence for its documentation.
 
+use std::sync::OnceLock;
+
 use axum::extract::DefaultBodyLimit;
+use daemon_views::page::Page;
 use rear_proto::pod::MAX_BUNDLE;
+use serde_json::Value;
 
 use super::{
-    access::Routes, applications, doctor, events, explain, federations, interconnect, library, manifests, openapi,
-    operators, overview, partners, reachability, routes, schema::Scope, subscriptions, tokens, zones,
+    access::{Route, Routes},
+    applications, doctor, events, explain, federations, interconnect, library, manifests, openapi, operators, overview,
+    partners, reachability, routes,
+    schema::Scope,
+    subscriptions, tokens, zones,
 };
 
 /// Maximum size of a JSON body: enough for an intent with the largest environment.
@@ -228,5 +235,16 @@ pub(super) fn public() -> Routes {
         .public("/healthz", routes::healthy, "Whether the daemon runs")
         .public("/readyz", routes::ready, "Whether it also answers requests")
         .public_post("/v1/sessions/exchange", tokens::exchange, "Logs a browser in")
-        .public("/openapi.json", openapi::serve, "This API as an OpenAPI 3.1 document")
+        .public("/openapi.json", description, "This API as an OpenAPI 3.1 document")
+}
+
+/// Returns all calls, without their handlers.
+pub(super) fn all() -> Vec<Route> {
+    public().merge(guarded(0)).listed
+}
+
+/// `GET /openapi.json`.
+async fn description() -> Page<Value> {
+    static DOCUMENT: OnceLock<Page<Value>> = OnceLock::new();
+    DOCUMENT.get_or_init(|| Page::of(&openapi::document(&all()))).clone()
 }

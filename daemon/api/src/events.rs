@@ -30,8 +30,8 @@ use tokio::sync::{broadcast::error::RecvError, mpsc, watch};
 
 use super::{
     State,
-    access::Caller,
-    openapi::{Operation, Output},
+    caller::Caller,
+    operation::{Operation, Output},
     watched::Watched,
 };
 

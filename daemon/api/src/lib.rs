@@ -5,6 +5,7 @@
 mod access;
 mod answer;
 mod applications;
+mod caller;
 mod calls;
 mod doctor;
 pub mod documents;
@@ -19,6 +20,7 @@ mod logs;
 mod manifests;
 mod networks;
 mod openapi;
+mod operation;
 mod operators;
 mod overview;
 mod partners;

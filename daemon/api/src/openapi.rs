@@ -1,35 +1,19 @@
 //! The description of the API as an OpenAPI 3.1 document. It comes from the routes and from the types of their handlers, so it can't
 //! differ from them.
 
-mod inputs;
 #[cfg(test)]
 mod manual;
 
-use std::sync::OnceLock;
-
-use daemon_views::page::Page;
-use schemars::{JsonSchema, Schema, SchemaGenerator, generate::SchemaSettings, json_schema};
+use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-pub(super) use self::inputs::{Documented, Input, Output};
-use super::{access::Route, calls, list::Part, schema::ApiError};
+use super::{access::Route, list::Part, operation::Operation, schema::ApiError};
 
 /// Where schemas with a name are.
 const SCHEMAS: &str = "/components/schemas";
 
-/// `GET /openapi.json`.
-pub(super) async fn serve() -> Page<Value> {
-    static DOCUMENT: OnceLock<Page<Value>> = OnceLock::new();
-    DOCUMENT.get_or_init(|| Page::of(&document(&routes()))).clone()
-}
-
-/// Returns all routes.
-fn routes() -> Vec<Route> {
-    calls::public().merge(calls::guarded(0)).listed
-}
-
 /// Returns the description of these routes.
-fn document(routes: &[Route]) -> Value {
+pub(super) fn document(routes: &[Route]) -> Value {
     let generator = |settings: SchemaSettings| {
         settings.with(|settings| settings.definitions_path = SCHEMAS.into()).into_generator()
     };
@@ -77,45 +61,7 @@ fn document(routes: &[Route]) -> Value {
     })
 }
 
-/// The inputs and the output of a handler.
-pub(super) struct Operation<'a> {
-    requests: &'a mut SchemaGenerator,
-    responses: &'a mut SchemaGenerator,
-    /// The schema of the parameters in the path.
-    path: Option<Schema>,
-    /// The parameters in the query: name, schema, and whether each is needed.
-    query: Vec<(String, Value, bool)>,
-    /// The media type and the schema of the body.
-    body: Option<(&'static str, Schema)>,
-    /// Whether the body may be missing.
-    is_body_optional: bool,
-    /// Those of the response.
-    response: Option<(&'static str, Schema)>,
-}
-
 impl Operation<'_> {
-    /// Sets the response: text of this media type.
-    pub(super) fn returns_text(&mut self, kind: &'static str) {
-        self.response = Some((kind, json_schema!({ "type": "string" })));
-    }
-
-    /// Accepts a JSON body, which may be missing.
-    pub(super) fn accepts_json(&mut self, schema: Schema) {
-        self.body = Some(("application/json", schema));
-        self.is_body_optional = true;
-    }
-
-    /// Adds the fields of a type as parameters of the query.
-    fn add_query<T: JsonSchema>(&mut self) {
-        let schema = T::json_schema(self.requests).to_value();
-        let needed: Vec<_> = schema["required"].as_array().into_iter().flatten().cloned().collect();
-        let fields = schema["properties"].as_object().into_iter().flatten();
-        self.query.extend(fields.map(|(name, field)| {
-            let is_needed = needed.iter().any(|needed| needed == name);
-            (name.clone(), without_null(field.clone()), is_needed)
-        }));
-    }
-
     /// Returns the operation as the document has it.
     fn described(mut self, route: &Route) -> Value {
         if let Some(rows) = route.rows {
@@ -172,15 +118,4 @@ fn operation_id(route: &Route) -> String {
         id.extend([first.to_ascii_uppercase().as_str(), rest]);
     }
     id
-}
-
-/// Returns the schema of a value in a query, where nothing can be `null`.
-fn without_null(mut schema: Value) -> Value {
-    if let Some(types) = schema["type"].as_array_mut() {
-        types.retain(|kind| kind != "null");
-        if let [kind] = types.as_slice() {
-            schema["type"] = kind.clone();
-        }
-    }
-    schema
 }

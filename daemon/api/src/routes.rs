@@ -33,10 +33,10 @@ use serde::Deserialize;
 
 use super::{
     State,
-    access::Caller,
     answer::{Answer, of_cache, unexpected},
+    caller::Caller,
     invitations,
-    openapi::{Operation, Output},
+    operation::{Operation, Output},
     posted_intent, resolve,
     schema::{
         self, AmountsBody, Deal, DeleteQuery, DiscoverBody, DrainBody, InviteBody, Invited, Logs, OfferBody,

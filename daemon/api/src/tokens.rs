@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     State,
-    access::Caller,
     answer::Answer,
+    caller::Caller,
     schema::{ExchangeBody, NewToken, Revoked, Scope, Session, SessionBody, SessionCode, Token, TokenBody},
 };
 

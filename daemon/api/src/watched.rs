@@ -20,7 +20,7 @@ use serde_json::Value;
 use tokio::sync::mpsc;
 
 use super::{
-    State, access::Caller, federations, library, operators, overview, partners, routes, schema::Scope, subscriptions,
+    State, caller::Caller, federations, library, operators, overview, partners, routes, schema::Scope, subscriptions,
     tokens, zones,
 };
 

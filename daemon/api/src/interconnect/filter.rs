@@ -9,7 +9,7 @@ use federation::interconnect::local_name;
 use schemars::json_schema;
 use serde_json::{Map, Value};
 
-use crate::openapi::{Input, Operation};
+use crate::operation::{Input, Operation};
 
 /// The fields of a call's body.
 #[derive(Debug, Default)]

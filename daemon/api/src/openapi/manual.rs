@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
 use serde_json::Value;
 
-use super::{document, routes};
+use super::document;
+use crate::calls;
 
 /// Between these lines of `docs/api.md` is the table of calls.
 const BORDERS: [&str; 2] = ["<!-- `just reference` writes these tables -->\n", "<!-- end of these tables -->\n"];
@@ -15,14 +16,14 @@ const OBJECTS: &str = "# Objects of the API\n\n`just reference` writes this page
 
 #[test]
 fn every_call_has_a_purpose_and_a_part_of_the_api() {
-    for route in routes() {
+    for route in calls::all() {
         assert!(!route.text.is_empty() && !route.group.is_empty(), "{} {}", route.method, route.path);
     }
 }
 
 #[test]
 fn callers_can_choose_parts_of_every_list() {
-    let routes = routes();
+    let routes = calls::all();
     let document = document(&routes);
     for route in routes.iter().filter(|route| route.method == "GET") {
         let schema =
@@ -33,7 +34,7 @@ fn callers_can_choose_parts_of_every_list() {
 
 #[test]
 fn the_reference_in_docs_is_that_of_the_routes() {
-    let document = document(&routes());
+    let document = document(&calls::all());
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let api = fs::read_to_string(docs.join("api.md")).unwrap();
     let (before, rest) = api.split_once(BORDERS[0]).unwrap();
@@ -55,7 +56,7 @@ fn the_reference_in_docs_is_that_of_the_routes() {
 fn calls(document: &Value) -> String {
     let mut groups = Vec::<(String, String)>::new();
     // The document sorts by path; the routes have the order of their importance.
-    for route in routes().into_iter().filter(|route| route.group != ELSEWHERE) {
+    for route in calls::all().into_iter().filter(|route| route.group != ELSEWHERE) {
         let operation = &document["paths"][&route.path][route.method.as_str().to_lowercase()];
         let query = operation["parameters"].as_array().into_iter().flatten().filter(|it| it["in"] == "query");
         // All lists have the same ones, which the text explains.

@@ -1,4 +1,4 @@
-//! The types that handlers take and return, as parts of an operation.
+//! The description of one call, from the types that its handler takes and returns.
 
 use std::future::Future;
 
@@ -13,28 +13,68 @@ use daemon_http::{
     problem::Problem,
 };
 use daemon_views::page::Page;
-use schemars::{JsonSchema, json_schema};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde_json::Value;
 
-use super::Operation;
-use crate::{State, access::Caller};
+use super::{State, caller::Caller};
 
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 
+/// The inputs and the output of a handler.
+pub(super) struct Operation<'a> {
+    pub(super) requests: &'a mut SchemaGenerator,
+    pub(super) responses: &'a mut SchemaGenerator,
+    /// The schema of the parameters in the path.
+    pub(super) path: Option<Schema>,
+    /// The parameters in the query: name, schema, and whether each is needed.
+    pub(super) query: Vec<(String, Value, bool)>,
+    /// The media type and the schema of the body.
+    pub(super) body: Option<(&'static str, Schema)>,
+    /// Whether the body may be missing.
+    pub(super) is_body_optional: bool,
+    /// Those of the response.
+    pub(super) response: Option<(&'static str, Schema)>,
+}
+
+impl Operation<'_> {
+    /// Sets the response: text of this media type.
+    pub(super) fn returns_text(&mut self, kind: &'static str) {
+        self.response = Some((kind, json_schema!({ "type": "string" })));
+    }
+
+    /// Accepts a JSON body, which may be missing.
+    pub(super) fn accepts_json(&mut self, schema: Schema) {
+        self.body = Some(("application/json", schema));
+        self.is_body_optional = true;
+    }
+
+    /// Adds the fields of a type as parameters of the query.
+    pub(super) fn add_query<T: JsonSchema>(&mut self) {
+        let schema = T::json_schema(self.requests).to_value();
+        let needed: Vec<_> = schema["required"].as_array().into_iter().flatten().cloned().collect();
+        let fields = schema["properties"].as_object().into_iter().flatten();
+        self.query.extend(fields.map(|(name, field)| {
+            let is_needed = needed.iter().any(|needed| needed == name);
+            (name.clone(), without_null(field.clone()), is_needed)
+        }));
+    }
+}
+
 /// A handler whose types describe its call. `T` is the same as for axum's `Handler`.
-pub(crate) trait Documented<T> {
+pub(super) trait Documented<T> {
     /// Adds its inputs and its output.
     fn describe(operation: &mut Operation<'_>);
 }
 
 /// A part of the request.
-pub(crate) trait Input {
+pub(super) trait Input {
     /// Adds it to the operation.
     fn describe(operation: &mut Operation<'_>);
 }
 
 /// A response.
-pub(crate) trait Output {
+pub(super) trait Output {
     /// Adds it to the operation.
     fn describe(operation: &mut Operation<'_>);
 }
@@ -166,4 +206,15 @@ impl Output for Body {
     fn describe(operation: &mut Operation<'_>) {
         operation.response = Some((BYTES, json_schema!({})));
     }
+}
+
+/// Returns the schema of a value in a query, where nothing can be `null`.
+fn without_null(mut schema: Value) -> Value {
+    if let Some(types) = schema["type"].as_array_mut() {
+        types.retain(|kind| kind != "null");
+        if let [kind] = types.as_slice() {
+            schema["type"] = kind.clone();
+        }
+    }
+    schema
 }
