@@ -4,10 +4,15 @@
 #[cfg(test)]
 mod manual;
 
-use schemars::generate::SchemaSettings;
+use schemars::{generate::SchemaSettings, transform::RecursiveTransform};
 use serde_json::{Map, Value, json};
 
-use super::{access::Route, list::Part, operation::Operation, schema::ApiError};
+use super::{
+    access::Route,
+    list::Part,
+    operation::Operation,
+    schema::{ApiError, volatile},
+};
 
 /// Where schemas with a name are.
 const SCHEMAS: &str = "/components/schemas";
@@ -15,7 +20,8 @@ const SCHEMAS: &str = "/components/schemas";
 /// Returns the description of these routes.
 pub(super) fn document(routes: &[Route]) -> Value {
     let generator = |settings: SchemaSettings| {
-        settings.with(|settings| settings.definitions_path = SCHEMAS.into()).into_generator()
+        let settings = settings.with(|settings| settings.definitions_path = SCHEMAS.into());
+        settings.with_transform(RecursiveTransform(volatile::unmark)).into_generator()
     };
     let mut requests = generator(SchemaSettings::draft2020_12().for_deserialize());
     let mut responses = generator(SchemaSettings::draft2020_12().for_serialize());

@@ -1,7 +1,7 @@
 //! Tables that clients watch: tells when one has changed, without its ages and other values that change by themselves.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash as _, Hasher as _},
     sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
@@ -16,20 +16,22 @@ use axum::{
 };
 use daemon_http::problem::Problem;
 use daemon_views::page::Page;
+use schemars::JsonSchema;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
 use super::{
-    State, caller::Caller, federations, library, operators, overview, partners, routes, schema::Scope, subscriptions,
-    tokens, zones,
+    State,
+    caller::Caller,
+    federations, library, operators, overview, partners, routes,
+    schema::{Scope, volatile},
+    subscriptions, tokens, zones,
 };
 
 /// How often watched tables are compared.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Plain nodes ask a supernode for this table.
 const FEDERATIONS: &str = "federations";
-/// Fields that change with every message of a connected node.
-const HEARD: [&str; 2] = ["lastHeardAt", "seenAt"];
 
 /// Counts the changes of each table that any client watches.
 ///
@@ -38,13 +40,34 @@ const HEARD: [&str; 2] = ["lastHeardAt", "seenAt"];
 #[derive(Default)]
 pub(super) struct Versions(Mutex<BTreeMap<&'static str, Weak<Version>>>);
 
-/// The hash of a table's last content, and the number of its changes.
-type Version = Mutex<(Option<u64>, u64)>;
+/// The changes of one table.
+struct Version {
+    /// The names of its fields that change by themselves.
+    volatile: BTreeSet<String>,
+    /// The hash of its last content, and the number of its changes.
+    last: Mutex<(Option<u64>, u64)>,
+}
+
+impl Version {
+    fn new(table: &str) -> Self {
+        Self { volatile: volatile_fields(table), last: Mutex::default() }
+    }
+
+    /// Records the content of the table, and returns the number of its changes.
+    fn record(&self, json: &[u8]) -> u64 {
+        let mut hash = DefaultHasher::new();
+        add(&serde_json::from_slice(json).unwrap_or_default(), &self.volatile, &mut hash);
+        let hash = Some(hash.finish());
+        let (last, changes) = &mut *lock(&self.last);
+        *changes += u64::from(std::mem::replace(last, hash) != hash);
+        *changes
+    }
+}
 
 impl Versions {
     fn watch(&self, name: &'static str) -> Arc<Version> {
         let mut all = lock(&self.0);
-        let version = all.get(name).and_then(Weak::upgrade).unwrap_or_default();
+        let version = all.get(name).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Version::new(name)));
         all.insert(name, Arc::downgrade(&version));
         version
     }
@@ -53,14 +76,6 @@ impl Versions {
         let (name, _) = TABLES.iter().find(|(_, known)| *known == path)?;
         lock(&self.0).get(name)?.upgrade()
     }
-}
-
-/// Records the content of a table, and returns the number of its changes.
-fn record(version: &Version, json: &[u8]) -> u64 {
-    let hash = Some(hash_of(json));
-    let (last, changes) = &mut *lock(version);
-    *changes += u64::from(std::mem::replace(last, hash) != hash);
-    *changes
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -76,7 +91,7 @@ pub(super) async fn record_reads(Extract(state): Extract<State>, request: Reques
     let Some(version) = version.filter(|_| response.status().is_success()) else { return response };
     let (head, body) = response.into_parts();
     let json = to_bytes(body, usize::MAX).await.unwrap_or_default();
-    record(&version, &json);
+    version.record(&json);
     Response::from_parts(head, json.into())
 }
 
@@ -110,7 +125,7 @@ impl Watched {
     /// Reads the present content of the tables, except those for which this node asks others.
     pub(super) async fn begin(&mut self, state: &State) {
         for (name, (version, known)) in self.0.iter_mut().filter(|(name, _)| **name != FEDERATIONS) {
-            *known = read(state, name).await.ok().map(|json| record(version, &json));
+            *known = read(state, name).await.ok().map(|json| version.record(&json));
         }
     }
 
@@ -121,7 +136,7 @@ impl Watched {
             for (name, (version, known)) in &mut self.0 {
                 // A table that can't be read now is read again after the pause.
                 let Ok(json) = read(&state, name).await else { continue };
-                let number = record(version, &json);
+                let number = version.record(&json);
                 if known.replace(number) != Some(number) && changes.send((*name).to_owned()).await.is_err() {
                     return;
                 }
@@ -142,7 +157,20 @@ macro_rules! tables {
                 _ => Err(Problem::not_found(format!("there is no table '{name}'"))),
             }
         }
+
+        /// Returns the names of a table's fields that change by themselves.
+        fn volatile_fields(name: &str) -> BTreeSet<String> {
+            match name {
+                $($name => volatile_fields_of(async |$state| Ok($page)),)*
+                _ => BTreeSet::new(),
+            }
+        }
     };
+}
+
+/// Returns the volatile fields of the type that a reader returns, without calling it.
+fn volatile_fields_of<T: JsonSchema>(_: impl AsyncFn(Extract<State>) -> Result<Page<T>, Problem>) -> BTreeSet<String> {
+    volatile::fields::<T>()
 }
 
 tables! { |state|
@@ -167,26 +195,18 @@ tables! { |state|
     "zones" at "/v1/zones" => zones::list(state).await?,
 }
 
-/// Returns the hash of a table without the fields that change by themselves.
-fn hash_of(json: &[u8]) -> u64 {
-    let mut hash = DefaultHasher::new();
-    add(&serde_json::from_slice(json).unwrap_or_default(), &mut hash);
-    hash.finish()
-}
-
-fn add(value: &Value, hash: &mut DefaultHasher) {
+/// Adds a value to a hash, without its volatile fields.
+fn add(value: &Value, volatile: &BTreeSet<String>, hash: &mut DefaultHasher) {
     match value {
         Value::Object(fields) => {
-            // Such as `expiresInS` and `ranSAgo`.
-            let is_relative = |name: &str| name.ends_with('S') || name.ends_with("SAgo") || HEARD.contains(&name);
-            for (name, field) in fields.iter().filter(|(name, _)| !is_relative(name)) {
+            for (name, field) in fields.iter().filter(|(name, _)| !volatile.contains(*name)) {
                 name.hash(hash);
-                add(field, hash);
+                add(field, volatile, hash);
             }
         }
         Value::Array(items) => {
             items.len().hash(hash);
-            items.iter().for_each(|item| add(item, hash));
+            items.iter().for_each(|item| add(item, volatile, hash));
         }
         other => other.to_string().hash(hash),
     }
@@ -195,13 +215,44 @@ fn add(value: &Value, hash: &mut DefaultHasher) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{calls, openapi};
 
     #[test]
     fn a_table_changes_with_its_values_but_not_with_its_ages() {
-        let hash = |text: &str| hash_of(text.as_bytes());
-        let before = hash(r#"[{"id": 1, "expiresInS": 9, "lastHeardAt": 5, "ranSAgo": 1, "state": "Active"}]"#);
-        assert_eq!(before, hash(r#"[{"id": 1, "expiresInS": 8, "lastHeardAt": 6, "ranSAgo": 2, "state": "Active"}]"#));
-        assert_ne!(before, hash(r#"[{"id": 1, "expiresInS": 8, "lastHeardAt": 5, "ranSAgo": 1, "state": "Silent"}]"#));
-        assert_ne!(before, hash("[]"));
+        let version = Version::new("members");
+        let record = |text: &str| version.record(text.as_bytes());
+        assert_eq!(record(r#"[{"expiresInS": 9, "lastHeardAt": 5, "connected": true}]"#), 1);
+        assert_eq!(record(r#"[{"expiresInS": 8, "lastHeardAt": 6, "connected": true}]"#), 1);
+        assert_eq!(record(r#"[{"expiresInS": 8, "lastHeardAt": 6, "connected": false}]"#), 2);
+        assert_eq!(record("[]"), 3);
+    }
+
+    #[test]
+    fn the_name_of_a_field_does_not_make_it_an_age() {
+        let version = Version::new("flavours");
+        assert_eq!(version.record(br#"[{"properties": {"OS": "linux"}}]"#), 1);
+        assert_eq!(version.record(br#"[{"properties": {"OS": "illumos"}}]"#), 2);
+    }
+
+    /// Returns the names of all fields in a schema of the document.
+    fn fields(document: &Value, schema: &Value) -> Vec<String> {
+        let own = schema["properties"].as_object().into_iter().flatten().map(|(name, _)| name.clone());
+        let referred = schema["$ref"].as_str().and_then(|path| document.pointer(path.strip_prefix('#')?));
+        let parts = schema.as_object().into_iter().flatten().map(|(_, part)| part);
+        let parts = parts.chain(schema.as_array().into_iter().flatten()).chain(referred);
+        own.chain(parts.flat_map(|part| fields(document, part))).collect()
+    }
+
+    /// Without its mark, an age would make clients read its table every second.
+    #[test]
+    fn all_ages_in_tables_are_marked_as_volatile() {
+        let document = openapi::document(&calls::all());
+        assert!(!document.to_string().contains("x-volatile"));
+        let is_age = |name: &String| ["S", "SAgo", "lastHeardAt", "seenAt"].iter().any(|end| name.ends_with(end));
+        for (table, path) in TABLES {
+            let all = fields(&document, &document["paths"][path]["get"]["responses"]["200"]);
+            assert!(!all.is_empty(), "{table}");
+            assert_eq!(volatile_fields(table), all.into_iter().filter(is_age).collect(), "{table}");
+        }
     }
 }

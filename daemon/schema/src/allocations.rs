@@ -40,6 +40,7 @@ pub struct KeptAllocation {
     /// Since when nobody uses it, in milliseconds since 1970.
     pub since: Time,
     /// How long it stays. Only the time in which the node runs counts.
+    #[schemars(transform = crate::volatile::mark)]
     pub left_s: u64,
 }
 

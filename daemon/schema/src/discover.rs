@@ -16,9 +16,11 @@ pub struct ReportedOffer {
     /// The node that has reported it.
     pub seen_via: NodeId,
     /// Seconds since that report.
+    #[schemars(transform = crate::volatile::mark)]
     pub age_s: u64,
     /// The time of that report, in milliseconds since 1970.
     #[serde(default)]
+    #[schemars(transform = crate::volatile::mark)]
     pub seen_at: Option<Time>,
 }
 

@@ -110,6 +110,7 @@ pub struct Proposal {
     /// The name of that domain, or its key.
     pub by: String,
     /// Seconds until voting ends.
+    #[schemars(transform = crate::volatile::mark)]
     pub ends_in_s: u64,
     /// Its end, in milliseconds since 1970.
     #[serde(default)]

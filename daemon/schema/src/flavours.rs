@@ -39,6 +39,7 @@ pub struct Flavour {
     /// Its location.
     pub location: Option<Location>,
     /// Seconds for which this information is valid without an update.
+    #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
 }
 

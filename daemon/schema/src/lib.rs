@@ -19,6 +19,7 @@
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
 //! | `rows.rs` | the key and the state of each kind of row |
+//! | `volatile.rs` | the mark of ages, and of other fields that change by themselves |
 //! | `doctor.rs`, `problem.rs` | results of checks; errors |
 #![warn(missing_docs)]
 
@@ -48,6 +49,7 @@ mod sessions;
 mod status;
 mod subscriptions;
 mod tokens;
+pub mod volatile;
 mod zones;
 
 use std::borrow::Cow;

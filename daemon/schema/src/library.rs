@@ -124,6 +124,7 @@ pub struct LibrarySubscription {
     /// How many revisions of an item are kept.
     pub keep: u32,
     /// Seconds since the last request.
+    #[schemars(transform = crate::volatile::mark)]
     pub asked_s_ago: Option<u64>,
     /// The time of the latest request, in milliseconds since 1970.
     #[serde(default)]

@@ -23,11 +23,14 @@ pub struct Member {
     /// Whether it is connected.
     pub connected: bool,
     /// Seconds since its last message.
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
     /// The time of its last message, in milliseconds since 1970.
     #[serde(default)]
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
     /// Seconds until its certificate expires.
+    #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
     /// The end of its certificate, in milliseconds since 1970.
     #[serde(default)]

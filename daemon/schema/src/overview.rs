@@ -28,6 +28,7 @@ pub struct MapNode {
     /// Whether it is connected.
     pub connected: bool,
     /// The time of its last message, in milliseconds since 1970.
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
     /// The processors that it offers, in thousandths of a core.
     pub offered_millicores: u64,

@@ -20,9 +20,11 @@ pub struct Partner {
     /// `Suspended`, `Removed`, `Left`, `Planned`, `Requested` or `Rejected`.
     pub state: EnumValue,
     /// Seconds since its last message.
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
     /// The time of its last message, in milliseconds since 1970.
     #[serde(default)]
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
     /// Whether this domain may use the partner's exposed offers, as last reported by the partner.
     pub uses: Option<bool>,
@@ -203,6 +205,7 @@ pub struct PartnershipRequest {
     /// The supernode that has sent the request.
     pub supernode: NodeId,
     /// Seconds since the request.
+    #[schemars(transform = crate::volatile::mark)]
     pub since_s: u64,
     /// The time of the request, in milliseconds since 1970.
     #[serde(default)]

@@ -26,9 +26,11 @@ pub struct Peer {
     /// Whether it is connected.
     pub connected: bool,
     /// Seconds since its last message.
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: Option<u64>,
     /// The time of its last message, in milliseconds since 1970.
     #[serde(default)]
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
     /// The connection to it, if there is one.
     #[serde(default)]

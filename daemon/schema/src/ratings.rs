@@ -19,8 +19,10 @@ pub struct Rating {
     /// The typical round-trip time in milliseconds.
     pub round_trip_ms: Option<u32>,
     /// Seconds since its last message.
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_s: u64,
     /// The time of its last message, in milliseconds since 1970; none if it has never sent one.
     #[serde(default)]
+    #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
 }

@@ -21,6 +21,7 @@ pub struct Reservation {
     /// The node that holds it free.
     pub seller: NodeId,
     /// The seconds left to purchase it.
+    #[schemars(transform = crate::volatile::mark)]
     pub purchase_within_s: u64,
     /// The end of that time, in milliseconds since 1970.
     #[serde(default)]

@@ -22,6 +22,7 @@ pub struct Status {
     /// Whether it may admit nodes to the domain.
     pub issuer: bool,
     /// Seconds until its certificate expires.
+    #[schemars(transform = crate::volatile::mark)]
     pub certificate_expires_in_s: Option<u64>,
     /// The end of its certificate, in milliseconds since 1970.
     #[serde(default)]

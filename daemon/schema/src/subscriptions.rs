@@ -23,6 +23,7 @@ pub struct Subscription {
     /// `offers` or `names`.
     pub detail: EnumValue,
     /// Seconds since the last run.
+    #[schemars(transform = crate::volatile::mark)]
     pub ran_s_ago: Option<u64>,
     /// The time of the latest run, in milliseconds since 1970.
     #[serde(default)]

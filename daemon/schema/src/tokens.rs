@@ -51,6 +51,7 @@ pub struct Token {
     /// Its end, in milliseconds since 1970.
     pub expires_at: Time,
     /// Seconds until then.
+    #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
 }
 
