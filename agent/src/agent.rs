@@ -221,6 +221,7 @@ impl Agent {
                 self.queue.push(ManagerInput::Rear(rear::Input::Storage { ok }));
                 ManagerInput::Contract(contract::Input::Storage { ok })
             }
+            Event::Gpus(devices) => ManagerInput::Rear(rear::Input::Gpus(devices)),
             Event::ClockJumped => self.clock_jumped(),
             Event::ClockSet(set) => {
                 self.rebase_times(now, &set, batch);

@@ -148,6 +148,8 @@ pub enum Event {
         /// Whether it has.
         ok: bool,
     },
+    /// Reports the GPUs of this machine, after each check.
+    Gpus(Vec<rear_proto::gpu::Device>),
     /// The clock jumped ahead by over 30 s: the machine was suspended, or the clock was set.
     ClockJumped,
     /// The clock was wrong, and was corrected by over 30 s. This event has the corrected time.

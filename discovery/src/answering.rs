@@ -243,7 +243,7 @@ pub(crate) fn filters_before_changes(selector: &Selector, viewer: Viewer) -> Sel
         Filter::Price(_) | Filter::Latency(_) => false,
         Filter::Word(Field::Domain, _) => !matches!(viewer, Viewer::Partner(_)),
         Filter::Word(Field::Property(name), _) if name == ZONE => !matches!(viewer, Viewer::Partner(_)),
-        Filter::Word(..) | Filter::Amount(..) => true,
+        Filter::Word(..) | Filter::Amount(..) | Filter::Gpu(_) => true,
     };
     Selector { filters: selector.filters.iter().filter(changes).cloned().collect() }
 }
@@ -257,7 +257,7 @@ pub(crate) fn filters_for_partners(selector: &Selector, viewer: Viewer, domains:
         Filter::Price(Bounds::Match(most) | Bounds::Between(_, most)) => Some(Filter::Price(Bounds::AtMost(most))),
         Filter::Word(Field::Domain, _) if matches!(viewer, Viewer::Partner(_)) => None,
         Filter::Word(Field::Property(ref name), _) if name == ZONE && matches!(viewer, Viewer::Partner(_)) => None,
-        Filter::Price(Bounds::AtMost(_)) | Filter::Word(..) | Filter::Amount(..) => Some(filter),
+        Filter::Price(Bounds::AtMost(_)) | Filter::Word(..) | Filter::Amount(..) | Filter::Gpu(_) => Some(filter),
     };
     Selector { filters: with_domain_keys(selector, domains).filters.into_iter().filter_map(translated).collect() }
 }

@@ -205,6 +205,7 @@ fn convert_objects(
         workloads,
         place: conditions.place,
         ceiling: conditions.ceiling,
+        gpu_ceiling: None,
         term: DEFAULT_TERM,
         wait: None,
         away: conditions.away,

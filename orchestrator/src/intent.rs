@@ -10,6 +10,7 @@
 mod calendar;
 mod check;
 mod forms;
+mod gpus;
 mod networks;
 mod ports;
 mod schedule;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 
 pub use calendar::Calendar;
 pub use check::InvalidIntent;
+pub use gpus::GpuFilters;
 pub use networks::MAX_SHARED_PORTS;
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};
 pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
@@ -74,6 +76,9 @@ pub struct Intent {
     pub place: Constraints,
     /// Highest price of each replica; `None` accepts any price.
     pub ceiling: Option<Rate>,
+    /// Highest price of a replica with GPUs, for each of them; its other resources are included.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpu_ceiling: Option<Rate>,
     /// Term of each contract; REAR renews contracts while the intent lives.
     pub term: Span,
     /// How long to wait for capacity before the first start: [`DEFAULT_WAIT`] if `None`, a single try if zero. Once an
@@ -196,6 +201,9 @@ pub struct Constraints {
     pub architecture: Option<String>,
     /// Tags that the node must all have.
     pub tags: Vec<String>,
+    /// Conditions on the GPUs of those workloads that have some.
+    #[serde(default, skip_serializing_if = "GpuFilters::is_empty")]
+    pub gpu: GpuFilters,
 }
 
 impl Intent {

@@ -21,7 +21,7 @@ use self::{
     reader::{MapReader, ValueReader},
 };
 use crate::{
-    intent::{Component, Constraints, DEFAULT_TERM, Image, Intent, MAX_REPLICAS, UsedService, Workload},
+    intent::{Component, Constraints, DEFAULT_TERM, GpuFilters, Image, Intent, MAX_REPLICAS, UsedService, Workload},
     yaml::{self, Limits, Node, SyntaxError},
 };
 
@@ -156,7 +156,7 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
         files.extend(file.map(|path| (at, path)));
     }
     let place = spec.optional("where").map_or_else(|| Ok(Constraints::default()), |at| read_place(&at))?;
-    let ceiling = spec.optional("price").map(|at| read_price(&at)).transpose()?;
+    let (ceiling, gpu_ceiling) = spec.optional("price").map_or(Ok((None, None)), |at| read_ceilings(&at))?;
     let term = spec.parsed("term")?.unwrap_or(DEFAULT_TERM);
     let (wait, away) = (spec.parsed("wait")?, spec.parsed("away")?);
     let intent = Intent {
@@ -164,6 +164,7 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
         workloads,
         place,
         ceiling,
+        gpu_ceiling,
         term,
         wait,
         away,
@@ -309,7 +310,7 @@ fn read_restart(at: &ValueReader<'_>) -> Result<Restart, ParseError> {
 }
 
 fn read_place(at: &ValueReader<'_>) -> Result<Constraints, ParseError> {
-    let fields = at.map(&["location", "latencyMs", "domains", "notDomains", "architecture", "tags"])?;
+    let fields = at.map(&["location", "latencyMs", "domains", "notDomains", "architecture", "tags", "gpu"])?;
     let word = |key| Ok::<_, ParseError>(fields.optional(key).map(|at| at.text()).transpose()?.map(str::to_owned));
     let words = |key| fields.each(key, |at| at.text().map(str::to_owned));
     let latency = fields.optional("latencyMs").map(|at| at.whole(1, u64::from(u32::MAX))).transpose()?;
@@ -320,15 +321,35 @@ fn read_place(at: &ValueReader<'_>) -> Result<Constraints, ParseError> {
         not_domains: words("notDomains")?,
         architecture: word("architecture")?,
         tags: words("tags")?,
+        gpu: fields.optional("gpu").map_or_else(|| Ok(GpuFilters::default()), |at| read_gpu_filters(&at))?,
     })
+}
+
+/// Reads conditions on GPUs: one text, or a list of them.
+fn read_gpu_filters(at: &ValueReader<'_>) -> Result<GpuFilters, ParseError> {
+    let read = |at: &ValueReader<'_>| {
+        let text = at.text().map_err(|_| at.fail("expected conditions, such as [gpu-memory>=24Gi, gpu-model=L4]"))?;
+        text.parse::<GpuFilters>().map_err(|why| at.fail(why))
+    };
+    let Ok(items) = at.list() else { return read(at) };
+    let lists: Vec<_> = items.map(|item| read(&item)).collect::<Result<_, _>>()?;
+    Ok(GpuFilters(lists.into_iter().flat_map(|list| list.0).collect()))
+}
+
+/// Reads the highest price of a replica, and that for each GPU.
+fn read_ceilings(at: &ValueReader<'_>) -> Result<(Option<Rate>, Option<Rate>), ParseError> {
+    let fields = at.map(&["max", "perGpu", "currency", "period"])?;
+    if fields.optional("perGpu").is_none() {
+        fields.required("max")?;
+    }
+    let ceiling = |key| fields.optional(key).map(|_| fields.rate(key)).transpose();
+    Ok((ceiling("max")?, ceiling("perGpu")?))
 }
 
 fn read_price(at: &ValueReader<'_>) -> Result<Rate, ParseError> {
     let fields = at.map(&["max", "currency", "period"])?;
     fields.required("max")?;
-    let amount: Money = fields.parsed("max")?.unwrap_or_default();
-    let currency: Currency = fields.parsed_or("currency", "EUR")?;
-    Ok(Rate { amount, currency, period: fields.parsed_or::<Period>("period", "hour")? })
+    fields.rate("max")
 }
 
 impl Workload {
@@ -360,6 +381,13 @@ impl MapReader<'_> {
             Some(value) => Ok(value),
             None => default.parse().map_err(|error: T::Err| ParseError::whole(error.to_string())),
         }
+    }
+
+    /// Reads an amount of money, with the currency and the period beside it.
+    fn rate(&self, key: &str) -> Result<Rate, ParseError> {
+        let amount: Money = self.parsed(key)?.unwrap_or_default();
+        let currency: Currency = self.parsed_or("currency", "EUR")?;
+        Ok(Rate { amount, currency, period: self.parsed_or::<Period>("period", "hour")? })
     }
 
     /// Reads each item of a list; a missing key counts as an empty list.

@@ -40,6 +40,7 @@ pub(crate) struct IntentRecord {
     pub(crate) programs: Programs,
     pub(crate) protocols: Protocols,
     pub(crate) networks: Networks,
+    pub(crate) gpus: Gpus,
 }
 
 /// Fields added in version 2.
@@ -152,6 +153,15 @@ pub(crate) struct Networks {
     pub(crate) workloads: Vec<(Vec<String>, BTreeMap<String, String>)>,
 }
 
+/// Fields added in version 11.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Gpus {
+    /// The conditions on GPUs, as a selector.
+    pub(crate) filters: String,
+    /// The highest price for each GPU.
+    pub(crate) ceiling: Option<stored::Rate>,
+}
+
 /// The data of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredData {
@@ -210,7 +220,7 @@ pub(crate) struct StoredService {
 }
 
 impl Record for IntentRecord {
-    const VERSION: u16 = 10;
+    const VERSION: u16 = 11;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // The fields that each version added.
@@ -224,6 +234,7 @@ impl Record for IntentRecord {
             (8, codec::encode(&Programs::default())),
             (9, codec::encode(&Protocols::default())),
             (10, codec::encode(&Networks::default())),
+            (11, codec::encode(&Gpus::default())),
         ];
         if version == 0 {
             return Err(format!("unknown version {version}"));

@@ -33,7 +33,10 @@ pub(crate) fn selector(workload: &Workload, place: &Constraints, port_words: &[&
             filters.push(Filter::Amount(resource, Bounds::AtLeast(amount)));
         }
     }
-    let Constraints { location, latency_ms, domains, not_domains, architecture, tags } = place;
+    let Constraints { location, latency_ms, domains, not_domains, architecture, tags, gpu } = place;
+    if !need.gpu.is_zero() {
+        filters.extend(gpu.0.iter().cloned().map(Filter::Gpu));
+    }
     let mut is = |field, word: &String| filters.push(Filter::Word(field, WordTest::Is(word.clone())));
     architecture.iter().for_each(|word| is(Field::Architecture, word));
     location.iter().for_each(|word| is(Field::Location, word));
@@ -113,6 +116,7 @@ mod tests {
         let words = |list: &[&str]| list.iter().map(|&word| word.to_owned()).collect();
         check(
             Constraints {
+                gpu: crate::intent::GpuFilters::default(),
                 location: Some("IT".to_owned()),
                 latency_ms: Some(50),
                 domains: words(&["beta"]),

@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use kernel::{DomainKey, FlavourId, NodeId, Resources, Span};
+use kernel::{DomainKey, FlavourId, NodeId, Quantity, Resources, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::price::Price;
+use crate::{
+    gpu,
+    price::{Money, Price, Rate},
+};
 
 /// An offer.
 ///
@@ -41,6 +44,20 @@ pub struct Flavour {
     pub origin: FlavourId,
     /// How long the offer stays valid without an update.
     pub expires_in: Span,
+}
+
+impl Flavour {
+    /// Returns the price of a partition: as [`Price::of`] computes it, and separately for its GPUs if they have a price of their own.
+    pub fn price_of(&self, partition: &Resources) -> Option<Rate> {
+        let undivided = self.price.of(partition, &self.base)?;
+        let Some(of_gpus) = gpu::gpu_part(self) else { return Some(undivided) };
+        let part =
+            |amount, partition| Some(Price { amount, ..self.price.clone() }.of(&partition, &self.base)?.amount.0);
+        let gpus = part(of_gpus, Resources { gpu: partition.gpu, ..Resources::default() })?;
+        let rest = part(Money(self.price.amount.0 - of_gpus.0), Resources { gpu: Quantity::ZERO, ..*partition })?;
+        // Both parts are rounded up.
+        Some(Rate { amount: Money(gpus.checked_add(rest)?).min(undivided.amount), ..undivided })
+    }
 }
 
 /// The version of an offer. It never repeats, not even after a restart.
@@ -180,6 +197,9 @@ pub struct Sensor {
 /// Additional property of a flavour that only nodes of its own domain may see and reserve.
 pub const DOMAIN_ONLY: (&str, &str) = ("offered-to", "domain");
 
+/// Additional property of a flavour that is capacity of a cluster, which withdraws it when its machine is gone.
+pub const FROM_CLUSTER: (&str, &str) = ("source", "cluster");
+
 /// Further properties of a flavour.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Properties {
@@ -201,6 +221,11 @@ impl Properties {
     /// Returns whether only nodes of the flavour's own domain may see and reserve it.
     pub fn is_domain_only(&self) -> bool {
         self.additional.get(DOMAIN_ONLY.0).is_some_and(|value| value == DOMAIN_ONLY.1)
+    }
+
+    /// Returns whether the flavour is capacity of a cluster, not of its node's machine.
+    pub fn is_from_cluster(&self) -> bool {
+        self.additional.get(FROM_CLUSTER.0).is_some_and(|value| value == FROM_CLUSTER.1)
     }
 }
 

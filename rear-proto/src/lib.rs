@@ -19,6 +19,7 @@ mod extensions;
 pub mod fabric;
 pub mod flavour;
 pub mod governance;
+pub mod gpu;
 pub mod library;
 pub mod limits;
 pub mod local;

@@ -6,6 +6,7 @@
 mod bundle;
 mod call;
 mod check;
+mod gpus;
 mod report;
 mod usage;
 
@@ -17,7 +18,7 @@ pub use self::{
     call::{LogLines, PodAction, PodAnswer, PodCall, Streams, Upgrade},
     check::check_mounts,
     report::{ContainerEnd, ContainerReport, ContainerState, PodReport},
-    usage::{ContainerUsage, PodUsage},
+    usage::{ContainerUsage, GpuUsage, PodUsage},
 };
 use crate::refusal::{Code, Refusal};
 
@@ -100,6 +101,9 @@ pub struct Container {
     /// Limit for memory; zero for an equal part of the rest of the pod.
     #[serde(skip_serializing_if = "is_default")]
     pub memory: Quantity,
+    /// Number of GPUs; see [`Pod::divide_gpus`].
+    #[serde(skip_serializing_if = "is_default")]
+    pub gpus: u32,
     /// Must succeed before the other probes start. The container is ended if it doesn't.
     #[serde(skip_serializing_if = "is_default")]
     pub startup_probe: Option<Probe>,

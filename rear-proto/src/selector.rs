@@ -1,6 +1,7 @@
 //! Selectors: conditions on a flavour. A selector is a conjunction of filters; each filter is a match, a range or a
 //! list.
 
+mod encoding;
 mod print;
 mod text;
 
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     flavour::{Flavour, Kind},
+    gpu::{Description, GpuFilter},
     partition,
     price::Rate,
 };
@@ -35,6 +37,7 @@ pub struct Selector {
 
 /// One condition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "encoding::Encoded", from = "encoding::Encoded")]
 pub enum Filter {
     /// On an available amount: `cpu>=2`, `memory=4Gi`, `cpu in 1..4`.
     Amount(Resource, Bounds<Quantity>),
@@ -44,6 +47,8 @@ pub enum Filter {
     Latency(Bounds<u32>),
     /// On a word: `arch=amd64`, `domain not in (a, b)`.
     Word(Field, WordTest),
+    /// On the GPUs: `gpu-memory>=24Gi`.
+    Gpu(GpuFilter),
 }
 
 /// A match or a range, including both ends.
@@ -122,7 +127,7 @@ impl Selector {
                     let wanted = need.of_mut(*resource);
                     *wanted = least.max(*wanted);
                 }
-                Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) => {}
+                Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Gpu(_) => {}
             }
         }
         need
@@ -142,7 +147,11 @@ impl Selector {
     pub fn ceiling(&self) -> Option<Rate> {
         let ceilings = self.filters.iter().filter_map(|filter| match filter {
             Filter::Price(Bounds::AtMost(rate) | Bounds::Match(rate) | Bounds::Between(_, rate)) => Some(*rate),
-            Filter::Price(Bounds::AtLeast(_)) | Filter::Amount(..) | Filter::Latency(_) | Filter::Word(..) => None,
+            Filter::Price(Bounds::AtLeast(_))
+            | Filter::Amount(..)
+            | Filter::Latency(_)
+            | Filter::Word(..)
+            | Filter::Gpu(_) => None,
         });
         ceilings.reduce(|lowest, rate| if rate.within(&lowest) == Some(true) { rate } else { lowest })
     }
@@ -181,7 +190,7 @@ impl Selector {
             };
             return Mismatch { wanted, has: format!("{resource} {available} available") };
         }
-        let Some(price) = flavour.price.of(&partition, &flavour.base) else {
+        let Some(price) = flavour.price_of(&partition) else {
             let has = format!("{}{}", flavour.price.amount, flavour.price.currency);
             return Mismatch { wanted: "a price that can be computed".to_owned(), has };
         };
@@ -196,7 +205,7 @@ impl Selector {
         }
         let partition = partition::smallest(flavour, &self.need()).ok()?;
         flavour.available.holds(&partition).ok()?;
-        let price = flavour.price.of(&partition, &flavour.base)?;
+        let price = flavour.price_of(&partition)?;
         self.filters.iter().all(|filter| filter.holds_price(&price)).then_some(Match { partition, price })
     }
 }
@@ -211,13 +220,9 @@ impl Filter {
             }
             Self::Word(field, test) => {
                 let words = field.words(flavour);
-                let among = |list: &[String]| list.iter().any(|word| field.has(flavour, &words, word));
-                match test {
-                    WordTest::Is(word) => field.has(flavour, &words, word),
-                    WordTest::In(list) => among(list),
-                    WordTest::NotIn(list) => !among(list),
-                }
+                test.holds(|word| field.has(flavour, &words, word))
             }
+            Self::Gpu(filter) => Description::of(flavour).is_some_and(|gpus| filter.holds(&gpus)),
         }
     }
 
@@ -233,6 +238,10 @@ impl Filter {
             Self::Word(field, _) => match field.words(flavour).as_slice() {
                 [] => "none".to_owned(),
                 words => words.join(", "),
+            },
+            Self::Gpu(filter) => match Description::of(flavour) {
+                Some(gpus) => filter.value(&gpus).unwrap_or_else(|| format!("GPUs without a known {}", filter.field())),
+                None => "no GPU".to_owned(),
             },
         }
     }
@@ -252,8 +261,27 @@ impl Filter {
     }
 }
 
+impl WordTest {
+    /// Returns whether a field passes the test, given which words it `has`.
+    pub(crate) fn holds(&self, has: impl Fn(&str) -> bool) -> bool {
+        match self {
+            Self::Is(word) => has(word),
+            Self::In(list) => list.iter().any(|word| has(word)),
+            Self::NotIn(list) => !list.iter().any(|word| has(word)),
+        }
+    }
+
+    /// Returns the words that it names.
+    pub fn words(&self) -> &[String] {
+        match self {
+            Self::Is(word) => std::slice::from_ref(word),
+            Self::In(list) | Self::NotIn(list) => list,
+        }
+    }
+}
+
 impl<T: PartialOrd> Bounds<T> {
-    fn hold(&self, value: &T) -> bool {
+    pub(crate) fn hold(&self, value: &T) -> bool {
         match self {
             Self::Match(wanted) => value == wanted,
             Self::AtLeast(low) => value >= low,

@@ -12,6 +12,9 @@ use crate::{
     pod::{Pod, VolumeSource},
 };
 
+/// Name of the runtime for containers, in offers and selectors.
+pub const CONTAINERS: &str = "oci";
+
 /// One replica of a workload, as the consumer sends it to its provider in a
 /// [`Deploy`](crate::fabric::FabricRequest::Deploy).
 ///
@@ -125,7 +128,7 @@ impl Image {
     pub const fn runtime(&self) -> &'static str {
         match self {
             Self::Wasm { .. } | Self::Component { .. } => "wasm",
-            Self::Oci(_) | Self::Pod(_) => "oci",
+            Self::Oci(_) | Self::Pod(_) => CONTAINERS,
             Self::Service { .. } => "service",
         }
     }

@@ -28,6 +28,8 @@ pub struct Allocation {
     pub returns: bool,
     /// The data that is here without a user, or was until the user came back.
     pub kept: Option<KeptData>,
+    /// Its GPUs on this machine, by their names for the container engine.
+    pub devices: Vec<String>,
 }
 
 /// Data that stays after a contract or an intent.
@@ -90,17 +92,19 @@ pub enum Status {
 }
 
 impl Record for Allocation {
-    const VERSION: u16 = 3;
+    const VERSION: u16 = 4;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         match version {
             1 => v1::read(bytes),
             2 => {
-                let lacking = codec::encode(&(false, None::<KeptData>));
+                let lacking = codec::encode(&(false, None::<KeptData>, Vec::<String>::new()));
                 let decoded = codec::decode::<Self>(&[bytes, &lacking].concat()).map_err(|error| error.to_string())?;
                 // This node's own intents come back to their data.
                 Ok(Self { returns: matches!(decoded.role, Role::Local { .. }), ..decoded })
             }
+            3 => codec::decode(&[bytes, &codec::encode(&Vec::<String>::new())].concat())
+                .map_err(|error| error.to_string()),
             _ => Err(format!("unknown version {version}")),
         }
     }
@@ -139,7 +143,7 @@ mod v1 {
             }
         };
         let returns = matches!(role, super::Role::Local { .. });
-        Ok(super::Allocation { id, role, status, contract, resources, returns, kept: None })
+        Ok(super::Allocation { id, role, status, contract, resources, returns, kept: None, devices: Vec::new() })
     }
 }
 

@@ -8,18 +8,21 @@
 //! ```
 //! This module knows neither the purpose of an allocation nor when it ends.
 
+mod devices;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, ClockCorrection, FlavourId, Key, NodeId, Resources,
+    AllocationId, ClockCorrection, FlavourId, Key, NodeId, Quantity, Resources,
     planted::{self, Bug},
 };
 use rear_proto::{
     Code, Epoch, Flavour, RecordError, Refusal, Row, Table, Trace,
     flavour::{Domain, Party},
+    gpu::{self, Device},
     local::ToDiscovery,
     partition,
-    price::Rate,
+    price::{Money, Rate},
     record::decode,
     story::Action,
     wire::codec,
@@ -43,6 +46,8 @@ pub(crate) struct Capacity {
     allocations: BTreeMap<AllocationId, Allocation>,
     /// The allocations of each own flavour, whether it is still offered or not.
     parts: BTreeSet<(FlavourId, AllocationId)>,
+    /// The GPUs of this machine; `None` if offers are not checked against them.
+    devices: Option<Vec<Device>>,
     /// Whether nothing is offered for now, not even to this node's own intents.
     draining: bool,
     /// Recently freed allocations, oldest first; only for display.
@@ -73,31 +78,34 @@ struct StoredFlavour {
     withdrawn: bool,
     /// Added in version 2.
     access: Option<Access>,
+    /// Added in version 3.
+    gpu_price: Option<Money>,
 }
 
 impl From<OwnFlavour> for StoredFlavour {
     fn from(own: OwnFlavour) -> Self {
         let OwnFlavour { mut offer, by_hand, withdrawn, epoch: _ } = own;
-        let access = offer.access.take();
-        Self { offer, by_hand, withdrawn, access }
+        let (access, gpu_price) = (offer.access.take(), offer.gpu_price.take());
+        Self { offer, by_hand, withdrawn, access, gpu_price }
     }
 }
 
 impl From<StoredFlavour> for OwnFlavour {
     fn from(stored: StoredFlavour) -> Self {
-        let StoredFlavour { offer, by_hand, withdrawn, access } = stored;
-        Self { offer: Offer { access, ..offer }, by_hand, withdrawn, epoch: Epoch::default() }
+        let StoredFlavour { offer, by_hand, withdrawn, access, gpu_price } = stored;
+        Self { offer: Offer { access, gpu_price, ..offer }, by_hand, withdrawn, epoch: Epoch::default() }
     }
 }
 
 impl rear_proto::Record for OwnFlavour {
-    const VERSION: u16 = 2;
+    const VERSION: u16 = 3;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        if version != 1 {
-            return Err(format!("unknown version {version}"));
-        }
-        let lacking = codec::encode(&None::<Access>);
+        let lacking = match version {
+            1 => codec::encode(&(None::<Access>, None::<Money>)),
+            2 => codec::encode(&None::<Money>),
+            _ => return Err(format!("unknown version {version}")),
+        };
         codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
     }
 }
@@ -144,7 +152,7 @@ pub struct Account {
 }
 
 impl Capacity {
-    pub(crate) fn new(me: NodeId, domain: Domain, released_shown: usize) -> Self {
+    pub(crate) fn new(me: NodeId, domain: Domain, released_shown: usize, devices: Option<Vec<Device>>) -> Self {
         Self {
             me,
             domain,
@@ -152,6 +160,7 @@ impl Capacity {
             own: BTreeMap::new(),
             allocations: BTreeMap::new(),
             parts: BTreeSet::new(),
+            devices,
             draining: false,
             released: VecDeque::new(),
             released_shown,
@@ -164,12 +173,20 @@ impl Capacity {
     /// Returns the current state of an own flavour, if it is offered.
     pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
         let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining)?;
-        Some(self.as_flavour(id, &own.offer, own.epoch))
+        let Some(devices) = self.devices_for(&own.offer) else {
+            return Some(self.as_flavour(id, &own.offer, own.epoch));
+        };
+        let mut flavour = self.as_flavour(id, &own.offer.fitted(devices), own.epoch);
+        let free = self.free_devices(&own.offer).unwrap_or_default().len();
+        flavour.available.gpu = flavour.available.gpu.min(Quantity::units(free as u64));
+        // Without the GPUs that the machine lacks, nothing may be left to buy.
+        let least = flavour.policies.partitionable.map(|rule| rule.min).unwrap_or_default();
+        (!flavour.base.is_zero() && flavour.base.holds(&least).is_ok()).then_some(flavour)
     }
 
     /// Returns an offer in the form for other nodes.
     fn as_flavour(&self, id: &FlavourId, offer: &Offer, epoch: Epoch) -> Flavour {
-        Flavour {
+        let mut flavour = Flavour {
             id: *id,
             epoch,
             owner: self.me,
@@ -184,7 +201,11 @@ impl Capacity {
             location: offer.location.clone(),
             origin: origin(id),
             expires_in: offer.expires_in,
+        };
+        if let Some(each) = offer.gpu_price {
+            gpu::add_price(&mut flavour, each);
         }
+        flavour
     }
 
     /// Checks an offer against the limits of other nodes, which reject a whole response for one invalid flavour.
@@ -221,7 +242,8 @@ impl Capacity {
 
     pub(crate) fn books(&self) -> impl Iterator<Item = Account> {
         self.own.iter().filter(|(_, own)| !own.withdrawn).map(|(id, own)| {
-            let (base, taken) = (own.offer.base, self.taken(id));
+            let base = self.devices_for(&own.offer).map_or(own.offer.base, |devices| own.offer.fitted(devices).base);
+            let taken = self.taken(id);
             Account { flavour: *id, epoch: own.epoch, base, taken, available: base.saturating_sub(&taken) }
         })
     }
@@ -297,11 +319,16 @@ impl Capacity {
         }
         // The data keeps its time until its user is certainly back.
         let kept = kept.and_then(|kept| kept.kept).filter(|_| status == Status::Inactive);
-        self.put(cx, Allocation { id, role, status, contract: None, resources: part, returns, kept });
+        let devices = self.choose_devices(&flavour, part.gpu);
+        let has_devices = !devices.is_empty();
+        self.put(cx, Allocation { id, role, status, contract: None, resources: part, returns, kept, devices });
         if let Some(earlier) = earlier {
             self.changed(cx, earlier);
         }
         self.announce(cx, flavour, epoch);
+        if has_devices {
+            self.announce_gpus(cx, Some(flavour));
+        }
         Ok(Grant { price, epoch, repeated: false })
     }
 
@@ -312,6 +339,9 @@ impl Capacity {
         if let Some(flavour) = freed.role.flavour() {
             self.parts.remove(&(flavour, *id));
             self.changed(cx, flavour);
+        }
+        if !std::mem::take(&mut freed.devices).is_empty() {
+            self.announce_gpus(cx, freed.role.flavour());
         }
         freed.status = Status::Released;
         self.released.retain(|earlier| earlier.id != freed.id);
@@ -328,7 +358,11 @@ impl Capacity {
         let (flavour, storage) = (allocation.role.flavour(), allocation.resources.storage);
         let resources = Resources { storage, ..Resources::default() };
         let (status, kept) = (Status::Kept, Some(kept));
-        self.put(cx, Allocation { status, contract: None, resources, kept, ..allocation });
+        let had_devices = !allocation.devices.is_empty();
+        self.put(cx, Allocation { status, contract: None, resources, kept, devices: Vec::new(), ..allocation });
+        if had_devices {
+            self.announce_gpus(cx, flavour);
+        }
         if let Some(flavour) = flavour {
             self.changed(cx, flavour);
         }
@@ -451,6 +485,7 @@ impl Capacity {
                 self.own.insert(id, own);
             }
         }
+        self.supply_devices(cx);
         self.announce_all(cx);
     }
 
@@ -472,6 +507,8 @@ impl Capacity {
         }
         if let Some(flavour) = self.flavour(&id) {
             cx.emit(Effect::Discovery(ToDiscovery::OwnChanged(Box::new(flavour))));
+        } else if self.own.get(&id).is_some_and(|own| own.offer.needs_devices()) {
+            cx.emit(Effect::Discovery(ToDiscovery::OwnGone(id)));
         }
     }
 
@@ -497,7 +534,7 @@ pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
 
 /// Checks the partition and the ceiling, and returns the price.
 fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer) -> Result<Rate, Refusal> {
-    let price = flavour.price.of(part, &flavour.base).ok_or_else(|| {
+    let price = flavour.price_of(part).ok_or_else(|| {
         Refusal::new(Code::TooLarge, format!("flavour {}: the price of {part} is too large", flavour.id))
     });
     match consumer {

@@ -1,6 +1,7 @@
 //! Settings of the REAR Manager.
 
 use kernel::Span;
+use rear_proto::gpu::Device;
 use serde::{Deserialize, Serialize};
 
 use crate::offer::{BadOffer, Offer};
@@ -50,6 +51,9 @@ kernel::settings! {
         /// The offers of this node.
         #[serde(skip)]
         pub offers: Vec<Offer>,
+        /// The GPUs of this machine at the start; `None` to believe the offers, as simulations do.
+        #[serde(skip)]
+        pub gpus: Option<Vec<Device>>,
     }
 
     /// Weights of the criteria for ranking candidates; only their proportions matter.
@@ -82,6 +86,7 @@ impl Default for Config {
             peers_rated: 4096,
             rating_kept_every: Span::secs(60),
             offers: Vec::new(),
+            gpus: None,
         }
     }
 }

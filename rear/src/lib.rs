@@ -22,6 +22,7 @@
 mod allocation;
 mod capacity;
 mod config;
+pub mod gpus;
 mod manager;
 pub mod messages;
 pub mod offer;

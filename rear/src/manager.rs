@@ -8,6 +8,7 @@ mod acquire;
 mod custody;
 mod drain;
 mod forward;
+mod gpus;
 mod operator_orders;
 mod provide;
 mod release;
@@ -67,6 +68,8 @@ pub struct Manager {
     pub(crate) releasing: BTreeMap<Key, Vec<Ticket>>,
     /// Tickets of operators that wait for the capacity of an allocation that they have ended.
     pub(crate) evicting: BTreeMap<AllocationId, Vec<Ticket>>,
+    /// For allocations with a faulty GPU: the number of reports in a row that said so.
+    pub(crate) failing_gpus: BTreeMap<AllocationId, u32>,
     /// After a start: virtual nodes and relayed allocations that no contract has confirmed yet.
     pub(crate) unconfirmed: BTreeSet<AllocationId>,
     /// When the time of the kept data was last counted; `None` without such data.
@@ -90,7 +93,7 @@ impl Manager {
         Self {
             me,
             starts: 0,
-            capacity: Capacity::new(me, domain, config.released_shown),
+            capacity: Capacity::new(me, domain, config.released_shown, config.gpus.clone()),
             ratings: Ratings::new(&config),
             config,
             requests: BTreeMap::new(),
@@ -102,6 +105,7 @@ impl Manager {
             operator_orders: BTreeMap::new(),
             releasing: BTreeMap::new(),
             evicting: BTreeMap::new(),
+            failing_gpus: BTreeMap::new(),
             unconfirmed: BTreeSet::new(),
             custody_counted: None,
             is_disk_full: false,
@@ -207,6 +211,11 @@ impl Manager {
         let has_none = is_local || allocation.kept.is_some() && allocation.status != Status::Inactive;
         let contract = allocation.contract.or_else(|| has_none.then_some(ContractId(allocation.id.0)))?;
         Some((contract, self.capacity.own(&flavour).map(|own| &own.offer)))
+    }
+
+    /// Returns the GPUs of an allocation, by their names for the container engine.
+    pub fn devices_of(&self, allocation: &AllocationId) -> &[String] {
+        self.capacity.allocation(allocation).map_or(&[], |allocation| &allocation.devices)
     }
 
     /// Returns the ratings.
@@ -325,6 +334,7 @@ impl kernel::Manager for Manager {
                 self.release_for_operator(cx, ticket, id, deletes_data);
             }
             Input::Storage { ok } => self.disk_changed(cx, !ok),
+            Input::Gpus(devices) => self.gpus_found(cx, devices),
 
             Input::Named { domain, addresses } => self.capacity.name(cx, domain, addresses),
             Input::RoundTrip { peer, span } => self.ratings.note_round_trip(cx, peer, span),

@@ -4,6 +4,7 @@ use kernel::{ContractId, FlavourId, Key, NodeId, Resources, Span, Ticket};
 use rear_proto::{
     Mode, Refusal, Row, Trace,
     flavour::Domain,
+    gpu::Device,
     local::{ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric},
     price::Rate,
     story::Action,
@@ -79,6 +80,8 @@ pub enum Input {
         /// Whether it has.
         ok: bool,
     },
+    /// The GPUs of this machine were checked.
+    Gpus(Vec<Device>),
     // -- from other parties -----------------------------------------------------------------------------
     /// This node's domain and addresses, which are part of its flavours; sent at the start and after each change.
     Named {

@@ -38,6 +38,8 @@ pub struct Offer {
     pub policies: Policies,
     /// The price of the whole base.
     pub price: Price,
+    /// The price of each GPU in the same currency and period, on top of that.
+    pub gpu_price: Option<Money>,
     /// Further properties.
     pub properties: Properties,
     pub location: Option<Location>,
@@ -116,6 +118,9 @@ impl Offer {
     }
 
     fn price_problem(&self) -> Option<String> {
+        if self.gpu_price.is_some() && self.price.priced.contains(&Resource::Gpu) {
+            return Some("prices its GPUs twice: remove 'gpu' from 'priced', or remove 'perGpu'".to_owned());
+        }
         let counts = self.price.priced.iter().any(|&resource| !self.base.of(resource).is_zero());
         (self.price.amount > Money(0) && !counts)
             .then(|| "has a price, but none of the resources that it is priced by".to_owned())
@@ -188,7 +193,7 @@ impl fmt::Display for Offer {
     }
 }
 
-/// The binary form for rows. Version 1 of the row ends with the last field here; the row has `access` itself.
+/// The binary form for rows. Version 1 of the row ends with the last field here; the row has the later ones itself.
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "Offer")]
 struct BinaryOffer {
@@ -202,6 +207,8 @@ struct BinaryOffer {
     expires_in: Span,
     #[serde(skip)]
     access: Option<Access>,
+    #[serde(skip)]
+    gpu_price: Option<Money>,
 }
 
 impl Serialize for Offer {

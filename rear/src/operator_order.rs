@@ -78,7 +78,7 @@ impl OperatorOrder {
         let flavour = &candidate.flavour;
         let partition = if self.exactly { self.need } else { partition::covering(flavour, &self.need)? };
         partition::check(flavour, &partition)?;
-        let price = flavour.price.of(&partition, &flavour.base).ok_or_else(|| {
+        let price = flavour.price_of(&partition).ok_or_else(|| {
             Refusal::new(Code::TooLarge, format!("flavour {}: the price is too large to compute", flavour.id))
         })?;
         Ok(Attempt::new(candidate, direct, partition, price))

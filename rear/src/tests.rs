@@ -144,6 +144,7 @@ pub(super) fn offer(name: &str) -> Offer {
         location: None,
         expires_in: Span::secs(60),
         access: None,
+        gpu_price: None,
     }
 }
 

@@ -118,6 +118,7 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
         name: name_of(&pod.name_any()),
         place: Constraints::default(),
         ceiling: None,
+        gpu_ceiling: None,
         wait: Some(MAX_WAIT),
         services: Vec::new(),
         namespace: Some(namespace),

@@ -163,6 +163,7 @@ mod tests {
             workloads,
             place: Constraints::default(),
             ceiling: None,
+            gpu_ceiling: None,
             term: Span::secs(60),
             wait: None,
             away: None,

@@ -18,9 +18,6 @@ use sysinfo::System;
 
 use self::cgroup::Limits;
 
-/// Property of flavours that are capacity of a cluster, which withdraws them when their machine is gone.
-pub const CLUSTER: (&str, &str) = ("source", "cluster");
-
 /// The share of free capacity kept for the machine and the node itself: one in this many parts.
 const RESERVE_PARTS: u64 = 4;
 /// Workloads to offer per core: enough for many small ones, while their bookkeeping stays bounded.
@@ -83,11 +80,6 @@ pub fn machine(data_dir: &Path) -> Result<Machine, MeasureError> {
     Ok(Machine { architecture: architecture().to_owned(), free: rounded(&free) })
 }
 
-/// Returns whether a flavour is capacity of a cluster, not of this machine.
-pub fn is_from_cluster(flavour: &Flavour) -> bool {
-    flavour.properties.additional.get(CLUSTER.0).is_some_and(|source| source == CLUSTER.1)
-}
-
 /// Rounds a capacity down to readable amounts.
 pub fn rounded(free: &Resources) -> Resources {
     let down = |amount: u64, step: u64| amount / step * step;
@@ -108,7 +100,7 @@ fn cores() -> u64 {
 /// Returns a warning if this node's flavours add up to more than the whole machine, busy or not.
 pub fn oversold(flavours: impl IntoIterator<Item = Flavour>) -> Option<String> {
     // Only flavours for workloads use this machine's capacity: a service or a sensor may be anywhere.
-    let is_here = |it: &Flavour| matches!(it.kind, Kind::K8Slice(_)) && !is_from_cluster(it);
+    let is_here = |it: &Flavour| matches!(it.kind, Kind::K8Slice(_)) && !it.properties.is_from_cluster();
     beyond(flavours.into_iter().filter(is_here).map(|flavour| flavour.base), &whole_machine()?)
 }
 
@@ -178,6 +170,7 @@ impl Machine {
             location: None,
             expires_in: EXPIRES_IN,
             access: None,
+            gpu_price: None,
         }
     }
 }

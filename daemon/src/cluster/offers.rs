@@ -4,16 +4,13 @@
 use std::collections::BTreeMap;
 
 use agent::Command;
-use daemon_files::{
-    config::RUNTIME,
-    measure::{self, CLUSTER, is_from_cluster},
-};
+use daemon_files::{config::RUNTIME, measure};
 use daemon_host::host::AgentHandle;
 use kernel::{FlavourId, NodeId, Quantity, Resource, Resources};
 use rear::offer::Offer;
 use rear_proto::{
     Kind, Refusal,
-    flavour::{DOMAIN_ONLY, Location},
+    flavour::{DOMAIN_ONLY, FROM_CLUSTER, Location},
 };
 use runtime::Machine;
 
@@ -101,7 +98,7 @@ fn offer(machine: &Machine, template: &Offer, keep_percent: u8, is_isolated: boo
     }
     let region = || machine.region.clone().map(|notes| Location { notes: Some(notes), ..Location::default() });
     offer.location = offer.location.or_else(region);
-    let properties = [Some(CLUSTER), (!is_isolated).then_some(DOMAIN_ONLY)];
+    let properties = [Some(FROM_CLUSTER), (!is_isolated).then_some(DOMAIN_ONLY)];
     let properties = properties.into_iter().flatten().map(|(name, value)| (name.to_owned(), value.to_owned()));
     offer.properties.additional.extend(properties);
     offer.check().is_ok().then_some(offer)
@@ -115,7 +112,12 @@ async fn publish(
 ) -> anyhow::Result<()> {
     let refused = |refusal: Refusal| anyhow::anyhow!("{refusal}");
     let own = agent.read(|managers, _| {
-        managers.rear.flavours().filter(is_from_cluster).map(|flavour| flavour.id).collect::<Vec<_>>()
+        managers
+            .rear
+            .flavours()
+            .filter(|it| it.properties.is_from_cluster())
+            .map(|flavour| flavour.id)
+            .collect::<Vec<_>>()
     });
     for id in own.await?.iter().filter(|id| !offers.contains_key(id)) {
         agent.command(Command::Withdraw(*id)).await.map_err(refused)?;

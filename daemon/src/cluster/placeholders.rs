@@ -63,7 +63,7 @@ impl Places {
 }
 
 fn place(machine: &Machine) -> Place {
-    Place { machine: Some(machine.name.clone()), architecture: machine.architecture.clone(), gpus: 0 }
+    Place { machine: Some(machine.name.clone()), architecture: machine.architecture.clone(), ..Place::default() }
 }
 
 /// Returns the own flavour that a contract has bought.

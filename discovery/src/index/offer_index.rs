@@ -164,7 +164,7 @@ impl Bound {
                 {
                     Some(*most)
                 }
-                Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) => None,
+                Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Gpu(_) => None,
             })
             .min();
         (!low.is_zero() || high.is_some()).then_some(Self { low, high })

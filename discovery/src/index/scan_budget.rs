@@ -3,6 +3,7 @@
 
 use rear_proto::{
     Flavour, Selector,
+    gpu::GpuFilter,
     selector::{Filter, WordTest},
 };
 
@@ -62,6 +63,8 @@ pub(crate) fn words(selector: &Selector) -> usize {
     let count = |filter: &Filter| match filter {
         Filter::Word(_, WordTest::Is(_)) => 1,
         Filter::Word(_, WordTest::In(list) | WordTest::NotIn(list)) => list.len(),
+        Filter::Gpu(GpuFilter::Model(test) | GpuFilter::Vendor(test) | GpuFilter::Share(test)) => test.words().len(),
+        Filter::Gpu(GpuFilter::Memory(_) | GpuFilter::Driver(_) | GpuFilter::Compute(_)) => 1,
         Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) => 0,
     };
     selector.filters.iter().map(count).sum()

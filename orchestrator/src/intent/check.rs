@@ -50,6 +50,7 @@ impl Intent {
         self.check_uses()?;
         self.check_networks()?;
         self.place.check()?;
+        self.check_gpus()?;
         if self.ceiling.is_some_and(|rate| rate.amount.0 > MAX_MONEY) {
             return wrong("spec.price.max", "must not exceed the highest possible price");
         }

@@ -16,19 +16,20 @@ use super::{
     UsedService, Workload,
 };
 use crate::record::{
-    Added, Names, Networks, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent, StoredOverlap,
-    StoredPlace, StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
+    Added, Gpus, Names, Networks, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent,
+    StoredOverlap, StoredPlace, StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
 };
 
 impl Intent {
     /// Converts the intent to its row: the fields of version 1, and those added since, except for `within`, `away`,
-    /// [`Programs`], [`Protocols`] and [`Networks`].
+    /// [`Programs`], [`Protocols`], [`Networks`] and [`Gpus`].
     pub(crate) fn to_stored(&self) -> (StoredIntent, Added, Names, Unready, Scheduled, Uses) {
         let Self {
             name,
             workloads,
             place,
             ceiling,
+            gpu_ceiling: _,
             term,
             wait,
             away: _,
@@ -92,6 +93,7 @@ impl Intent {
             workloads,
             place: place.into(),
             ceiling: ceiling.map(Into::into),
+            gpu_ceiling: None,
             term,
             wait: added.wait,
             away,
@@ -176,6 +178,22 @@ impl Networks {
         for (component, stored) in intent.workloads.iter_mut().zip(self.workloads) {
             (component.networks, component.shared) = stored;
         }
+    }
+}
+
+impl Gpus {
+    /// Returns an intent's conditions on GPUs.
+    pub(crate) fn of(intent: &Intent) -> Self {
+        Self { filters: intent.place.gpu.to_string(), ceiling: intent.gpu_ceiling.map(Into::into) }
+    }
+
+    /// Adds them to the intent.
+    ///
+    /// # Errors
+    /// If this version doesn't know one of the filters.
+    pub(crate) fn add_to(self, intent: &mut Intent) -> Result<(), String> {
+        (intent.place.gpu, intent.gpu_ceiling) = (self.filters.parse()?, self.ceiling.map(Into::into));
+        Ok(())
     }
 }
 
@@ -285,7 +303,7 @@ fn restored_service(it: StoredService, unready: &Unready) -> Service {
 
 impl From<Constraints> for StoredPlace {
     fn from(it: Constraints) -> Self {
-        let Constraints { location, latency_ms, domains, not_domains, architecture, tags } = it;
+        let Constraints { location, latency_ms, domains, not_domains, architecture, tags, gpu: _ } = it;
         Self { location, latency_ms, domains, not_domains, architecture, tags }
     }
 }
@@ -293,7 +311,7 @@ impl From<Constraints> for StoredPlace {
 impl From<StoredPlace> for Constraints {
     fn from(it: StoredPlace) -> Self {
         let StoredPlace { location, latency_ms, domains, not_domains, architecture, tags } = it;
-        Self { location, latency_ms, domains, not_domains, architecture, tags }
+        Self { location, latency_ms, domains, not_domains, architecture, tags, ..Self::default() }
     }
 }
 

@@ -95,6 +95,7 @@ impl Intent {
             workloads: schedule.workloads.clone(),
             place: self.place.clone(),
             ceiling: self.ceiling,
+            gpu_ceiling: self.gpu_ceiling,
             term: self.term,
             wait: self.wait,
             away: self.away,

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     intent::Intent,
     record::{
-        Added, CapacityUse, Contact, ExitRecord, IntentRecord, Networks, Programs, Protocols, ReleaseRecord,
+        Added, CapacityUse, Contact, ExitRecord, Gpus, IntentRecord, Networks, Programs, Protocols, ReleaseRecord,
         ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement, StoredStep,
         StoredTargetState, StoredTimes, Uses,
     },
@@ -50,6 +50,7 @@ impl IntentState {
         kept.programs.add_to(&mut intent);
         kept.protocols.add_to(&mut intent);
         kept.networks.add_to(&mut intent);
+        kept.gpus.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
         let mut state = Self::new(id, intent, kept.arrived, kept.contract);
         if state.replicas.len() != kept.replicas.len() {
             let why = format!("intent {id} has {} replicas, not {}", state.replicas.len(), kept.replicas.len());
@@ -139,6 +140,7 @@ impl IntentState {
             programs: Programs::of(&self.intent),
             protocols: Protocols::of(&self.intent),
             networks: Networks::of(&self.intent),
+            gpus: Gpus::of(&self.intent),
             uses: Uses { accounts: self.stored_accounts().into_iter().map(Into::into).collect(), ..uses },
         }
     }

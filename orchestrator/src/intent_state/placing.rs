@@ -112,7 +112,9 @@ impl IntentState {
     fn ceiling(&self, index: usize) -> Option<Rate> {
         let component = &self.replicas[index].component;
         let service = self.intent.uses.iter().find(|service| service.name == *component);
-        service.and_then(|service| service.ceiling).or(self.intent.ceiling)
+        service
+            .and_then(|service| service.ceiling)
+            .or_else(|| self.intent.ceiling_with(self.replicas[index].workload.resources.gpu))
     }
 
     /// Returns the needs of each replica.

@@ -43,13 +43,16 @@ pub struct ResourcePrice {
 impl PriceFloor {
     /// Returns the lower bound for one offer.
     pub(super) fn of(flavour: &Flavour) -> Self {
-        let Price { amount, currency, period, priced } = &flavour.price;
+        let Price { currency, period, priced, .. } = &flavour.price;
         let smallest = partition::covering(flavour, &Resources::default()).ok();
         // If the price can't be computed, the offer can't be bought either.
-        let least = smallest.and_then(|part| flavour.price.of(&part, &flavour.base));
+        let least = smallest.and_then(|part| flavour.price_of(&part));
         let shares = Resource::ALL.into_iter().filter(|resource| priced.contains(resource)).filter_map(|resource| {
             let of = flavour.base.of(resource);
-            (!of.is_zero()).then_some(ResourcePrice { resource, amount: *amount, of })
+            let mut all = Resources::default();
+            *all.of_mut(resource) = of;
+            let amount = flavour.price_of(&all)?.amount;
+            (!of.is_zero()).then_some(ResourcePrice { resource, amount, of })
         });
         Self {
             currency: *currency,

@@ -183,6 +183,7 @@ impl Filter {
                 }
                 return test.validate();
             }
+            Self::Gpu(filter) => return word("filter on GPUs", &filter.to_string()),
         };
         if in_order { Ok(()) } else { Err(malformed("a range", "ends before it begins")) }
     }

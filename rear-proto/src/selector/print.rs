@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Bounds, Field, Filter, Selector, WordTest};
+use crate::gpu::GpuFilter;
 
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -20,6 +21,18 @@ impl fmt::Display for Filter {
             Self::Price(bounds) => write!(f, "price{bounds}"),
             Self::Latency(bounds) => write!(f, "latency{}", bounds.map(|ms| format!("{ms}ms"))),
             Self::Word(field, test) => write!(f, "{field}{test}"),
+            Self::Gpu(filter) => filter.fmt(f),
+        }
+    }
+}
+
+impl fmt::Display for GpuFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.field())?;
+        match self {
+            Self::Memory(bounds) => bounds.fmt(f),
+            Self::Model(test) | Self::Vendor(test) | Self::Share(test) => test.fmt(f),
+            Self::Driver(bounds) | Self::Compute(bounds) => bounds.fmt(f),
         }
     }
 }

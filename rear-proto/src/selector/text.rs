@@ -6,14 +6,20 @@
 //!           | amount  "in" value ".." value                            | price | latency
 //!           | field   ( "=" | "!=" ) word                   field    = kind | arch | runtime | location | domain
 //!           | field   [ "not" ] "in" "(" word *( "," word ) ")"        | tags | property.NAME | security
+//!                                                            also amounts: gpu-memory | gpu-driver | gpu-compute
+//!                                                            also fields:  gpu-model | gpu-vendor | gpu-share
 //! word      = letters, digits, - _ . / : + @  |  "…" with \" \\ \n \t \u{…}
 //! ```
 
 use std::str::FromStr;
 
-use kernel::{Resource, Span};
+use kernel::{Quantity, Resource, Span};
 
 use super::{Bounds, Field, Filter, MAX_FILTERS, MAX_TEXT, Selector, WordTest, print::is_bare};
+use crate::{
+    gpu::{self, GpuFilter, ParseGpuError, Share, Vendor},
+    limits::MAX_WORD,
+};
 
 /// The most characters of the text that an error quotes.
 const SHOWN: usize = 40;
@@ -135,6 +141,7 @@ impl<'a> Reader<'a> {
             return Ok(Filter::Amount(resource, self.read_bounds(|text| text.parse(), |low, high| low <= high)?));
         }
         let field = match lower.as_str() {
+            _ if lower.starts_with("gpu-") => return self.read_gpu_filter(&lower).map(Filter::Gpu),
             "price" => {
                 return Ok(Filter::Price(self.read_bounds(
                     |text| text.parse(),
@@ -155,7 +162,7 @@ impl<'a> Reader<'a> {
             _ => {
                 return Err(self.wrong(format!(
                     "unknown field '{name}': use cpu, memory, pods, storage, gpu, price, latency, kind, arch, \
-                     location, domain, tags or property.NAME"
+                     location, domain, tags, gpu-memory, gpu-model or property.NAME"
                 )));
             }
         };
@@ -163,6 +170,36 @@ impl<'a> Reader<'a> {
             return Err(self.wrong("a property needs its name: property.NAME"));
         }
         Ok(Filter::Word(field, self.read_test()?))
+    }
+
+    fn read_gpu_filter(&mut self, name: &str) -> Result<GpuFilter, ParseSelectorError> {
+        let filter = match name {
+            gpu::MEMORY => GpuFilter::Memory(self.read_bounds(gpu_memory, |low, high| low <= high)?),
+            gpu::MODEL => GpuFilter::Model(self.read_test()?),
+            gpu::VENDOR => GpuFilter::Vendor(self.read_known::<Vendor>()?),
+            gpu::SHARE => GpuFilter::Share(self.read_known::<Share>()?),
+            gpu::DRIVER => GpuFilter::Driver(self.read_bounds(|text| text.parse(), |low, high| low <= high)?),
+            gpu::COMPUTE => GpuFilter::Compute(self.read_bounds(|text| text.parse(), |low, high| low <= high)?),
+            _ => {
+                return Err(self.wrong(format!(
+                    "unknown field '{name}': use gpu-memory, gpu-model, gpu-vendor, gpu-share, gpu-driver or gpu-compute"
+                )));
+            }
+        };
+        if filter.to_string().len() > MAX_WORD {
+            return Err(self.wrong(format!("a filter on GPUs has at most {MAX_WORD} bytes")));
+        }
+        Ok(filter)
+    }
+
+    /// Reads a test whose words are values of `T`.
+    fn read_known<T: FromStr<Err = ParseGpuError>>(&mut self) -> Result<WordTest, ParseSelectorError> {
+        let test = self.read_test()?;
+        test.words()
+            .iter()
+            .try_for_each(|word| word.parse::<T>().map(drop))
+            .map_err(|error| self.wrong(error.to_string()))?;
+        Ok(test)
     }
 
     /// Reads an operator, if there is one.
@@ -302,6 +339,15 @@ fn escaped(rest: &mut std::str::Chars<'_>) -> Option<char> {
         }
         _ => None,
     }
+}
+
+/// Reads the memory of a GPU. Data sheets write `24GB` for 24 GiB.
+fn gpu_memory(text: &str) -> Result<Quantity, &'static str> {
+    let lower = text.to_ascii_lowercase();
+    let gibibytes = lower.strip_suffix("gb").or_else(|| lower.strip_suffix("gib")).map(|number| format!("{number}Gi"));
+    let memory = gibibytes.as_deref().unwrap_or(text).parse::<Quantity>().ok();
+    // A number without its unit would match every card.
+    memory.filter(|memory| memory.to_units() >= 1 << 20).ok_or("write the memory of a GPU with its unit, such as 24Gi")
 }
 
 fn milliseconds(text: &str) -> Result<u32, &'static str> {

@@ -414,7 +414,7 @@ impl Manager {
 fn with_storage(ranked: Ranked, storage: Quantity) -> Option<Ranked> {
     let flavour = &ranked.candidate.flavour;
     let partition = partition::covering(flavour, &Resources { storage, ..ranked.fit.partition }).ok()?;
-    let price = flavour.price.of(&partition, &flavour.base)?;
+    let price = flavour.price_of(&partition)?;
     Some(Ranked { fit: Match { partition, price }, ..ranked })
 }
 

@@ -23,16 +23,9 @@ impl Manager {
         let here: Vec<_> = self.capacity.live_allocations().filter(|allocation| is_here(allocation)).collect();
         let left = here.len();
         let ending = |allocation: &&Allocation| on && allocation.status != Status::Released;
-        let ending: Vec<_> = here.into_iter().filter(ending).map(|a| (a.id, a.role.clone())).collect();
-        for (id, role) in ending {
-            match role {
-                Role::Local { .. } => self.move_away(cx, id),
-                Role::Node { .. } if !self.evicting.contains_key(&id) => {
-                    self.evicting.insert(id, Vec::new());
-                    cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
-                }
-                Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } => {}
-            }
+        let ending: Vec<_> = here.into_iter().filter(ending).map(|allocation| allocation.id).collect();
+        for id in ending {
+            self.end_here(cx, id, REASON);
         }
         cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Draining { on, left }) });
     }
@@ -42,12 +35,22 @@ impl Manager {
         self.capacity.is_draining()
     }
 
-    /// Ends an allocation of this node's own intents, which look for another place then.
-    fn move_away(&mut self, cx: &mut Context<'_>, id: AllocationId) {
-        for request in self.users_of(&id) {
-            self.report_end(cx, request, EndReason::Released, REASON);
+    /// Ends an allocation of this node's capacity, whose intents look for another place then. Only this node's own intents learn
+    /// the reason.
+    pub(super) fn end_here(&mut self, cx: &mut Context<'_>, id: AllocationId, reason: &str) {
+        match self.capacity.allocation(&id).map(|allocation| &allocation.role) {
+            Some(Role::Local { .. }) => {
+                for request in self.users_of(&id) {
+                    self.report_end(cx, request, EndReason::Released, reason);
+                }
+                self.release_allocation(cx, id, Keep::All);
+            }
+            Some(Role::Node { .. }) if !self.evicting.contains_key(&id) => {
+                self.evicting.insert(id, Vec::new());
+                cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
+            }
+            Some(Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. }) | None => {}
         }
-        self.release_allocation(cx, id, Keep::All);
     }
 }
 

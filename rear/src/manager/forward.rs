@@ -29,7 +29,16 @@ impl Manager {
         if self.capacity.allocation(&id).is_none() {
             let role = Role::Forwarding { buyer, seller };
             let status = Status::Inactive;
-            let allocation = Allocation { id, role, status, contract: None, resources, returns: false, kept: None };
+            let allocation = Allocation {
+                id,
+                role,
+                status,
+                contract: None,
+                resources,
+                returns: false,
+                kept: None,
+                devices: Vec::new(),
+            };
             self.capacity.put(cx, allocation);
         }
     }

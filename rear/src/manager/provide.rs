@@ -28,6 +28,10 @@ impl Manager {
     pub(crate) fn offer_for_operator(&mut self, cx: &mut Context<'_>, ticket: Ticket, offer: Offer) {
         let checked = offer.check().map_err(|wrong| Refusal::new(Code::Malformed, wrong.to_string()));
         let checked = checked.and_then(|()| self.capacity.check_for_others(&offer));
+        let checked = checked.and_then(|()| match self.capacity.gpu_shortage(&offer) {
+            Some(shortage) => Err(Refusal::new(Code::Malformed, format!("offer '{}' {shortage}", offer.name))),
+            None => Ok(()),
+        });
         let result = checked.map(|()| CommandResponse::Offered(self.capacity.offer(cx, offer, true)));
         cx.emit(Effect::Respond { ticket, result });
     }

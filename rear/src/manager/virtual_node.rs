@@ -57,6 +57,7 @@ impl Manager {
     /// Creates the allocation for a contract.
     pub(crate) fn allocate(&mut self, cx: &mut Context<'_>, key: Key, bought: &BoughtContract, origin: Option<Key>) {
         let allocation = Allocation {
+            devices: Vec::new(),
             id: bought.allocation,
             role: Role::VirtualNode { key, seller: bought.seller, price: bought.price, origin },
             status: Status::Inactive,

@@ -15,7 +15,7 @@
 //! ```
 //! Services also have `seats`, `endpoints` and `account` ([`Access`]).
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, str::FromStr};
 
 use kernel::{Quantity, Resource, Resources, Span};
 use rear_proto::{
@@ -23,6 +23,7 @@ use rear_proto::{
         Aggregatable, Carbon, Hosting, K8Slice, Kind, Location, NetworkIntent, NetworkRules, Partitionable, Policies,
         Properties, Sensor, Service, Vm,
     },
+    gpu::{self, Share, Vendor, Version},
     price::{Currency, Money, Period, Price},
 };
 use serde::{Deserialize, Serialize};
@@ -81,6 +82,16 @@ struct Characteristics {
     #[serde(skip_serializing_if = "Option::is_none")]
     gpu_model: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    gpu_memory: Option<Quantity>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gpu_vendor: Option<Vendor>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gpu_driver: Option<Version>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gpu_compute: Option<Version>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gpu_share: Option<Share>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     runtimes: Option<Vec<String>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     os: Option<String>,
@@ -136,7 +147,7 @@ struct AggregatableText {
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct PriceText {
     amount: Money,
     currency: Currency,
@@ -144,6 +155,8 @@ struct PriceText {
     period: Period,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     priced: Option<Vec<Resource>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    per_gpu: Option<Money>,
 }
 
 const fn hour() -> Period {
@@ -224,6 +237,31 @@ impl Characteristics {
         }
     }
 
+    /// Returns the facts about GPUs that a flavour has as properties.
+    fn gpu_properties(&self) -> impl Iterator<Item = (String, String)> {
+        let facts = [
+            (gpu::MEMORY, self.gpu_memory.map(|memory| memory.to_string())),
+            (gpu::VENDOR, self.gpu_vendor.map(|vendor| vendor.name().to_owned())),
+            (gpu::DRIVER, self.gpu_driver.as_ref().map(Version::to_string)),
+            (gpu::COMPUTE, self.gpu_compute.as_ref().map(Version::to_string)),
+            (gpu::SHARE, self.gpu_share.map(|share| share.name().to_owned())),
+        ];
+        facts.into_iter().filter_map(|(name, fact)| Some((name.to_owned(), fact?)))
+    }
+
+    /// Takes the facts about GPUs out of the properties, as far as they are valid.
+    fn fill_gpus(&mut self, properties: &mut BTreeMap<String, String>) {
+        fn take<T: FromStr>(properties: &mut BTreeMap<String, String>, name: &str) -> Option<T> {
+            let fact = properties.get(name)?.parse().ok()?;
+            properties.remove(name).and(Some(fact))
+        }
+        self.gpu_memory = take(properties, gpu::MEMORY);
+        self.gpu_vendor = take(properties, gpu::VENDOR);
+        self.gpu_driver = take(properties, gpu::DRIVER);
+        self.gpu_compute = take(properties, gpu::COMPUTE);
+        self.gpu_share = take(properties, gpu::SHARE);
+    }
+
     /// Returns the name of a field that was not taken.
     fn unused_field(&self) -> Option<&'static str> {
         let fields = [
@@ -300,10 +338,11 @@ impl TryFrom<OfferText> for Offer {
             policies,
             price,
             location,
-            properties,
+            mut properties,
             endpoints,
             account,
         } = file;
+        properties.additional.extend(characteristics.gpu_properties());
         let kind = characteristics.take(kind_name);
         // A seat counts as a pod, so that other nodes need not know it.
         let seats = characteristics.seats.take_if(|_| kind_name == KindName::Service);
@@ -326,8 +365,9 @@ impl TryFrom<OfferText> for Offer {
         };
         let base = Resources { cpu, memory, pods, storage, gpu };
         let service = if let Kind::Service(service) = &kind { service.name.clone() } else { String::new() };
-        let PriceText { amount, currency, period, priced } = price;
-        let priced = priced.unwrap_or_else(|| default_priced(&base));
+        let PriceText { amount, currency, period, priced, per_gpu } = price;
+        let shared = Resources { gpu: if per_gpu.is_some() { Quantity::ZERO } else { gpu }, ..base };
+        let priced = priced.unwrap_or_else(|| default_priced(&shared));
         let mut offer = Self {
             name,
             kind,
@@ -342,6 +382,7 @@ impl TryFrom<OfferText> for Offer {
                     .map(|AggregatableText { min_count, max_count }| Aggregatable { min_count, max_count }),
             },
             price: Price { amount, currency, period, priced },
+            gpu_price: per_gpu,
             properties: Properties {
                 latency_ms: properties.latency_ms,
                 security_standards: properties.security_standards,
@@ -361,11 +402,13 @@ impl TryFrom<OfferText> for Offer {
 
 impl From<Offer> for OfferText {
     fn from(offer: Offer) -> Self {
-        let Offer { name, kind, base, policies, price, properties, location, expires_in, access } = offer;
+        let Offer { name, kind, base, policies, price, gpu_price, mut properties, location, expires_in, access } =
+            offer;
         let Access { endpoints, account } = access.unwrap_or_default();
         let Resources { cpu, memory, pods, storage, gpu } = base;
         let mut characteristics = Characteristics { cpu, memory, pods, storage, gpu, ..Characteristics::default() };
         let kind = characteristics.fill(kind);
+        characteristics.fill_gpus(&mut properties.additional);
         Self {
             name,
             kind,
@@ -384,6 +427,7 @@ impl From<Offer> for OfferText {
                 currency: price.currency,
                 period: price.period,
                 priced: Some(price.priced),
+                per_gpu: gpu_price,
             },
             location,
             properties: PropertiesText {

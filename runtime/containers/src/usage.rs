@@ -41,6 +41,7 @@ fn of(stats: ContainerStatsResponse) -> Option<ContainerUsage> {
         // A container that has ended has no counters.
         cpu_time: Some(stats.cpu_stats?.cpu_usage?.total_usage.filter(|time| *time > 0)?),
         cpu_rate: 0,
+        gpus: Vec::new(),
         memory: memory.usage.unwrap_or_default().saturating_sub(cached.unwrap_or_default()),
     })
 }

@@ -24,7 +24,7 @@ const DEFAULT_GRACE: Duration = Duration::from_secs(30);
 const LEAST_DISK: u64 = 256 << 20;
 
 /// Fields of later versions with their defaults. The digest leaves them out, so that pods run on when their node is upgraded.
-const LATER_FIELDS: [&str; 2] = ["share_processes: false, ", "stdin: false, "];
+const LATER_FIELDS: [&str; 3] = ["share_processes: false, ", "stdin: false, ", "gpus: 0, "];
 
 /// One replica of a workload that consists of containers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,19 +55,21 @@ pub struct PodSpec {
     pub reach: Vec<String>,
     /// The OCI runtime for the containers, by its name in the engine; `None` for the engine's default.
     pub oci_runtime: Option<String>,
-    /// Its place in a cluster.
+    /// Its machine and its GPUs.
     pub place: Place,
 }
 
-/// A part of a cluster.
+/// A part of a cluster, or of this machine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Place {
     /// The name of the machine; `None` for any.
     pub machine: Option<String>,
     /// The architecture, as Kubernetes names it.
     pub architecture: String,
-    /// Number of accelerators.
+    /// Number of GPUs.
     pub gpus: u64,
+    /// The GPUs of the contract, by their names for the container engine. The pod gets `gpus` of them.
+    pub devices: Vec<String>,
 }
 
 impl PodSpec {
@@ -97,7 +99,7 @@ impl PodSpec {
         // A pod that was moved stays the same.
         let anywhere = Self { place: Place::default(), ..self.clone() };
         // The text has no secrets: bundles print only their size, and the pod contains the bundle's digest.
-        let text = format!("{anywhere:?}");
+        let text = format!("{anywhere:?}").replace("gpus: 0, devices: [] }", "gpus: 0 }");
         hex::encode(Sha256::digest(LATER_FIELDS.iter().fold(text, |text, field| text.replace(field, ""))))
     }
 }

@@ -76,7 +76,8 @@ mod tests {
             gpu: gpu.clone(),
             ..Machine::default()
         };
-        let sold = Place { machine: Some("b".to_owned()), architecture: "amd64".to_owned(), gpus: 2 };
+        let sold =
+            Place { machine: Some("b".to_owned()), architecture: "amd64".to_owned(), gpus: 2, ..Place::default() };
         let placed = |machines: &[Machine]| {
             let mut pod = PodSpec { containers: vec![Container::default()], ..PodSpec::default() };
             place(&mut pod, &sold, machines);

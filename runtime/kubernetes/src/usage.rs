@@ -47,6 +47,7 @@ fn of(metrics: PodMetrics) -> PodUsage {
             name,
             cpu_time: None,
             cpu_rate: amount("cpu").map(nanos).unwrap_or_default(),
+            gpus: Vec::new(),
             memory: amount("memory").map(Quantity::to_units).unwrap_or_default(),
         }
     };
@@ -64,8 +65,13 @@ mod tests {
         let text = r#"{"kind": "PodMetrics", "window": "15s", "containers": [
             {"name": "main", "usage": {"cpu": "12345678n", "memory": "2048Ki"}}]}"#;
         let usage = of(serde_json::from_str(text).unwrap());
-        let expected =
-            ContainerUsage { name: "main".to_owned(), cpu_time: None, cpu_rate: 12_345_678, memory: 2 << 20 };
+        let expected = ContainerUsage {
+            name: "main".to_owned(),
+            cpu_time: None,
+            cpu_rate: 12_345_678,
+            memory: 2 << 20,
+            gpus: Vec::new(),
+        };
         assert_eq!(usage.containers, [expected]);
     }
 }

@@ -83,6 +83,7 @@ mod tests {
 
     fn bought(seller: NodeId, cpu: &str, price: &str) -> Allocation {
         Allocation {
+            devices: Vec::new(),
             id: AllocationId([0; 16]),
             role: Role::VirtualNode { key: Key([0; 16]), seller, price: price.parse().unwrap(), origin: None },
             status: Status::Active,

@@ -212,6 +212,7 @@ impl Arrival {
             workloads: vec![Component::new(workload, replicas)],
             place: Constraints { domains, not_domains, ..Constraints::default() },
             ceiling: self.ceiling.map(ceiling),
+            gpu_ceiling: None,
             term: self.term,
             wait: None,
             away: Some(self.away),

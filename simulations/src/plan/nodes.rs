@@ -125,6 +125,7 @@ pub fn machine(cpu: Quantity, memory: Quantity, price: Money) -> Offer {
         location: None,
         expires_in: Span::secs(60),
         access: None,
+        gpu_price: None,
     }
 }
 

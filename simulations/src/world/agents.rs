@@ -220,6 +220,7 @@ const fn name(event: &Event) -> &'static str {
         Event::AccountFailed { .. } => "account failed",
         Event::Command { .. } => "command",
         Event::Storage { .. } => "storage",
+        Event::Gpus(_) => "gpus",
         Event::ClockJumped => "clock jumped",
         Event::ClockSet(_) => "clock set",
     }

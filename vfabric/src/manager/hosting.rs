@@ -8,7 +8,7 @@ use rear_proto::{
     Code, Refusal, Row, Table,
     fabric::FabricResponse,
     local::{Keep, Placement},
-    workload::{Cause, Image, Reason, Status, Workload},
+    workload::{CONTAINERS, Cause, Image, Reason, Status, Workload},
 };
 
 use super::{
@@ -77,6 +77,10 @@ impl Manager {
     /// Refuses a workload that no driver on this node can run.
     pub(crate) fn check_runtime(&self, workload: &Workload) -> Result<(), Refusal> {
         let runtime = workload.image.runtime();
+        if !workload.resources.gpu.is_zero() && runtime != CONTAINERS {
+            let text = format!("workload '{}' asks for a GPU, which only containers can use", workload.name);
+            return Err(Refusal::new(Code::Malformed, text));
+        }
         // The daemon knows which services it offers.
         if matches!(workload.image, Image::Service { .. }) || self.runs(runtime) {
             return Ok(());

@@ -233,6 +233,7 @@ fn intent(id: &IntentId, purchase: Purchase, limit: Option<Rate>) -> Intent {
         workloads: Vec::new(),
         place,
         ceiling,
+        gpu_ceiling: None,
         term: DEFAULT_TERM,
         wait: Some(wait),
         away: None,

@@ -39,6 +39,7 @@ fn intent(id: PodId, claim: IntentId) -> Intent {
         workloads: vec![Component::new(workload, 1)],
         place: Constraints::default(),
         ceiling: None,
+        gpu_ceiling: None,
         term: DEFAULT_TERM,
         wait: Some(Span::ZERO),
         away: None,

@@ -198,6 +198,11 @@ fn relax(
         Filter::Word(Field::Location, WordTest::Is(word)) => leave_out("location", word),
         Filter::Word(Field::Architecture, WordTest::Is(word)) => leave_out("architecture", word),
         Filter::Word(Field::Tags, WordTest::Is(word)) => leave_out("tags", word),
+        Filter::Gpu(wanted) => {
+            let gpus = rear_proto::gpu::Description::of(flavour)?;
+            let has = gpus.counted(flavour.base.gpu.to_units());
+            Some((None, format!("leave `{wanted}` out of `where.gpu`, to accept {has}"), 0))
+        }
         Filter::Word(Field::Domain, WordTest::In(_)) => {
             Some((None, format!("add {} to `where.domains`", flavour.domain.name), 0))
         }

@@ -4,7 +4,7 @@ use rear::offer::Offer;
 use rear_proto::{flavour::Kind, library};
 
 /// The name of containers among the runtimes of nodes and offers.
-pub const RUNTIME: &str = "oci";
+pub const RUNTIME: &str = rear_proto::workload::CONTAINERS;
 
 /// Adds further abilities of a node to an offer. All but files are those of containers.
 pub fn add_runtimes(offer: &mut Offer, words: &[&str]) {

@@ -158,6 +158,12 @@ async fn usage_is_available_once_the_metrics_server_knows_the_pod() {
     let metrics = json!({"containers": [{"name": "main", "usage": {"cpu": "250m", "memory": "3Mi"}}]});
     provider.api.create(&pod.replace("/api/v1", "/apis/metrics.k8s.io/v1beta1"), metrics).unwrap();
     let usage: PodUsage = serde_json::from_str(&text(&provider, PodAction::Usage).await.unwrap()).unwrap();
-    let expected = ContainerUsage { name: "main".to_owned(), cpu_time: None, cpu_rate: 250_000_000, memory: 3 << 20 };
+    let expected = ContainerUsage {
+        name: "main".to_owned(),
+        cpu_time: None,
+        cpu_rate: 250_000_000,
+        memory: 3 << 20,
+        gpus: Vec::new(),
+    };
     assert_eq!(usage.containers, [expected]);
 }

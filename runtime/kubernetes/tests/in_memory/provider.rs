@@ -360,7 +360,7 @@ pub(crate) fn with_volume(source: VolumeSource) -> PodSpec {
 }
 
 pub(crate) fn on(machine: &str) -> Place {
-    Place { machine: Some(machine.to_owned()), architecture: "amd64".to_owned(), gpus: 0 }
+    Place { machine: Some(machine.to_owned()), architecture: "amd64".to_owned(), ..Place::default() }
 }
 
 /// Returns the capacity of a contract on the machine `a`.

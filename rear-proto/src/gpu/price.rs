@@ -1,0 +1,47 @@
+//! Prices with an amount for each GPU.
+//!
+//! The price of such a flavour is that of all it has, and a property states the fraction that its GPUs cost. A fraction stays
+//! true when a relay adds its margin. Nodes that don't know the property compute the largest share of the whole price, which is
+//! never less than the seller charges.
+
+use kernel::{Quantity, Resource, Resources};
+
+use crate::{
+    flavour::Flavour,
+    price::{Money, Rate},
+};
+
+/// The property with the fraction, in parts of [`WHOLE`].
+const PART: &str = "gpu-price-part";
+/// Fine enough to keep prices below a million units exact to a millionth.
+const WHOLE: u128 = 1_000_000_000_000;
+
+/// Adds a price for each of its GPUs to a flavour whose price is for its other resources.
+pub fn add_price(flavour: &mut Flavour, each: Money) {
+    let of_gpus = each.0.saturating_mul(flavour.base.gpu.to_units());
+    if of_gpus == 0 {
+        return;
+    }
+    let price = &mut flavour.price;
+    price.amount = Money(price.amount.0.saturating_add(of_gpus));
+    if !price.priced.contains(&Resource::Gpu) {
+        price.priced.push(Resource::Gpu);
+    }
+    let part = u128::from(of_gpus) * WHOLE / u128::from(price.amount.0);
+    flavour.properties.additional.insert(PART.to_owned(), part.to_string());
+}
+
+/// Returns the amount that a flavour charges for all its GPUs, on top of the rest; `None` if it doesn't price them apart.
+pub(crate) fn gpu_part(flavour: &Flavour) -> Option<Money> {
+    if flavour.base.gpu.is_zero() || !flavour.price.priced.contains(&Resource::Gpu) {
+        return None;
+    }
+    let part = flavour.properties.additional.get(PART)?.parse::<u128>().ok().filter(|part| *part <= WHOLE)?;
+    u64::try_from((u128::from(flavour.price.amount.0) * part).div_ceil(WHOLE)).ok().map(Money)
+}
+
+/// Returns the price of one GPU of a flavour, if that prices them apart.
+pub fn price_of_one(flavour: &Flavour) -> Option<Rate> {
+    gpu_part(flavour)?;
+    flavour.price_of(&Resources { gpu: Quantity::units(1), ..Resources::default() })
+}
