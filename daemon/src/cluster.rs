@@ -3,12 +3,15 @@
 //! | file | contents |
 //! |---|---|
 //! | `offers.rs` | the offers of its machines |
+//! | `parts.rs`, `sources.rs` | the division of a machine among flavours; the machine and the GPUs behind each flavour |
 //! | `federations.rs` | the domain's federations as objects of the cluster |
 //! | `placeholders.rs` | the machine of each contract; the capacity of contracts that run nothing yet |
 
 mod federations;
 mod offers;
+mod parts;
 mod placeholders;
+mod sources;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -20,11 +23,14 @@ use runtime::{ClusterError, Isolated, Kubernetes};
 use tokio::sync::{mpsc, watch};
 
 pub(crate) use self::offers::default_template;
-pub use self::placeholders::Places;
+use self::sources::Sources;
+pub use self::{parts::Limits, placeholders::Places};
 use crate::containers;
 
 /// Name of the offers of machines if the configuration has none.
 const NAME: &str = "cluster";
+/// Name of the file with the machines of flavours, beside that with the result of the last test.
+const SOURCES: &str = "cluster-flavours.json";
 /// Pause after a change: pods often start and end in groups.
 const BATCH_PAUSE: Duration = Duration::from_secs(1);
 /// Time for the addresses of this node's Service at the start, so that the first tokens have them.
@@ -75,8 +81,8 @@ pub struct Provider {
     cluster: Arc<Kubernetes>,
     /// The offer whose price and rules apply to all machines.
     template: Offer,
-    /// Percentage of each machine that is never offered.
-    keep_percent: u8,
+    limits: Limits,
+    sources: Sources,
     /// Whether the operator has said that the cluster's network isolates pods.
     is_configured: bool,
     /// Whether the cluster's network isolates pods from each other; `None` while that is not known.
@@ -93,7 +99,8 @@ impl Provider {
         Self {
             cluster,
             template: offers::take_template(&mut config.offer),
-            keep_percent: config.runtime.keep_percent,
+            limits: Limits::of(&config.runtime),
+            sources: Sources::open(tested.with_file_name(SOURCES)),
             is_isolated: watch::Sender::new(is_isolated),
             is_configured: config.runtime.isolates_pods,
             tested,
@@ -102,8 +109,8 @@ impl Provider {
 
     /// Returns where the pods of a node's contracts run.
     pub(crate) fn places(&self, node: NodeId) -> Places {
-        let is_isolated = self.is_isolated.subscribe();
-        Places { cluster: Arc::clone(&self.cluster), template: self.template.name.clone(), node, is_isolated }
+        let (is_isolated, sources) = (self.is_isolated.subscribe(), self.sources.clone());
+        Places { cluster: Arc::clone(&self.cluster), template: self.template.name.clone(), node, is_isolated, sources }
     }
 }
 

@@ -1,6 +1,6 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest 012a053ad3497f6f.
+# `just manifest` renders this file from the chart with the digest d0bd90f18b824bba.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -222,6 +222,10 @@ rules:
   - apiGroups: [node.k8s.io]
     resources: [runtimeclasses]
     verbs: [get]
+  # GPUs that only a driver for dynamic resource allocation reports, and the claims for them.
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses, resourceclaims, resourceslices]
+    verbs: [list, watch]
   # Copies of the domain's federations, for the users of the cluster.
   - apiGroups: [tombolo.io]
     resources: [federations]

@@ -1,20 +1,26 @@
-//! Offers the capacity that a cluster doesn't use: one flavour for each machine, so that a pod that fits the flavour fits
-//! the machine.
+//! Offers the capacity that a cluster doesn't use: flavours for each machine, so that a pod that fits a flavour fits the
+//! machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use agent::Command;
 use daemon_files::{config::RUNTIME, measure};
 use daemon_host::host::AgentHandle;
-use kernel::{FlavourId, NodeId, Quantity, Resource, Resources};
+use kernel::{FlavourId, Quantity, Resources};
 use rear::offer::Offer;
 use rear_proto::{
     Kind, Refusal,
     flavour::{DOMAIN_ONLY, FROM_CLUSTER, Location},
+    gpu::Share,
 };
 use runtime::Machine;
 
-use super::{BATCH_PAUSE, NAME, Provider, Seller};
+use super::{
+    BATCH_PAUSE, NAME, Provider, Seller,
+    parts::{Limits, Names, Part, Sale, divide},
+    placeholders::contract_change,
+    sources::Source,
+};
 
 /// Takes the offer whose price and rules apply to all machines out of the configuration: the first that runs containers.
 pub(super) fn take_template(offers: &mut Vec<Offer>) -> Offer {
@@ -33,26 +39,23 @@ pub(crate) fn default_template() -> Offer {
     Offer { name: NAME.to_owned(), ..machine.offer(vec![RUNTIME.to_owned()]) }
 }
 
-/// Returns the id of a machine's flavour.
-pub(super) fn flavour_of(machine: &str, template: &str, node: &NodeId) -> FlavourId {
-    Offer::flavour_named(&name_of(machine, template), node)
-}
-
-fn name_of(machine: &str, template: &str) -> String {
-    format!("{template}-{machine}")
-}
-
 impl Seller {
     /// Keeps the offers up to date until the driver ends.
     pub(super) async fn offer_machines(&self) {
-        let (mut machines, mut offered) = (self.provider.cluster.machines(), BTreeMap::new());
-        let mut is_isolated = self.provider.is_isolated.subscribe();
+        let Provider { cluster, template, limits, sources, is_isolated, .. } = &self.provider;
+        let (mut machines, mut offered) = (cluster.machines(), BTreeMap::new());
+        let (mut is_isolated, mut changes) = (is_isolated.subscribe(), self.agent.watch());
+        let names = Names { template: &template.name, node: self.node };
         let _ = machines.wait_for(Option::is_some).await;
         loop {
+            changes = changes.resubscribe();
+            let Some(taken) = self.taken().await else { return };
             let found = machines.borrow_and_update().clone();
             if let Some(found) = found {
-                let offers = found.iter().filter_map(|machine| self.offer(machine));
-                let offers: BTreeMap<_, _> = offers.map(|offer| (offer.flavour(&self.node), offer)).collect();
+                let rules = Rules { template, limits: *limits, is_isolated: *is_isolated.borrow() == Some(true) };
+                let mut known = sources.all();
+                let offers = rules.offers(&found, &names, &taken, &mut known);
+                sources.replace(known);
                 if let Err(error) = publish(&offers, &mut offered, &self.agent).await {
                     tracing::warn!(%error, "cannot offer the free capacity of the cluster");
                 }
@@ -61,36 +64,96 @@ impl Seller {
             tokio::select! {
                 changed = machines.changed() => if changed.is_err() { return },
                 Ok(()) = is_isolated.changed() => {}
+                () = contract_change(&mut changes) => {}
             }
         }
     }
 
-    /// Returns the offer of one machine; `None` if it has no room.
-    fn offer(&self, machine: &Machine) -> Option<Offer> {
-        let Provider { template, keep_percent, is_isolated, .. } = &self.provider;
-        offer(machine, template, *keep_percent, *is_isolated.borrow() == Some(true))
+    /// Returns the allocated capacity of each flavour; `None` if the node shuts down.
+    async fn taken(&self) -> Option<BTreeMap<FlavourId, Resources>> {
+        let taken = self.agent.read(|managers, _| {
+            let mut taken = BTreeMap::<_, Resources>::new();
+            for (flavour, allocation) in managers.rear.living().filter_map(|it| Some((it.role.flavour()?, it))) {
+                let sum = taken.entry(flavour).or_default();
+                *sum = sum.saturating_add(&allocation.resources);
+            }
+            taken
+        });
+        taken.await.ok()
     }
 }
 
-fn offer(machine: &Machine, template: &Offer, keep_percent: u8, is_isolated: bool) -> Option<Offer> {
-    let mut free = machine.free;
-    for resource in Resource::ALL {
-        let kept = machine.all.of(resource).nanos() / 100 * u128::from(keep_percent);
-        let mut kept = Quantity::from_nanos(kept).unwrap_or(Quantity::MAX);
-        if resource == Resource::Gpu {
-            // Accelerators are indivisible: 20 % of two is none.
-            kept = Quantity::units(kept.to_units());
+/// The rules for the offers of all machines.
+struct Rules<'a> {
+    template: &'a Offer,
+    limits: Limits,
+    is_isolated: bool,
+}
+
+impl Rules<'_> {
+    /// Returns the offers of all machines, and brings the sources of flavours up to date.
+    fn offers(
+        &self,
+        machines: &[Machine],
+        names: &Names<'_>,
+        taken: &BTreeMap<FlavourId, Resources>,
+        sources: &mut BTreeMap<FlavourId, Source>,
+    ) -> BTreeMap<FlavourId, Offer> {
+        names.complete(sources, machines);
+        let mut sales: BTreeMap<&str, Vec<Sale<'_>>> = BTreeMap::new();
+        for (flavour, source, taken) in taken.iter().filter_map(|(id, taken)| Some((*id, sources.get(id)?, *taken))) {
+            sales.entry(&source.machine).or_default().push(Sale { flavour, resource: source.resource(), taken });
         }
-        *free.of_mut(resource) = machine.free.of(resource).saturating_sub(kept);
+        let (mut offers, mut current) = (BTreeMap::new(), BTreeMap::new());
+        for machine in &with_time_slicing(machines, sources) {
+            let sales = sales.get(machine.name.as_str()).map(Vec::as_slice).unwrap_or_default();
+            for part in divide(machine, self.limits, names, sales) {
+                let (id, mut source) = (names.flavour(&part.name), Source::new(machine, part.pool));
+                // Contracts still need the GPUs of a flavour that has none now, or whose labels are missing.
+                let is_described = part.pool.is_some_and(|pool| pool.description.model.is_some());
+                let has_sold_gpus = taken.get(&id).is_some_and(|taken| !taken.gpu.is_zero());
+                if let Some(known) =
+                    sources.get(&id).filter(|it| it.resource().is_some() && has_sold_gpus && !is_described)
+                {
+                    source = known.clone();
+                }
+                current.insert(id, source);
+                let is_open = self.is_isolated && !part.pool.is_some_and(|pool| self.limits.is_domain_only(pool));
+                offers.extend(offer(machine, part, self.template, is_open).map(|offer| (id, offer)));
+            }
+        }
+        sources.retain(|id, _| taken.contains_key(id));
+        sources.extend(current);
+        offers
     }
-    let base = measure::rounded(&free);
-    let mut offer = Offer { name: name_of(&machine.name, &template.name), base, ..template.clone() };
-    // The template's price is for the template's amounts.
+}
+
+/// Keeps GPUs time-sliced while their labels are missing, as they are while the program that writes them restarts.
+fn with_time_slicing(machines: &[Machine], sources: &BTreeMap<FlavourId, Source>) -> Vec<Machine> {
+    let sliced = sources.values().filter(|source| source.is_time_sliced());
+    let sliced: BTreeSet<_> = sliced.map(|source| (source.machine.as_str(), source.resource())).collect();
+    let mut machines = machines.to_vec();
+    for Machine { name, gpus, .. } in &mut machines {
+        for pool in gpus.iter_mut().filter(|pool| pool.description.model.is_none()) {
+            if sliced.contains(&(name.as_str(), Some(pool.resource.as_str()))) {
+                pool.description.share = Share::TimeSliced;
+            }
+        }
+    }
+    machines
+}
+
+/// Returns the offer for a part of a machine, to partners too if it `is_open`; `None` if it has no room.
+fn offer(machine: &Machine, part: Part<'_>, template: &Offer, is_open: bool) -> Option<Offer> {
+    let Part { name, pool, base } = part;
+    let mut offer = Offer { name, base, ..template.clone() };
+    // The template's price is for the template's amounts. Its price for each GPU stays as it is.
     offer.price.amount = template.price.of(&base, &template.base)?.amount;
     if let Kind::K8Slice(slice) = &mut offer.kind {
         slice.architecture.clone_from(&machine.architecture);
-        slice.gpu_model = machine.gpu.as_ref().and_then(|gpu| gpu.model.clone());
     }
+    let description = pool.map(|pool| pool.description.clone()).unwrap_or_default();
+    description.write(&mut offer.kind, &mut offer.properties);
     if let Some(rule) = &mut offer.policies.partitionable {
         let gpu = |is_needed| Quantity::units(u64::from(is_needed));
         rule.step.gpu = gpu(!base.gpu.is_zero());
@@ -98,7 +161,7 @@ fn offer(machine: &Machine, template: &Offer, keep_percent: u8, is_isolated: boo
     }
     let region = || machine.region.clone().map(|notes| Location { notes: Some(notes), ..Location::default() });
     offer.location = offer.location.or_else(region);
-    let properties = [Some(FROM_CLUSTER), (!is_isolated).then_some(DOMAIN_ONLY)];
+    let properties = [Some(FROM_CLUSTER), (!is_open).then_some(DOMAIN_ONLY)];
     let properties = properties.into_iter().flatten().map(|(name, value)| (name.to_owned(), value.to_owned()));
     offer.properties.additional.extend(properties);
     offer.check().is_ok().then_some(offer)
@@ -136,28 +199,27 @@ async fn publish(
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use rear_proto::Money;
-    use runtime::Gpu;
+    use kernel::Resource;
+    use rear_proto::{Money, gpu::Description};
 
-    use super::*;
+    use super::{
+        super::parts::tests::{ALL, NAMES, keeping, machine, pool},
+        *,
+    };
 
-    fn machine(cores: u64) -> Machine {
-        let all = Resources {
-            cpu: Quantity::units(cores),
-            memory: Quantity::bytes(cores << 30),
-            pods: Quantity::units(110),
-            gpu: Quantity::units(4),
-            storage: Quantity::ZERO,
-        };
-        Machine {
-            name: "a".to_owned(),
-            architecture: "arm64".to_owned(),
-            region: Some("eu-south-1".to_owned()),
-            gpu: Some(Gpu { resource: "nvidia.com/gpu".to_owned(), model: Some("L4".to_owned()) }),
-            is_for_gpus: false,
-            all,
-            free: all,
-        }
+    const GPU: &str = "nvidia.com/gpu";
+
+    fn with_gpus(cores: u64, share: Share) -> Machine {
+        Machine { region: Some("eu-south-1".to_owned()), ..machine(cores, vec![pool(GPU, 4, 24, share)]) }
+    }
+
+    /// Returns the offers of a machine, in the order of their names.
+    fn offers(machine: Machine, template: &Offer, limits: Limits, is_isolated: bool) -> Vec<Offer> {
+        let rules = Rules { template, limits, is_isolated };
+        let offers = rules.offers(&[machine], &NAMES, &BTreeMap::new(), &mut BTreeMap::new());
+        let mut offers: Vec<_> = offers.into_values().collect();
+        offers.sort_by_key(|offer| offer.name.clone());
+        offers
     }
 
     #[test]
@@ -165,21 +227,75 @@ mod tests {
         let mut template = default_template();
         assert_eq!(template.check(), Ok(()));
         template.price.amount = Money(10_000);
-        let small = offer(&machine(5), &template, 20, true).unwrap();
+        let offer = |cores, percent| offers(with_gpus(cores, Share::Whole), &template, keeping(percent), true).pop();
+        let small = offer(5, 20).unwrap();
         assert_eq!((small.base.cpu, small.base.gpu), (Quantity::units(4), Quantity::units(4)));
         assert_eq!(small.price.amount, Money(40_000));
         assert_eq!(small.kind.architecture(), Some("arm64"));
+        assert_eq!(Description::read(&small.kind, &small.properties), pool(GPU, 4, 24, Share::Whole).description);
         assert!(small.location.unwrap().is("eu-south-1"));
-        assert_eq!(offer(&machine(10), &template, 20, true).unwrap().price.amount, Money(80_000));
-        assert_eq!(offer(&machine(5), &template, 100, true), None);
+        assert_eq!(offer(10, 20).unwrap().price.amount, Money(80_000));
+        assert_eq!(offer(5, 100), None);
+    }
+
+    #[test]
+    fn price_for_each_gpu_is_the_same_on_all_machines() {
+        let template = Offer { gpu_price: Some(Money(600_000)), ..default_template() };
+        for cores in [4, 128] {
+            assert_eq!(offers(with_gpus(cores, Share::Whole), &template, ALL, true)[0].gpu_price, template.gpu_price);
+        }
+    }
+
+    #[test]
+    fn template_with_a_gpu_prices_machines_by_their_gpus() {
+        let mut template = default_template();
+        template.base.gpu = Quantity::units(1);
+        (template.price.amount, template.price.priced) = (Money(500_000), vec![Resource::Gpu]);
+        let price = |machine| offers(machine, &template, ALL, true)[0].price.amount;
+        assert_eq!([price(with_gpus(8, Share::Whole)), price(machine(8, vec![]))], [Money(2_000_000), Money(0)]);
     }
 
     #[test]
     fn machines_without_isolation_are_offered_to_the_own_domain_only() {
-        let properties = |is_isolated| {
-            let offer = offer(&machine(4), &default_template(), 0, is_isolated).unwrap();
-            offer.properties.additional.contains_key(DOMAIN_ONLY.0)
+        let is_closed = |is_isolated| {
+            offers(with_gpus(4, Share::Whole), &default_template(), ALL, is_isolated)[0].properties.is_domain_only()
         };
-        assert_eq!([false, true].map(properties), [true, false]);
+        assert_eq!([false, true].map(is_closed), [true, false]);
+    }
+
+    #[test]
+    fn partners_get_a_machine_without_its_time_sliced_gpus() {
+        let found = offers(with_gpus(4, Share::TimeSliced), &default_template(), ALL, true);
+        let brief = |it: &Offer| {
+            (it.base.gpu.to_units(), Description::read(&it.kind, &it.properties).share, it.properties.is_domain_only())
+        };
+        assert_eq!(
+            found.iter().map(brief).collect::<Vec<_>>(),
+            [(0, Share::Whole, false), (4, Share::TimeSliced, true)]
+        );
+    }
+
+    #[test]
+    fn partners_get_no_time_sliced_gpus_while_their_labels_are_missing() {
+        let (template, mut sources) = (default_template(), BTreeMap::new());
+        let rules = Rules { template: &template, limits: ALL, is_isolated: true };
+        for share in [Share::TimeSliced, Share::Whole, Share::Whole] {
+            let offers = rules.offers(&[with_gpus(4, share)], &NAMES, &BTreeMap::new(), &mut sources);
+            assert!(offers.values().all(|offer| offer.base.gpu.is_zero() || offer.properties.is_domain_only()));
+        }
+    }
+
+    #[test]
+    fn contract_keeps_its_machine_and_gpus_until_it_ends() {
+        let (template, id) = (default_template(), NAMES.flavour("cluster-a"));
+        let rules = Rules { template: &template, limits: ALL, is_isolated: true };
+        let taken = BTreeMap::from([(id, Resources { gpu: Quantity::units(1), ..Resources::default() })]);
+        let (sliced, mut sources) = (with_gpus(4, Share::TimeSliced), BTreeMap::new());
+        for machines in [vec![sliced.clone()], vec![machine(4, vec![])], vec![]] {
+            rules.offers(&machines, &NAMES, &taken, &mut sources);
+            assert_eq!(sources[&id], Source::new(&sliced, sliced.gpus.first()));
+        }
+        rules.offers(&[], &NAMES, &BTreeMap::new(), &mut sources);
+        assert!(sources.is_empty());
     }
 }

@@ -6,10 +6,14 @@ use agent::Watch;
 use daemon_host::host::AgentHandle;
 use kernel::{AllocationId, FlavourId, NodeId, Resources};
 use rear::{Allocation, Role, Status};
-use runtime::{Kubernetes, Machine, Place, Placeholder};
+use runtime::{Kubernetes, Place, Placeholder};
 use tokio::sync::{broadcast, watch};
 
-use super::{BATCH_PAUSE, Seller, offers::flavour_of};
+use super::{
+    BATCH_PAUSE, Seller,
+    parts::Names,
+    sources::{Source, Sources},
+};
 
 /// Longest interval between two looks at the contracts.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -23,6 +27,7 @@ pub struct Places {
     pub(super) node: NodeId,
     /// Whether the cluster isolates pods; `None` while that is not known.
     pub(super) is_isolated: watch::Receiver<Option<bool>>,
+    pub(super) sources: Sources,
 }
 
 impl Places {
@@ -36,11 +41,7 @@ impl Places {
             Some((flavour, architecture.unwrap_or_default()))
         });
         let Some((flavour, architecture)) = bought.await.ok().flatten() else { return Place::default() };
-        match self.machines().get(&flavour) {
-            Some(machine) => place(machine),
-            // It accepts no pods now, or is gone.
-            None => Place { architecture, ..Place::default() },
-        }
+        self.sources().remove(&flavour).map_or_else(|| Place { architecture, ..Place::default() }, Source::place)
     }
 
     /// Checks that a pod may run: those of other domains only if the cluster isolates them.
@@ -55,15 +56,12 @@ impl Places {
         Err("this node runs containers of its own domain only: its cluster does not isolate their network".to_owned())
     }
 
-    /// Returns the machines, by the ids of their flavours.
-    fn machines(&self) -> BTreeMap<FlavourId, Machine> {
-        let machines = self.cluster.machines().borrow().clone().unwrap_or_default();
-        machines.into_iter().map(|it| (flavour_of(&it.name, &self.template, &self.node), it)).collect()
+    /// Returns the sources of flavours, also of those that are no longer offered.
+    fn sources(&self) -> BTreeMap<FlavourId, Source> {
+        let (mut sources, names) = (self.sources.all(), Names { template: &self.template, node: self.node });
+        names.complete(&mut sources, self.cluster.machines().borrow().as_deref().unwrap_or_default());
+        sources
     }
-}
-
-fn place(machine: &Machine) -> Place {
-    Place { machine: Some(machine.name.clone()), architecture: machine.architecture.clone(), ..Place::default() }
 }
 
 /// Returns the own flavour that a contract has bought.
@@ -98,9 +96,9 @@ impl Seller {
                 all.filter_map(|(it, resources)| Some((it.id, flavour(it)?, resources))).collect::<Vec<_>>()
             });
             let Ok(sold) = sold.await else { return };
-            let known = places.machines();
+            let known = places.sources();
             let placeholders = sold.into_iter().map(|(id, flavour, resources)| {
-                let place = known.get(&flavour).map(place).unwrap_or_default();
+                let place = known.get(&flavour).cloned().map(Source::place).unwrap_or_default();
                 Placeholder {
                     contract: id.to_string(),
                     resources,
@@ -121,6 +119,6 @@ impl Seller {
 }
 
 /// Waits until a contract changes, or the node shuts down.
-async fn contract_change(changes: &mut broadcast::Receiver<Watch>) {
+pub(super) async fn contract_change(changes: &mut broadcast::Receiver<Watch>) {
     while let Ok(Watch::Intent(_)) = changes.recv().await {}
 }

@@ -18,8 +18,12 @@ price:
   amount: "0"
   currency: EUR
   period: hour
+  # The price of each GPU or MIG slice, on top of that.
+  perGpu: ""
 # The partners that see the offers, by their local names.
 partners: ["*"]
+# Whether they may buy time-sliced GPUs, whose users share the memory and the crashes of a card.
+timeSlicedForPartners: false
 # Whether the cluster enforces NetworkPolicies. The node tests it; set this if it does and the test fails.
 isolatesPods: false
 # The RuntimeClass for containers of partners, such as gvisor.
@@ -35,6 +39,8 @@ virtualNodes:
   pods: 110
   # The highest price of a node, such as 0.5EUR/h; any price if it is empty.
   maxPrice: ""
+  # The same for a node with GPUs, for each of them.
+  maxGpuPrice: ""
   # How long a pod waits for the cluster's own autoscaler, before it gets a node.
   delay: 0s
   # How long a node without pods stays.

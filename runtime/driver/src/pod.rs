@@ -1,6 +1,7 @@
 //! Specification of a pod for its driver.
 
 mod division;
+mod gpu_kind;
 mod sample;
 
 use std::net::Ipv4Addr;
@@ -12,6 +13,7 @@ use rear_proto::pod::{Bundle, CAPABILITIES, Container, Pod, Value};
 use sha2::{Digest as _, Sha256};
 
 pub use self::division::{limits, memory_of};
+pub use self::gpu_kind::GpuKind;
 pub use self::sample::sample;
 use crate::spec::{Limits, Restart};
 
@@ -24,7 +26,7 @@ const DEFAULT_GRACE: Duration = Duration::from_secs(30);
 const LEAST_DISK: u64 = 256 << 20;
 
 /// Fields of later versions with their defaults. The digest leaves them out, so that pods run on when their node is upgraded.
-const LATER_FIELDS: [&str; 3] = ["share_processes: false, ", "stdin: false, ", "gpus: 0, "];
+const LATER_FIELDS: [&str; 4] = ["share_processes: false, ", "stdin: false, ", "gpus: 0, ", "gpu_kind: None, "];
 
 /// One replica of a workload that consists of containers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +53,7 @@ pub struct PodSpec {
     pub restart: Restart,
     /// The name of the node, as programs may see it.
     pub node_name: String,
-    /// Hosts outside of this node that the containers can open: `example.org` or `example.org:5432`.
+    /// Hosts outside of this node that the containers can open: `example.org`, `example.org:5432` or `*.example.org`.
     pub reach: Vec<String>,
     /// The OCI runtime for the containers, by its name in the engine; `None` for the engine's default.
     pub oci_runtime: Option<String>,
@@ -66,6 +68,8 @@ pub struct Place {
     pub machine: Option<String>,
     /// The architecture, as Kubernetes names it.
     pub architecture: String,
+    /// The kind of GPUs that the contract has bought in a cluster; `None` if it has none, or their kind is unknown.
+    pub gpu_kind: Option<GpuKind>,
     /// Number of GPUs.
     pub gpus: u64,
     /// The GPUs of the contract, by their names for the container engine. The pod gets `gpus` of them.

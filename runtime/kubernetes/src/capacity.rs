@@ -1,6 +1,6 @@
 //! The capacity that a cluster doesn't use itself, by machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
@@ -9,17 +9,32 @@ use kernel::Resources;
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, ResourceExt as _};
+use tokio::sync::watch;
 
 use super::cluster::Cluster;
-use super::machine::{Machine, machine, overhead, requested};
+use super::gpus::claims::Devices;
+use super::machine::{Machine, machine, overhead, requested, requested_gpus};
 
-/// Everything that matters of the cluster's own pods, by namespace and name: their machine and their requests.
-type Requests = BTreeMap<(String, String), (String, Resources)>;
+/// Selects the pods that use capacity: finished ones may stay by thousands.
+pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+
+/// Everything that matters of a pod.
+pub(super) struct Request {
+    machine: String,
+    /// The amounts that no contract has bought.
+    unsold: Resources,
+    /// The GPUs among them, by their resource.
+    gpus: BTreeMap<String, u64>,
+    /// Its uid, if it uses sold capacity.
+    sold: Option<String>,
+}
+
+/// The requests of pods, by namespace and name.
+type Requests = BTreeMap<(String, String), Request>;
 
 /// Follows the machines of the cluster, and all requests on them.
-pub(super) async fn follow(cluster: Arc<Cluster>) {
-    // Finished pods use nothing, although they may stay by thousands.
-    let unfinished = watcher::Config::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+pub(super) async fn follow(cluster: Arc<Cluster>, mut devices: watch::Receiver<Option<Devices>>) {
+    let unfinished = watcher::Config::default().fields(UNFINISHED);
     let pods = watcher::watcher(Api::<Pod>::all(cluster.client.clone()), unfinished).default_backoff();
     let nodes =
         watcher::watcher(Api::<Node>::all(cluster.client.clone()), watcher::Config::default()).default_backoff();
@@ -33,12 +48,12 @@ pub(super) async fn follow(cluster: Arc<Cluster>) {
             event = pods.try_next() => match event {
                 Ok(Some(Event::Init)) => listed_requests.clear(),
                 Ok(Some(Event::InitApply(pod))) => {
-                    listed_requests.extend(requests_of(&pod, &cluster).map(|requests| (key(&pod), requests)));
+                    listed_requests.extend(requests_of(&pod, cluster.is_sold(&pod)).map(|requests| (key(&pod), requests)));
                 }
                 Ok(Some(Event::InitDone)) => {
                     (requests, has_pods) = (std::mem::take(&mut listed_requests), true);
                 }
-                Ok(Some(Event::Apply(pod))) => match requests_of(&pod, &cluster) {
+                Ok(Some(Event::Apply(pod))) => match requests_of(&pod, cluster.is_sold(&pod)) {
                     Some(found) => drop(requests.insert(key(&pod), found)),
                     None => drop(requests.remove(&key(&pod))),
                 },
@@ -58,9 +73,10 @@ pub(super) async fn follow(cluster: Arc<Cluster>) {
                 Ok(None) => return,
                 Err(error) => tracing::debug!(%error, "the watch of machines was interrupted"),
             },
+            Ok(()) = devices.changed() => {}
         }
-        if has_pods && has_nodes {
-            let free = free(&known, &requests, &cluster.overhead);
+        if let Some(devices) = devices.borrow().as_ref().filter(|_| has_pods && has_nodes) {
+            let free = free(&known, requests.values(), &cluster.overhead, devices);
             cluster.machines.send_if_modified(|last| {
                 let is_new = last.as_ref() != Some(&free);
                 *last = Some(free);
@@ -71,25 +87,45 @@ pub(super) async fn follow(cluster: Arc<Cluster>) {
 }
 
 /// Subtracts the requests from the capacity of the machines, and the overhead of one pod more.
-fn free(machines: &BTreeMap<String, Machine>, requests: &Requests, overhead: &Resources) -> Vec<Machine> {
+pub(super) fn free<'a>(
+    machines: &BTreeMap<String, Machine>,
+    requests: impl Iterator<Item = &'a Request>,
+    overhead: &Resources,
+    devices: &Devices,
+) -> Vec<Machine> {
     let mut taken: BTreeMap<&str, Resources> = BTreeMap::new();
-    for (machine, request) in requests.values() {
-        let sum = taken.entry(machine).or_default();
-        *sum = sum.saturating_add(request);
+    let (mut gpus, mut sold) = (BTreeMap::<(&str, &str), u64>::new(), BTreeSet::new());
+    for request in requests {
+        let sum = taken.entry(&request.machine).or_default();
+        *sum = sum.saturating_add(&request.unsold);
+        for (resource, count) in &request.gpus {
+            let sum = gpus.entry((&request.machine, resource)).or_default();
+            *sum = sum.saturating_add(*count);
+        }
+        sold.extend(request.sold.as_deref());
     }
-    let free = |machine: &Machine| {
-        let taken = taken.get(machine.name.as_str()).copied().unwrap_or_default();
-        Machine { free: machine.all.saturating_sub(&taken.saturating_add(overhead)), ..machine.clone() }
+    let free = |known: &Machine| {
+        let taken = taken.get(known.name.as_str()).copied().unwrap_or_default();
+        let mut machine = Machine { free: known.all.saturating_sub(&taken.saturating_add(overhead)), ..known.clone() };
+        for pool in &mut machine.gpus {
+            let taken = gpus.get(&(known.name.as_str(), pool.resource.as_str())).copied();
+            pool.free = pool.all.saturating_sub(taken.unwrap_or_default());
+        }
+        devices.add_to(&mut machine, &sold);
+        machine.sum_up_gpus();
+        machine
     };
     machines.values().map(free).collect()
 }
 
 /// Returns the requests of a pod that runs on a machine. Of a pod that uses sold capacity, only the overhead was not sold.
-fn requests_of(pod: &Pod, cluster: &Cluster) -> Option<(String, Resources)> {
-    let spec = pod.spec.as_ref()?;
-    let machine = spec.node_name.clone()?;
+pub(super) fn requests_of(pod: &Pod, is_sold: bool) -> Option<Request> {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-    let is_finished = matches!(phase, Some("Succeeded" | "Failed"));
-    let requested = if cluster.is_sold(pod) { overhead(spec) } else { requested(spec) };
-    (!is_finished && !requested.is_zero()).then_some((machine, requested))
+    let spec = pod.spec.as_ref().filter(|_| !matches!(phase, Some("Succeeded" | "Failed")))?;
+    let machine = spec.node_name.clone()?;
+    Some(if is_sold {
+        Request { machine, unsold: overhead(spec), gpus: BTreeMap::new(), sold: pod.uid() }
+    } else {
+        Request { machine, unsold: requested(spec), gpus: requested_gpus(spec), sold: None }
+    })
 }

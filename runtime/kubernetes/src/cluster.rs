@@ -168,8 +168,13 @@ impl Cluster {
 
     /// Returns whether a pod of a contract runs on the machine whose capacity was sold. Elsewhere, it uses other capacity.
     pub(super) fn is_sold(&self, pod: &k8s_openapi::api::core::v1::Pod) -> bool {
+        pod.labels().get(OWNER) == Some(&self.owner) && Self::is_on_sold_machine(pod)
+    }
+
+    /// Returns the same for the pods of any node.
+    pub(super) fn is_on_sold_machine(pod: &k8s_openapi::api::core::v1::Pod) -> bool {
         let machine = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-        pod.labels().get(OWNER) == Some(&self.owner) && machine.is_some() && pod.annotations().get(MACHINE) == machine
+        machine.is_some() && pod.annotations().get(MACHINE) == machine
     }
 
     /// Marks a pod that shares the Services behind its names with others.

@@ -11,6 +11,7 @@
 //! | `watched.rs`, `copies.rs` | objects of one kind with all changes; copies of this node's tables, for `kubectl get` |
 //! | `namespaces.rs`, `isolation.rs` | the namespaces of contracts; a test whether the cluster isolates their pods |
 //! | `machine.rs`, `capacity.rs` | a machine and the requests of a pod; the free capacity of all machines |
+//! | `gpus.rs`, `gpus/` | the GPUs of a machine: from device plugins and labels, or from ResourceSlices |
 //! | `placement.rs`, `placeholders.rs` | the machine of a pod; the capacity of contracts without one |
 //! | `names.rs`, `output.rs` | names of other workloads as Services; output of containers |
 //! | `name_service.rs`, `service_slots.rs` | one of these Services; their number |
@@ -33,6 +34,7 @@ mod endpoint;
 mod endpoint_slices;
 mod errors;
 mod files;
+mod gpus;
 mod images;
 mod isolation;
 mod machine;
@@ -87,6 +89,7 @@ pub use self::endpoint_slices::{address_type, endpoint_slices, slice_labels};
 use self::errors::message;
 pub use self::errors::{unless_missing, with_timeout};
 pub use self::files::receive_files;
+pub use self::gpus::{GpuObstacle, GpuPool, GpuSurvey, UnusableGpus};
 use self::images::Images;
 pub use self::images::serve_images;
 pub use self::isolation::serve_network_test;
@@ -190,14 +193,18 @@ impl Kubernetes {
         events: mpsc::Sender<Event>,
     ) -> BoxFuture<'static, Result<Self, ClusterError>> {
         Box::pin(async move {
-            let cluster = Cluster::connect(access, &config).await.map_err(ClusterError)?;
+            let cluster = Cluster::connect(access.clone(), &config).await.map_err(ClusterError)?;
             let cluster = Arc::new(cluster);
             let watching = {
                 let cluster = Arc::clone(&cluster);
                 async move { cluster.pods.run(cluster.client.clone(), cluster.selector()).await }
             };
-            let measuring = capacity::follow(Arc::clone(&cluster));
-            let mut watching = vec![tokio::spawn(watching), tokio::spawn(measuring)];
+            let (found, devices) = watch::channel(None);
+            let mut access = access;
+            access.client = cluster.client.clone();
+            let finding = gpus::dynamic::follow(access, found);
+            let measuring = capacity::follow(Arc::clone(&cluster), devices);
+            let mut watching = vec![tokio::spawn(watching), tokio::spawn(finding), tokio::spawn(measuring)];
             if let (Some(relay), Some(settings)) = (cluster.relay.clone(), config.relay.clone()) {
                 watching.push(tokio::spawn(relay_pod::run(relay, Arc::clone(&cluster), settings)));
             }
@@ -299,7 +306,8 @@ impl Kubernetes {
                     placeholder.place.gpus = placeholder.place.gpus.saturating_sub(spec.place.gpus);
                     placeholder.resources = placeholder.resources.saturating_sub(&used);
                 }
-                !(placeholder.resources.cpu.is_zero() && placeholder.resources.memory.is_zero())
+                let Resources { cpu, memory, .. } = placeholder.resources;
+                !(cpu.is_zero() && memory.is_zero() && placeholder.place.gpus == 0)
             });
             let held = self.cluster.hold(&placeholders, &starting, &self.placeholders).await;
             failure.map_or(held, Err).map_err(|error| ClusterError(message(&error)))

@@ -7,6 +7,8 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
 use kernel::{Quantity, Resource, Resources};
 use kube::ResourceExt as _;
 
+use super::gpus::{self, GpuPool, UnusableGpus, is_gpu};
+
 /// A machine of the cluster that accepts pods of customers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Machine {
@@ -16,8 +18,14 @@ pub struct Machine {
     pub architecture: String,
     /// Its region, if the cluster has regions.
     pub region: Option<String>,
-    /// Its accelerators.
+    /// The first kind of its accelerators.
     pub gpu: Option<Gpu>,
+    /// Its GPUs, by their kind.
+    pub gpus: Vec<GpuPool>,
+    /// Further GPUs, which pods can't request.
+    pub unusable_gpus: Vec<UnusableGpus>,
+    /// The keys of the taints that reserve it for pods with GPUs.
+    pub gpu_taints: Vec<String>,
     /// Whether it accepts only pods that use accelerators.
     pub is_for_gpus: bool,
     /// Everything that its pods may use.
@@ -38,42 +46,84 @@ pub struct Gpu {
 /// Label of a machine with its architecture, and in some clusters also a taint.
 pub(super) const ARCHITECTURE: &str = "kubernetes.io/arch";
 
+/// The labels of the virtual nodes of this and similar programs.
+pub(super) const VIRTUAL: [(&str, &str); 2] = [("type", "virtual-kubelet"), ("liqo.io/type", "virtual-node")];
+
+impl Machine {
+    /// Sets the fields that follow from its GPUs.
+    pub(super) fn sum_up_gpus(&mut self) {
+        let sum =
+            |count: fn(&GpuPool) -> u64| Quantity::units(self.gpus.iter().map(count).fold(0, u64::saturating_add));
+        (self.all.gpu, self.free.gpu) = (sum(|pool| pool.all), sum(|pool| pool.free));
+        let first = self.gpus.iter().find(|pool| pool.all > 0);
+        self.gpu = first.map(|pool| Gpu { resource: pool.resource.clone(), model: pool.description.model.clone() });
+    }
+}
+
 /// Returns a machine, unless it accepts no ordinary pods now.
 pub(super) fn machine(node: &Node) -> Option<(String, Machine)> {
+    let (machine, accepts_pods) = read(node);
+    accepts_pods.then(|| (machine.name.clone(), machine))
+}
+
+pub(super) fn is_virtual(node: &Node) -> bool {
+    VIRTUAL.iter().any(|(name, value)| node.labels().get(*name).is_some_and(|found| found == value))
+}
+
+/// Returns a machine, and whether it accepts ordinary pods now.
+pub(super) fn read(node: &Node) -> (Machine, bool) {
     let (spec, status) = (node.spec.clone().unwrap_or_default(), node.status.clone().unwrap_or_default());
     let is_ready = status.conditions.iter().flatten().any(|it| it.type_ == "Ready" && it.status == "True");
-    let (mut is_tainted, mut is_for_gpus) = (false, false);
+    let (mut is_tainted, mut gpu_taints) = (false, Vec::new());
     for taint in spec.taints.iter().flatten().filter(|taint| taint.effect != "PreferNoSchedule") {
         match taint.key.as_str() {
             // Pods get the architecture that they ask for.
             ARCHITECTURE => {}
-            key if is_gpu(key) => is_for_gpus = true,
+            key if is_gpu(key) => gpu_taints.push(key.to_owned()),
             _ => is_tainted = true,
         }
     }
-    if !is_ready || is_tainted || spec.unschedulable == Some(true) {
-        return None;
-    }
-    let allocatable = status.allocatable.unwrap_or_default();
-    let all = resources(&allocatable);
+    let all = status.allocatable.as_ref().map(resources).unwrap_or_default();
     let label = |name: &str| node.labels().get(name).cloned();
-    let gpu = allocatable.keys().find(|name| is_gpu(name)).filter(|_| !all.gpu.is_zero());
-    let machine = Machine {
+    let (gpus, unusable_gpus) = gpus::of_machine(&status, node.labels());
+    let mut machine = Machine {
         name: node.name_any(),
         architecture: label(ARCHITECTURE).or_else(|| Some(status.node_info?.architecture)).unwrap_or_default(),
-        is_for_gpus,
+        is_for_gpus: !gpu_taints.is_empty(),
         region: label("topology.kubernetes.io/region"),
-        gpu: gpu.map(|resource| Gpu { resource: resource.clone(), model: label(&format!("{resource}.product")) }),
+        gpu: None,
+        gpus,
+        unusable_gpus,
+        gpu_taints,
         all,
         free: all,
     };
-    Some((machine.name.clone(), machine))
+    machine.sum_up_gpus();
+    (machine, is_ready && !is_tainted && spec.unschedulable != Some(true))
 }
 
 /// Returns the requests of a pod, as the scheduler counts them: init containers run one after the other, before the rest.
 pub fn requested(spec: &PodSpec) -> Resources {
+    requested_by(spec, &resources)
+}
+
+/// Returns the GPUs that a pod requests, by their resource.
+pub(super) fn requested_gpus(spec: &PodSpec) -> BTreeMap<String, u64> {
+    let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+    let names = containers.filter_map(|it| it.resources.as_ref()?.requests.as_ref()).flat_map(BTreeMap::keys);
+    let count = |name: &String| {
+        let read = |list: &BTreeMap<String, Amount>| Resources {
+            gpu: list.get(name).map_or(Quantity::ZERO, quantity),
+            ..Resources::default()
+        };
+        (name.clone(), requested_by(spec, &read).gpu.to_units())
+    };
+    names.filter(|name| is_gpu(name)).map(count).collect()
+}
+
+fn requested_by(spec: &PodSpec, read: &dyn Fn(&BTreeMap<String, Amount>) -> Resources) -> Resources {
     let of = |requirements: Option<&ResourceRequirements>| {
-        requirements.and_then(|it| it.requests.as_ref()).map(resources).unwrap_or_default()
+        requirements.and_then(|it| it.requests.as_ref()).map(read).unwrap_or_default()
     };
     let mut together = Resources::default();
     for container in &spec.containers {
@@ -114,7 +164,7 @@ fn larger(one: &Resources, other: &Resources) -> Resources {
     larger
 }
 
-/// Reads a list of resources. All kinds of accelerators count together; a machine has one kind.
+/// Reads a list of resources. All kinds of accelerators count together.
 pub(super) fn resources(list: &BTreeMap<String, Amount>) -> Resources {
     let of = |name: &str| list.get(name).map_or(Quantity::ZERO, quantity);
     let gpus = list.iter().filter(|(name, _)| is_gpu(name)).map(|(_, amount)| quantity(amount));
@@ -127,13 +177,8 @@ pub(super) fn resources(list: &BTreeMap<String, Amount>) -> Resources {
     }
 }
 
-fn quantity(amount: &Amount) -> Quantity {
+pub(super) fn quantity(amount: &Amount) -> Quantity {
     amount.0.parse().unwrap_or(Quantity::ZERO)
-}
-
-/// Returns whether a resource is a kind of accelerators, such as `nvidia.com/gpu`.
-fn is_gpu(resource: &str) -> bool {
-    resource.ends_with("/gpu")
 }
 
 #[cfg(test)]

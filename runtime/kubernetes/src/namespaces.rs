@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use driver::logs::lock;
+use driver::pod::Place;
 use k8s_openapi::api::core::v1::{
     Container, LimitRange, LimitRangeItem, LimitRangeSpec, Namespace, PodSpec, ResourceQuota, ResourceQuotaSpec,
 };
@@ -20,6 +21,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::cluster::Cluster;
 use super::errors::{code, message, unless_missing};
+use super::placement::hide_gpus;
 
 /// Annotation of a namespace with its contract.
 const CONTRACT: &str = "tombolo.io/contract";
@@ -44,7 +46,13 @@ impl Cluster {
     }
 
     /// Creates the namespace of a contract, which admits nothing beyond `within`, and no connection.
-    pub(super) async fn create_contract(&self, name: &str, contract: &str, within: &Resources) -> Result<(), Error> {
+    pub(super) async fn create_contract(
+        &self,
+        name: &str,
+        contract: &str,
+        within: &Resources,
+        place: &Place,
+    ) -> Result<(), Error> {
         let annotations = BTreeMap::from([(CONTRACT.to_owned(), contract.to_owned())]);
         self.create_namespace(name, annotations, Security::Baseline).await?;
         let metadata = || ObjectMeta { name: Some(RULES.to_owned()), ..ObjectMeta::default() };
@@ -55,6 +63,7 @@ impl Cluster {
         let all = amounts(&within.saturating_add(&overhead(&self.overhead, within)));
         let mut hard: BTreeMap<_, _> = all.map(|(name, amount)| (format!("limits.{name}"), amount)).into();
         hard.insert("requests.storage".to_owned(), Quantity(within.storage.to_units().to_string()));
+        hard.extend(self.gpu_quota(within, place));
         let spec = Some(ResourceQuotaSpec { hard: Some(hard), ..ResourceQuotaSpec::default() });
         self.apply(name, ResourceQuota { metadata: metadata(), spec, status: None }).await?;
         // Also for containers that others add to the pods: a quota refuses those without limits.
@@ -63,6 +72,17 @@ impl Cluster {
         self.apply(name, LimitRange { metadata: metadata(), spec: Some(LimitRangeSpec { limits: vec![item] }) })
             .await?;
         Ok(())
+    }
+
+    /// Returns a limit for each kind of GPUs in the cluster. Quotas limit such resources only by their requests.
+    fn gpu_quota(&self, within: &Resources, place: &Place) -> BTreeMap<String, Quantity> {
+        let (machines, sold) = (self.machines.borrow(), place.gpu_kind.as_ref().map(|kind| &kind.resource));
+        let known = machines.iter().flatten().flat_map(|machine| &machine.gpus).map(|pool| &pool.resource);
+        let limit = |resource: &String| {
+            let most = if sold.is_none_or(|sold| sold == resource) { within.gpu.to_units() } else { 0 };
+            (format!("requests.{resource}"), Quantity(most.to_string()))
+        };
+        known.chain(sold).map(limit).collect()
     }
 
     /// Creates a namespace in which pods have no connections, and in which this node has the rights that it needs.
@@ -152,8 +172,9 @@ fn overhead(of_one: &Resources, within: &Resources) -> Resources {
     all
 }
 
-/// Returns the specification of a pod that works for this node: it needs no account, and no time to stop.
-pub(super) fn helper_spec(container: Container) -> PodSpec {
+/// Returns the specification of a pod that works for this node: it needs no account, no GPU, and no time to stop.
+pub(super) fn helper_spec(mut container: Container) -> PodSpec {
+    hide_gpus(&mut container);
     PodSpec {
         containers: vec![container],
         automount_service_account_token: Some(false),

@@ -18,8 +18,9 @@ use sha2::{Digest as _, Sha256};
 use super::cluster::{Cluster, contract_of};
 use super::errors::unless_missing;
 use super::namespaces::{Security, helper_spec};
+use super::placement::Placement;
+use super::status;
 use super::watching::Key;
-use super::{placement, status};
 
 /// Purpose of the namespace for placeholders.
 const PURPOSE: &str = "rooms";
@@ -67,7 +68,7 @@ impl Cluster {
             if !status::has_ended(pod) && starting.contains(&name) {
                 has_others = true;
             } else if status::has_ended(pod)
-                || !missing.get(&name).is_some_and(|placeholder| has_size(pod, placeholder))
+                || !missing.get(&name).is_some_and(|it| has_size(pod, it) || has_size(pod, &self.possible(it)))
             {
                 self.remove_placeholder(&name).await?;
             } else {
@@ -83,7 +84,7 @@ impl Cluster {
         for (name, placeholder) in missing {
             let key = (namespace.clone(), name);
             let owner = self.create_owner(&key).await?;
-            self.create(&namespace, self.placeholder(key.1, placeholder, owner)).await?;
+            self.create(&namespace, self.placeholder(key.1, &self.possible(placeholder), owner)).await?;
         }
         Ok(())
     }
@@ -107,6 +108,15 @@ impl Cluster {
         self.remove_placeholder(&name).await
     }
 
+    /// Leaves out GPUs that no machine has now. The pod then has another size, and is replaced when they return.
+    fn possible(&self, placeholder: &Placeholder) -> Placeholder {
+        let mut possible = placeholder.clone();
+        if Placement::find(&placeholder.place, self.machines.borrow().as_deref().unwrap_or_default()).is_none() {
+            (possible.place.gpus, possible.resources.gpu) = (0, kernel::Quantity::ZERO);
+        }
+        possible
+    }
+
     fn placeholder(&self, name: String, placeholder: &Placeholder, owner: OwnerReference) -> Pod {
         let amounts = [
             ("cpu".to_owned(), format!("{}m", placeholder.resources.cpu.to_millis())),
@@ -122,7 +132,11 @@ impl Cluster {
             ..Container::default()
         };
         let mut spec = helper_spec(container);
-        placement::place(&mut spec, &placeholder.place, self.machines.borrow().as_deref().unwrap_or_default());
+        let place = &placeholder.place;
+        if let Some(placement) = Placement::find(place, self.machines.borrow().as_deref().unwrap_or_default()) {
+            placement.restrict(&mut spec);
+            spec.containers.iter_mut().for_each(|container| placement.request(container, place.gpus));
+        }
         let metadata = ObjectMeta {
             name: Some(name),
             annotations: Some(Self::sold_by(&placeholder.place).into_iter().chain([size]).collect()),

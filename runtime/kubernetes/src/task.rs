@@ -27,10 +27,11 @@ use super::files;
 use super::images::{Images, PodImages};
 use super::manifest::{Objects, claim_name};
 use super::names::PodNames;
+use super::placement::Placement;
 use super::service_slots::NO_SERVICES;
 use super::status::{self, Meaning};
 use super::watching::Key;
-use super::{output, placement, report};
+use super::{output, report};
 
 /// Time for the last lines of a pod that has ended.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
@@ -141,12 +142,14 @@ impl PodTask {
         let Workload { spec, cluster, key, .. } = &*self.workload;
         let folders = library::folders(&spec.id, library::references(&spec.pod), &*self.library).await?;
         let images = PodImages::new(spec, &*self.library, self.images.as_ref()).await?;
-        let created = cluster.create_contract(&key.0, contract_of(&spec.id), &spec.within).await;
+        let created = cluster.create_contract(&key.0, contract_of(&spec.id), &spec.within, &spec.place).await;
         created.map_err(|error| self.refusal(&error))?;
         let owner = cluster.create_owner(key).await.map_err(|error| self.refusal(&error))?;
         let shares_services = cluster.shares_services(key).await.map_err(|error| self.refusal(&error))?;
         let (network, cluster) = (Arc::clone(&self.network), Arc::clone(cluster));
-        let names = PodNames::new(Arc::clone(spec), network, cluster, key.clone(), owner.clone(), shares_services);
+        let logs = Arc::clone(&self.workload.logs);
+        let names =
+            PodNames::new(Arc::clone(spec), network, cluster, key.clone(), owner.clone(), shares_services, logs);
         let mut names = names.await;
         let resolution = names.publish().await.map_err(|error| self.refusal(&error))?;
         let cluster = Arc::clone(&self.workload.cluster);
@@ -181,6 +184,7 @@ impl PodTask {
         }
         let owners = Some(vec![owner]);
         let Objects { mut pod, secrets, claims } = objects;
+        self.place(pod.spec.get_or_insert_default())?;
         for mut secret in secrets {
             secret.metadata.owner_references.clone_from(&owners);
             cluster.replace::<Secret>(&key.0, secret).await.map_err(refusal)?;
@@ -188,11 +192,6 @@ impl PodTask {
         for mut claim in claims {
             claim.metadata.owner_references.clone_from(&owners);
             cluster.apply(&key.0, claim).await.map_err(refusal)?;
-        }
-        if let Some(pod) = &mut pod.spec {
-            let sold = spec.place.machine.clone().filter(|_| !self.is_moved.load(Ordering::Relaxed));
-            let place = Place { machine: sold, ..spec.place.clone() };
-            placement::place(pod, &place, cluster.machines.borrow().as_deref().unwrap_or_default());
         }
         pod.metadata.owner_references = owners;
         pod.metadata.annotations = Some(Cluster::annotations(&spec.id, &digest, &spec.place));
@@ -208,6 +207,25 @@ impl PodTask {
             return Err(Ended::Final("the cluster of the node runs no sidecars: it needs Kubernetes 1.29".to_owned()));
         }
         cluster.pods.add(key, created);
+        Ok(())
+    }
+
+    /// Chooses the machines of the pod, and gives its containers their GPUs.
+    fn place(&self, pod: &mut k8s_openapi::api::core::v1::PodSpec) -> Result<(), Ended> {
+        let Workload { spec, cluster, .. } = &*self.workload;
+        let (asked, bought) = (spec.pod.gpus(), spec.place.gpus);
+        if asked > bought {
+            let gpus = if asked == 1 { "GPU" } else { "GPUs" };
+            return Err(Ended::Final(format!("its containers ask for {asked} {gpus}, but it has bought {bought}")));
+        }
+        let sold = spec.place.machine.clone().filter(|_| !self.is_moved.load(Ordering::Relaxed));
+        let (place, machines) = (Place { machine: sold, ..spec.place.clone() }, cluster.machines.borrow());
+        let Some(placement) = Placement::find(&place, machines.as_deref().unwrap_or_default()) else {
+            let reason = "no machine of the cluster has the GPUs of its contract now";
+            return Err(Ended::Failure(Reason::new(Cause::NotStarted, reason)));
+        };
+        placement.restrict(pod);
+        placement.give_gpus(pod, &spec.pod, bought);
         Ok(())
     }
 

@@ -12,6 +12,8 @@ pub struct ClusterVersion {
 impl ClusterVersion {
     /// The first version in which containers can wait before their stop without a program for that.
     pub(super) const SLEEP: Self = Self { minor: 30 };
+    /// The first version with the stable objects of dynamic resource allocation.
+    pub(super) const DYNAMIC_RESOURCES: Self = Self { minor: 34 };
 
     /// Reads the version. Clouds append a sign to the number, such as `30+`.
     pub fn of(info: &Info) -> Self {

@@ -58,7 +58,8 @@ pub fn fits(pod: &Value, node: &Value, others: &[&Value]) -> bool {
     has_room
         && items(&node["spec"]["taints"]).all(is_tolerated)
         && selector.all(|(label, value)| node["metadata"]["labels"][label] == *value)
-        && items(&required["nodeSelectorTerms"][0]["matchFields"]).all(is_named)
+        && (required.is_null()
+            || items(&required["nodeSelectorTerms"]).any(|it| items(&it["matchFields"]).all(is_named)))
 }
 
 fn admits(api: &ApiServer, node: &Value, pod: &Value, fits: Filter) -> bool {

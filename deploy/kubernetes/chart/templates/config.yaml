@@ -22,7 +22,7 @@ data:
     [[offer]]
     name = "cluster"
     characteristics = { architecture = "any", cpu = "1", memory = "1Gi", pods = "1", runtimes = ["oci"] }
-    price = { amount = {{ .Values.price.amount | quote }}, currency = {{ .Values.price.currency | quote }}, period = {{ .Values.price.period | quote }}, priced = ["cpu", "memory"] }
+    price = { amount = {{ .Values.price.amount | quote }}, currency = {{ .Values.price.currency | quote }}, period = {{ .Values.price.period | quote }}, priced = ["cpu", "memory"]{{ with .Values.price.perGpu }}, perGpu = {{ . | quote }}{{ end }} }
     policies.partitionable.min = { cpu = "100m", memory = "16Mi", pods = "1" }
     policies.partitionable.step = { cpu = "100m", memory = "16Mi", pods = "1" }
 
@@ -35,6 +35,9 @@ data:
     kube-service = "{{ .Release.Name }}"
     keep-percent = {{ .Values.keep | toString | trimSuffix "%" | int }}
     isolates-pods = {{ .Values.isolatesPods }}
+    {{- if .Values.timeSlicedForPartners }}
+    time-sliced-for-partners = true
+    {{- end }}
     oci-runtime = {{ .Values.runtimeClass | quote }}
     {{- with .Values.config.runtime }}
     {{- . | nindent 4 }}
@@ -48,6 +51,9 @@ data:
     cpu = {{ .cpu | toString | quote }}
     memory = {{ .memory | toString | quote }}
     max-price = {{ .maxPrice | quote }}
+    {{- with .maxGpuPrice }}
+    max-gpu-price = {{ . | quote }}
+    {{- end }}
     pods = {{ .pods | default 110 | int }}
     delay = {{ .delay | default "0s" | quote }}
     idle = {{ .idle | quote }}

@@ -25,6 +25,10 @@ rules:
   - apiGroups: [node.k8s.io]
     resources: [runtimeclasses]
     verbs: [get]
+  # GPUs that only a driver for dynamic resource allocation reports, and the claims for them.
+  - apiGroups: [resource.k8s.io]
+    resources: [deviceclasses, resourceclaims, resourceslices]
+    verbs: [list, watch]
   # Copies of the domain's federations, for the users of the cluster.
   - apiGroups: [tombolo.io]
     resources: [federations]

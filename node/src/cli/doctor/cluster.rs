@@ -1,8 +1,13 @@
 //! Checks of a Kubernetes cluster that provides capacity or gets virtual nodes.
 
+mod gpus;
+
 use std::time::Duration;
 
-use daemon::config::{Config, ContainerEngine};
+use daemon::{
+    cluster::Limits,
+    config::{Config, ContainerEngine},
+};
 use runtime::{ClusterAccess, Right};
 use serde_json::Value;
 
@@ -10,6 +15,9 @@ use super::Check;
 
 /// Time for all calls to the cluster.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The group of ResourceSlices. Few clusters need its rights, so only the check of GPUs misses them.
+const DYNAMIC_RESOURCES: &str = "resource.k8s.io";
 
 /// The manifests with the rights that this program needs, and their roles.
 const PROVIDER: (&str, &str) = (include_str!("../../../../deploy/kubernetes/provider.yaml"), "tombolo");
@@ -25,24 +33,37 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
         return vec![Check::skipped(ID, "this node uses no Kubernetes cluster")];
     }
     let roles = [(sells, PROVIDER), (buys, VIRTUAL_NODES)].into_iter().filter(|(used, _)| *used);
-    let wanted = roles.flat_map(|(_, (manifest, role))| rights(manifest, role)).collect();
+    let wanted = roles.flat_map(|(_, (manifest, role))| rights(manifest, role));
+    let wanted = wanted.filter(|right| right.group != DYNAMIC_RESOURCES).collect();
     let read = async {
         let context = Some(config.runtime.kube_context.as_str()).filter(|context| !context.is_empty());
         let access = ClusterAccess::open(None, context).await?;
         let missing = access.missing_rights(wanted).await?;
         let autoscaler = if buys && missing.is_empty() { access.autoscaler().await? } else { None };
-        Ok::<_, String>((missing, autoscaler))
+        Ok::<_, String>((access, missing, autoscaler))
     };
     let read = tokio::time::timeout(TIMEOUT, read).await;
     match read.unwrap_or_else(|_| Err(format!("it did not respond within {} s", TIMEOUT.as_secs()))) {
-        Ok((missing, autoscaler)) => [Some(access(&missing)), buys.then(|| purchases(config, autoscaler.as_deref()))]
-            .into_iter()
-            .flatten()
-            .collect(),
+        Ok((cluster, missing, autoscaler)) => {
+            let mut checks = vec![access(&missing)];
+            if sells && missing.is_empty() {
+                checks.extend(gpus(&cluster, config).await);
+            }
+            checks.extend(buys.then(|| purchases(config, autoscaler.as_deref())));
+            checks
+        }
         Err(error) => {
             let remedy = "check that `kubectl get nodes` works for the user of the daemon, and `runtime.kube-context`";
             vec![Check::failed(ID, format!("cannot use the cluster: {error}"), remedy)]
         }
+    }
+}
+
+async fn gpus(cluster: &ClusterAccess, config: &Config) -> Vec<Check> {
+    let survey = tokio::time::timeout(TIMEOUT, cluster.gpus()).await;
+    match survey.unwrap_or_else(|_| Err(format!("it did not list them within {} s", TIMEOUT.as_secs()))) {
+        Ok(survey) => gpus::checks(&survey, Limits::of(&config.runtime)),
+        Err(error) => vec![Check::skipped(gpus::ID, format!("cannot read the GPUs of the cluster: {error}"))],
     }
 }
 

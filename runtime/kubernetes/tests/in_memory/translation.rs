@@ -148,6 +148,7 @@ async fn variables_name_the_replica_and_the_node_instead_of_the_objects_of_the_c
         {"name": "POD", "value": "web"},
         {"name": "NODE", "value": "$$(HOME)"},
         {"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+        {"name": "NVIDIA_VISIBLE_DEVICES", "value": "void"},
     ]);
     assert_eq!(made.await["containers"][0]["env"], expected);
 }
