@@ -10,16 +10,18 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use driver::dns::{MAX_QUERY, MissedHosts};
 use driver::links::{MAX_CONNECTIONS, Target, carry, reachable, serve};
 use driver::logs::Logs;
 use driver::network::{MorePorts, Name, NamedPort, Names, Network};
+use driver::patterns::is_pattern;
 use driver::pod::{POD_ADDRESS, PodSpec};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::more_ports::Carriers;
 use super::namespace::NAME_SERVER;
-use super::sockets::{self, Command, Listed, MorePublished, Published};
+use super::sockets::{self, Command, Listed, MISSED_NAMES, MorePublished, Published};
 
 /// Pause before the program in the namespace is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -73,6 +75,7 @@ impl PodNames {
 
     /// Publishes all later changes; never ends.
     pub(super) async fn follow(mut self) {
+        let _noting = AbortOnDropHandle::new(tokio::spawn(note_missed(self.folder.clone(), Arc::clone(&self.logs))));
         while self.names.changed().await.is_ok() {
             while let Err(error) = self.publish().await {
                 tracing::warn!(id = self.spec.id, %error, "cannot change the names of a pod");
@@ -196,7 +199,7 @@ impl PodNames {
         own.sort_by_key(|(name, _)| std::cmp::Reverse(name.len()));
         let own: String = own.iter().map(|(name, _)| format!("{name} ")).collect();
         let mut hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost\n{own_address} {own}{host}\n");
-        for (name, address) in others {
+        for (name, address) in others.into_iter().filter(|(name, _)| !is_pattern(name)) {
             let _ = writeln!(hosts, "{address} {name}");
         }
         let contents = [hosts, format!("nameserver {NAME_SERVER}\n"), format!("{host}\n")];
@@ -204,6 +207,18 @@ impl PodNames {
             .iter()
             .zip(contents)
             .try_for_each(|(file, content)| change(&self.folder.join(file), content.as_bytes()))
+    }
+}
+
+/// Notes in the log which hosts the pod cannot look up.
+async fn note_missed(folder: PathBuf, logs: Arc<Logs>) -> io::Result<()> {
+    let socket = sockets::listen_udp(&folder, MISSED_NAMES.0, MISSED_NAMES.1).await?;
+    let (mut missed, mut name) = (MissedHosts::default(), vec![0; MAX_QUERY]);
+    loop {
+        let length = socket.recv(&mut name).await?;
+        if let Some(note) = missed.note(&String::from_utf8_lossy(&name[..length])) {
+            logs.note(&note);
+        }
     }
 }
 
@@ -332,6 +347,17 @@ mod tests {
         UdpSocket::bind("127.0.0.1:0").unwrap().send_to(b"query", socket).unwrap();
         tokio::time::timeout(Duration::from_secs(60), around.has_sender.notified()).await.unwrap();
         assert_eq!(names.connections.available_permits(), MAX_CONNECTIONS);
+    }
+
+    #[tokio::test]
+    async fn pattern_has_open_ports_and_no_line_in_the_hosts_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let (_around, mut names) = Surroundings::start(folder.path()).await;
+        Arc::make_mut(&mut names.spec).reach = vec!["*.cdn.test".to_owned(), "api.test:443".to_owned()];
+        names.publish().await.unwrap();
+        assert_eq!(names.accepting.len(), 3);
+        let hosts = fs::read_to_string(folder.path().join("hosts")).unwrap();
+        assert!(hosts.contains("api.test") && !hosts.contains('*'), "{hosts}");
     }
 
     #[test]

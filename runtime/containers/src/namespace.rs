@@ -22,7 +22,9 @@ use driver::pod::POD_ADDRESS;
 use rustix::process::WaitOptions;
 
 use super::rules::{self, Protocol, Redirect};
-use super::sockets::{self, ALL_PORTS, Command, Listed, MorePublished, Preparation, Published, Reply, SOCKET};
+use super::sockets::{
+    self, ALL_PORTS, Command, Listed, MISSED_NAMES, MorePublished, Preparation, Published, Reply, SOCKET,
+};
 
 /// The address of the name server.
 pub(super) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
@@ -52,7 +54,7 @@ pub fn serve_sockets(folder: &Path) -> io::Result<()> {
     let _ = fs::remove_file(&path);
     let namespace = Arc::new(Namespace::new()?);
     let server = Arc::clone(&namespace);
-    thread::spawn(move || serve_names(&server.name_server, &server.names));
+    thread::spawn(move || serve_names(&server));
     let listener = UnixListener::bind(&path)?;
     // The daemon may run as another user. Only it can enter the folder.
     fs::set_permissions(&path, fs::Permissions::from_mode(0o666))?;
@@ -134,7 +136,7 @@ impl Namespace {
             Command::PublishMore(published, more) => self.publish(published, Some(more)).map(|()| (0, None)),
             Command::Retain(Listed { tcp, udp }) => {
                 lock(&self.listeners).retain(|to, _| *to == ALL_PORTS || tcp.contains(to));
-                lock(&self.udp_sockets).retain(|to, _| udp.contains(to));
+                lock(&self.udp_sockets).retain(|to, _| *to == MISSED_NAMES || udp.contains(to));
                 Ok((0, None))
             }
             Command::Prepare(volumes) => volumes.into_iter().try_for_each(prepare).map(|()| (0, None)),
@@ -263,13 +265,18 @@ fn measure(mut folders: Vec<PathBuf>) -> u64 {
 }
 
 /// Answers queries until the process is ended.
-fn serve_names(socket: &UdpSocket, names: &Mutex<BTreeMap<String, Ipv4Addr>>) {
+fn serve_names(Namespace { name_server: socket, names, udp_sockets, .. }: &Namespace) {
+    let miss = |name: &str| {
+        if let Some(Ok(daemon)) = lock(udp_sockets).get(&MISSED_NAMES).map(UdpSocket::local_addr) {
+            let _ = socket.send_to(name.as_bytes(), daemon);
+        }
+    };
     let mut query = [0; MAX_QUERY];
     loop {
         // An error is that of an earlier response.
         let Ok((length, from)) = socket.recv_from(&mut query) else { continue };
         let address_of = |name: &str| lock(names).get(name).map(|address| (*address).into());
-        if let Some(answer) = dns::answer(&query[..length], address_of) {
+        if let Some(answer) = dns::answer(&query[..length], address_of, miss) {
             let _ = socket.send_to(&answer, from);
         }
     }

@@ -31,6 +31,9 @@ const FILES_TIMEOUT: Duration = Duration::from_secs(60);
 /// The address and port in [`Command::Listen`] for all ports of the names that have them.
 pub(super) const ALL_PORTS: (Ipv4Addr, u16) = (Ipv4Addr::UNSPECIFIED, 0);
 
+/// The address and port in [`Command::ListenUdp`] for the names that the pod has looked up in vain, one in each datagram.
+pub(super) const MISSED_NAMES: (Ipv4Addr, u16) = (Ipv4Addr::UNSPECIFIED, 53);
+
 /// A request to the program. New ones go at the end: the program in a pod may be that of an earlier version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Command {

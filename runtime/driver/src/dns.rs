@@ -1,17 +1,45 @@
 //! Answers of the name servers for pods, for programs that don't read the hosts file.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use hickory_proto::op::{Message, MessageType, ResponseCode};
 use hickory_proto::rr::{Record, RecordType};
+
+use crate::patterns::{covering, is_public_name};
 
 /// Largest query over UDP.
 pub const MAX_QUERY: usize = 4096;
 /// Seconds for which a program may remember an answer. A name keeps its address while the pod runs.
 const TTL: u32 = 5;
 
-/// Returns the answer to a query; `None` if it can't be read.
-pub fn answer(query: &[u8], address_of: impl Fn(&str) -> Option<IpAddr>) -> Option<Vec<u8>> {
+/// The most hosts that the log of one pod names as unreachable.
+const MAX_MISSED: usize = 8;
+
+/// The hosts that a pod has looked up in vain.
+#[derive(Debug, Default)]
+pub struct MissedHosts(BTreeSet<String>);
+
+impl MissedHosts {
+    /// Returns the note for the pod's log, once for each name that looks like one of the internet.
+    pub fn note(&mut self, name: &str) -> Option<String> {
+        let is_new = is_public_name(name) && self.0.len() < MAX_MISSED && self.0.insert(name.to_owned());
+        is_new.then(|| {
+            format!(
+                "this pod cannot look up {name}: a host of the internet must be both in the workload's 'reach' and in \
+                 the provider's runtime.reach"
+            )
+        })
+    }
+}
+
+/// Returns the answer to a query; `None` if it can't be read. A name without an address of its own has that of its narrowest
+/// pattern. `miss` gets the names that have neither.
+pub fn answer(
+    query: &[u8],
+    address_of: impl Fn(&str) -> Option<IpAddr>,
+    mut miss: impl FnMut(&str),
+) -> Option<Vec<u8>> {
     let query = Message::from_vec(query).ok()?;
     if query.metadata.message_type != MessageType::Query {
         return None;
@@ -21,7 +49,7 @@ pub fn answer(query: &[u8], address_of: impl Fn(&str) -> Option<IpAddr>) -> Opti
     answer.metadata.recursion_available = true;
     for question in query.queries {
         let name = question.name.to_ascii().trim_end_matches('.').to_ascii_lowercase();
-        match address_of(&name) {
+        match address_of(&name).or_else(|| covering(&name).iter().find_map(|pattern| address_of(pattern))) {
             Some(address)
                 if question.query_type == if address.is_ipv4() { RecordType::A } else { RecordType::AAAA } =>
             {
@@ -29,7 +57,10 @@ pub fn answer(query: &[u8], address_of: impl Fn(&str) -> Option<IpAddr>) -> Opti
             }
             // It exists, but has no data of this type.
             Some(_) => {}
-            None => answer.metadata.response_code = ResponseCode::NXDomain,
+            None => {
+                answer.metadata.response_code = ResponseCode::NXDomain;
+                miss(&name);
+            }
         }
         answer.add_query(question);
     }
@@ -50,13 +81,13 @@ mod tests {
     const BACK: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 77, 0, 2));
 
     fn address_of(name: &str) -> Option<IpAddr> {
-        (name == "back.shop.svc").then_some(BACK)
+        ["back.shop.svc", "*.models.test"].contains(&name).then_some(BACK)
     }
 
     fn query(name: &str, kind: RecordType) -> Message {
         let mut query = Message::query();
         query.add_query(Query::query(Name::from_ascii(name).unwrap(), kind));
-        Message::from_vec(&answer(&query.to_vec().unwrap(), address_of).unwrap()).unwrap()
+        Message::from_vec(&answer(&query.to_vec().unwrap(), address_of, |_| ()).unwrap()).unwrap()
     }
 
     #[test]
@@ -66,6 +97,23 @@ mod tests {
         let found = query("back.shop.svc.", RecordType::AAAA);
         assert_eq!((found.answers.len(), found.metadata.response_code), (0, ResponseCode::NoError));
         assert_eq!(query("example.org.", RecordType::A).metadata.response_code, ResponseCode::NXDomain);
-        assert_eq!(answer(b"noise", address_of), None);
+        assert_eq!(answer(b"noise", address_of, |_| ()), None);
+    }
+
+    #[test]
+    fn hosts_of_a_pattern_have_its_address() {
+        assert_eq!(query("a.cdn.Models.test.", RecordType::A).answers[0].data, BACK.into());
+        assert_eq!(query("models.test.", RecordType::A).metadata.response_code, ResponseCode::NXDomain);
+    }
+
+    #[test]
+    fn log_names_a_few_missed_hosts_once() {
+        let mut missed = MissedHosts::default();
+        assert!(missed.note("models.test").unwrap().contains("runtime.reach"));
+        assert_eq!(
+            ["models.test", "db", "db.shop.svc", "a\nb.test"].map(|name| missed.note(name)),
+            [const { None }; 4]
+        );
+        assert_eq!((0..100).filter_map(|number| missed.note(&format!("{number}.test"))).count(), MAX_MISSED - 1);
     }
 }

@@ -9,7 +9,7 @@
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `datagrams.rs` | UDP in streams |
-//! | `outside.rs`, `tls.rs` | connections to hosts outside of this node |
+//! | `outside.rs`, `patterns.rs`, `tls.rs` | connections to hosts outside of this node |
 #![warn(missing_docs)]
 
 pub mod clock;
@@ -21,6 +21,7 @@ pub mod links;
 pub mod logs;
 pub mod network;
 pub mod outside;
+pub mod patterns;
 pub mod pod;
 pub mod spec;
 pub mod tls;

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Stream;
 use crate::network::{Name, NamedPort, Names, Network};
 use crate::outside;
+use crate::patterns::{covering, is_pattern, read_host};
 
 /// Connections to names that one pod may have open.
 pub const MAX_CONNECTIONS: usize = 512;
@@ -34,11 +35,11 @@ const WEB_PORTS: [u16; 2] = [80, 443];
 pub enum Target {
     /// A workload of the intent, by its name for [`Network::open`].
     Workload(String),
-    /// A host outside of this node.
+    /// A host outside of this node, or a [pattern](crate::patterns) of hosts.
     Outside(String),
 }
 
-/// Returns the name for an entry of `reach`; `None` for an address, or for a pattern, which no file of names can have.
+/// Returns the name for an entry of `reach`; `None` for an address. The name of a pattern is the pattern itself.
 pub fn outside_name(entry: &str) -> Option<Name> {
     let (host, port) = match entry.rsplit_once(':') {
         Some((host, port)) => (host, Some(port.parse().ok()?)),
@@ -47,7 +48,7 @@ pub fn outside_name(entry: &str) -> Option<Name> {
     let is_name = host.contains(|it: char| it.is_ascii_alphabetic()) && !host.contains(['*', ':', '[']);
     let ports = port.map_or_else(|| WEB_PORTS.to_vec(), |port| vec![port]);
     let ports = ports.into_iter().map(|port| NamedPort { port, is_ready: true }).collect();
-    is_name.then(|| Name { forms: vec![host.trim_end_matches('.').to_owned()], ports })
+    (is_name || is_pattern(host)).then(|| Name { forms: vec![host.trim_end_matches('.').to_owned()], ports })
 }
 
 /// Returns the names that a pod can open, each with whether it is a host of `reach`. These hosts come last, and no other name has
@@ -60,6 +61,12 @@ pub fn reachable(names: &Names, reach: &[String]) -> Vec<(Name, bool)> {
             Some(known) => known.ports.extend(name.ports),
             None => hosts.0.push(name),
         }
+    }
+    // A pod finds only the narrowest entry for a host, so that one needs the ports of the wider ones.
+    let entries = hosts.clone();
+    for Name { forms, ports } in &mut hosts.0 {
+        let wider = forms.iter().flat_map(|form| covering(&form.to_ascii_lowercase()));
+        ports.extend(wider.filter_map(|pattern| entries.find(&pattern)).flat_map(|name| name.ports.iter().copied()));
     }
     let is_free = |form: &String| hosts.find(form).is_none();
     let mut others: Vec<_> = names.0.iter().filter(|name| name.forms.first().is_some_and(is_free)).cloned().collect();
@@ -110,7 +117,7 @@ where
 /// # Errors
 /// If the target can't be reached, or the connection breaks off.
 pub fn carry<'a>(
-    near: TcpStream,
+    mut near: TcpStream,
     id: &'a str,
     network: &'a dyn Network,
     target: &'a Target,
@@ -120,10 +127,7 @@ pub fn carry<'a>(
         near.set_nodelay(true)?;
         let far = match target {
             Target::Workload(name) => network.open(id, name, port).await,
-            Target::Outside(host) => match outside::connect(host, port).await {
-                Ok(stream) => Ok(Box::new(stream) as _),
-                Err(error) => Err(io::Error::other(error)),
-            },
+            Target::Outside(host) => open_outside(&mut near, host, port).await,
         };
         let far = match far {
             Ok(far) => far,
@@ -135,6 +139,14 @@ pub fn carry<'a>(
         };
         join(near, far).await
     })
+}
+
+/// Connects to a host, or to that host of a pattern which the program names.
+async fn open_outside(near: &mut TcpStream, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+    let (host, greeting) = if is_pattern(host) { read_host(near, host).await? } else { (host.to_owned(), Vec::new()) };
+    let mut far = outside::connect(&host, port).await.map_err(io::Error::other)?;
+    far.write_all(&greeting).await?;
+    Ok(Box::new(far))
 }
 
 /// Copies in both directions. Ends after a while if the server has closed its side and the client sends nothing more: many
@@ -178,12 +190,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_full_names_of_hosts_get_an_address() {
+    fn only_names_and_patterns_of_hosts_get_an_address() {
         let ports =
             |entry: &str| outside_name(entry).map(|name| name.ports.iter().map(|it| it.port).collect::<Vec<_>>());
         assert_eq!(ports("example.org"), Some(vec![80, 443]));
         assert_eq!(ports("example.org:5432"), Some(vec![5432]));
-        for other in ["*.example.org", "192.0.2.1", "192.0.2.1:80", "[2001:db8::1]:80", "example.org:http"] {
+        assert_eq!((ports("*.example.org"), ports("*:443")), (Some(vec![80, 443]), Some(vec![443])));
+        for other in ["a*.example.org", "*.2.1", "192.0.2.1", "192.0.2.1:80", "[2001:db8::1]:80", "example.org:http"] {
             assert_eq!(ports(other), None, "{other}");
         }
     }
@@ -199,6 +212,13 @@ mod tests {
         let all = reachable(&names, &["Example.org:80".to_owned(), "db.shop:2".to_owned()]);
         let hosts = [name(&["Example.org"], [80]), name(&["db.shop"], [2])].map(|host| (host, true));
         assert_eq!((&all[0], &all[1..]), (&(name(&["db"], [1]), false), &hosts[..]));
+    }
+
+    #[test]
+    fn entry_has_the_ports_of_wider_ones() {
+        let all = reachable(&Names::default(), &["git.a.test:22", "*.a.test:8443", "*:443"].map(str::to_owned));
+        let hosts = [name(&["git.a.test"], [22, 443, 8443]), name(&["*.a.test"], [443, 8443]), name(&["*"], [443])];
+        assert_eq!(all, hosts.map(|host| (host, true)));
     }
 
     #[test]

@@ -65,7 +65,8 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
         || address.is_documentation();
     let in_special_block = matches!(
         address.octets(),
-        [0, ..] | [100, 64..=127, ..] | [192, 0, 0, _] | [198, 18..=19, ..] | [240..=255, ..]
+        // The last one is the address at which Azure's machines get their settings.
+        [0, ..] | [100, 64..=127, ..] | [192, 0, 0, _] | [198, 18..=19, ..] | [240..=255, ..] | [168, 63, 129, 16]
     );
     !special && !in_special_block
 }
@@ -95,6 +96,7 @@ mod tests {
             "172.16.0.1",
             "192.168.0.1",
             "169.254.169.254",
+            "168.63.129.16",
             "100.64.0.1",
             "198.18.0.1",
             "224.0.0.1",

@@ -12,10 +12,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use driver::dns::{self, MAX_QUERY};
+use driver::dns::{self, MAX_QUERY, MissedHosts};
 use driver::links::{MAX_CONNECTIONS, Target, reachable};
-use driver::logs::lock;
+use driver::logs::{Logs, lock};
 use driver::network::{Name, Names, Network};
+use driver::patterns::is_pattern;
 use driver::pod::PodSpec;
 use k8s_openapi::api::core::v1::{EndpointPort, HostAlias, Pod, Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::networking::v1::{
@@ -63,6 +64,7 @@ pub(super) struct PodNames {
     client: Client,
     addresses: Addresses,
     name_server: Option<(OwnPort, PodServices)>,
+    logs: Arc<Logs>,
 }
 
 /// The addresses of names in any form.
@@ -85,6 +87,7 @@ impl PodNames {
         key: Key,
         owner: OwnerReference,
         shares_services: bool,
+        logs: Arc<Logs>,
     ) -> Self {
         let names = network.names(&spec.id).await;
         let endpoint = cluster.endpoint.subscribe();
@@ -103,6 +106,7 @@ impl PodNames {
             client,
             addresses: Addresses::default(),
             name_server: None,
+            logs,
         }
     }
 
@@ -146,7 +150,7 @@ impl PodNames {
             }
             permissions.push(permitted(&address, name.ports.iter().map(|port| (port.port, "TCP"))));
             // Other ports lead to another Service, which the hosts file of a running pod can't follow.
-            if !is_in_network {
+            if !is_in_network && !is_pattern(first) {
                 hosts.push(HostAlias { ip: address, hostnames: Some(forms) });
             }
         }
@@ -252,7 +256,8 @@ impl PodNames {
         let socket = UdpSocket::bind((self.cluster.listen_address().await, 0)).await?;
         let number = socket.local_addr()?.port();
         let (cluster, addresses) = (Arc::clone(&self.cluster), Arc::clone(&self.addresses));
-        let answering = answer_queries(socket, addresses, self.cluster.pods.follow(&self.key), cluster);
+        let answering =
+            answer_queries(socket, addresses, self.cluster.pods.follow(&self.key), cluster, Arc::clone(&self.logs));
         let serving = AbortOnDropHandle::new(tokio::spawn(answering));
         Ok(OwnPort { number, serving, _open: self.cluster.open_port(Protocol::Udp, number).await })
     }
@@ -271,13 +276,15 @@ async fn answer_queries(
     addresses: Addresses,
     pod: watch::Receiver<Option<Arc<Pod>>>,
     cluster: Arc<Cluster>,
+    logs: Arc<Logs>,
 ) {
-    let mut query = [0; MAX_QUERY];
+    let (mut query, mut missed) = ([0; MAX_QUERY], MissedHosts::default());
     loop {
         // An error is that of an earlier response.
         let Ok((length, from)) = socket.recv_from(&mut query).await else { continue };
         if is_from(cluster.origin(from), &mut pod.clone()).await {
-            let answer = dns::answer(&query[..length], |name| lock(&addresses).get(name).copied());
+            let miss = |name: &str| missed.note(name).into_iter().for_each(|note| logs.note(&note));
+            let answer = dns::answer(&query[..length], |name| lock(&addresses).get(name).copied(), miss);
             if let Some(answer) = answer {
                 let _ = socket.send_to(&answer, from).await;
             }

@@ -1,11 +1,13 @@
 //! Patterns for the hosts that a workload may access: `example.org`, `example.org:8080`, `*.example.org`,
-//! `[2001:db8::1]:80`.
+//! `[2001:db8::1]:80`, and `*` for all names of the internet.
 //!
-//! A pattern without a port matches all ports. A request without a port uses the default of its scheme (RFC 3986,
+//! A pattern without a port, or with `*`, matches all ports. A request without a port uses the default of its scheme (RFC 3986,
 //! section 3.2.3). Names are case-insensitive (RFC 4343).
 
 use std::fmt;
 use std::net::IpAddr;
+
+use driver::patterns::is_public_name;
 
 /// A pattern for hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +22,8 @@ enum Name {
     Host(String),
     /// Matches all names that end in a dot and this name.
     Subdomains(String),
+    /// Matches all names of the internet. It matches no address, because a workload may open a private one that a pattern matches.
+    Any,
 }
 
 /// Returns the intersection of two patterns as a pattern; `None` if it is empty.
@@ -44,6 +48,7 @@ impl HostPattern {
         let (host, port) = split(entry.trim());
         let name = match host.strip_prefix("*.") {
             Some(parent) if !parent.is_empty() => Name::Subdomains(plain(parent)),
+            _ if host == "*" => Name::Any,
             _ => Name::of(host),
         };
         Self { name, port }
@@ -71,7 +76,9 @@ impl Name {
                 self == other
                     || name.strip_suffix(parent.as_str()).is_some_and(|rest| rest.len() > 1 && rest.ends_with('.'))
             }
-            (Self::Address(_) | Self::Host(_) | Self::Subdomains(_), _) => self == other,
+            (Self::Any, Self::Host(name)) => is_public_name(name),
+            (Self::Any, Self::Subdomains(parent)) => is_public_name(&format!("any.{parent}")),
+            (Self::Address(_) | Self::Host(_) | Self::Subdomains(_) | Self::Any, _) => self == other,
         }
     }
 }
@@ -87,6 +94,7 @@ fn split(entry: &str) -> (&str, Option<u16>) {
         };
     }
     match entry.split_once(':') {
+        Some((host, "*")) => (host, None),
         Some((host, port)) => port.parse().map_or((entry, None), |port| (host, Some(port))),
         None => (entry, None),
     }
@@ -104,6 +112,7 @@ impl fmt::Display for HostPattern {
             Name::Address(address) => write!(f, "{address}")?,
             Name::Host(name) => write!(f, "{name}")?,
             Name::Subdomains(parent) => write!(f, "*.{parent}")?,
+            Name::Any => write!(f, "*")?,
         }
         self.port.map_or(Ok(()), |port| write!(f, ":{port}"))
     }
@@ -132,7 +141,10 @@ mod tests {
         check("*.example.org", "example.org", 80, false);
         check("*.example.org", "evilexample.org", 80, false);
         check("*.example.org", ".example.org", 80, false);
-        check("*", "example.org", 80, false);
+        check("*", "example.org", 80, true);
+        for host in ["192.0.2.1", "192.0.2.1.", "[2001:db8::1]", "localhost", "a.internal"] {
+            check("*", host, 80, false);
+        }
         check("*.", "example.org", 80, false);
         check("", "example.org", 80, false);
         check("example.org:http", "example.org", 80, false);
@@ -165,5 +177,11 @@ mod tests {
         check("[::1]:80", "::1", Some("[::1]:80"));
         check("127.0.0.1", "127.0.0.1", Some("127.0.0.1"));
         check("127.0.0.1", "127.0.0.2", None);
+        check("*:*", "*.example.org", Some("*.example.org"));
+        check("*:*", "*:443", Some("*:443"));
+        check("*:443", "example.org", Some("example.org:443"));
+        for other in ["192.0.2.1", "192.0.2.1.", "*.2.1", "[2001:db8::1]:80", "db", "example.org:http"] {
+            check("*", other, None);
+        }
     }
 }

@@ -239,7 +239,7 @@ async fn service_has_an_endpoint_only_while_its_port_is_ready_also_after_a_faile
 }
 
 #[tokio::test(start_paused = true)]
-async fn host_outside_has_one_service_with_all_its_ports_and_patterns_have_none() {
+async fn host_outside_has_one_service_with_all_its_ports_and_patterns_have_no_line_in_the_hosts_file() {
     let reach = ["api.test:8443", "api.test", "api.test:80", "*.cdn.test"].map(str::to_owned).to_vec();
     let (provider, pod) = Provider::running(web_with(|spec| spec.reach = reach)).await;
     let service = &provider.object(&service(&provider, &pod))["spec"];
@@ -248,6 +248,20 @@ async fn host_outside_has_one_service_with_all_its_ports_and_patterns_have_none(
         json!([{"ip": service["clusterIP"], "hostnames": ["api.test"]}])
     );
     assert_eq!(service["ports"].as_array().unwrap().iter().map(|it| &it["port"]).collect::<Vec<_>>(), [80, 443, 8443]);
+}
+
+#[tokio::test]
+async fn name_server_leads_the_hosts_of_a_pattern_to_its_service() {
+    let (provider, _) = start().await;
+    let pod = provider.schedule(web_with(|spec| spec.reach = vec!["*.cdn.test:443".to_owned()])).await;
+    provider.api.edit(&pod, |pod| pod["status"]["podIP"] = json!("127.0.0.2"));
+    provider.kubelet.run(&pod, true);
+    provider.until_status(WEB, &Status::Running).await;
+    let server = target(&provider, &beside(&pod, "services/web-names"));
+    let address = answer(ask(2, server, "eu.cdn.test").await).await;
+    let mut services = provider.api.paths(&beside(&pod, "services")).into_iter().map(|path| provider.object(&path));
+    assert_eq!(services.find(|it| it["spec"]["clusterIP"] == address).unwrap()["spec"]["ports"][0]["port"], 443);
+    assert_eq!(answer(ask(2, server, "other.test").await).await, Value::Null);
 }
 
 #[tokio::test]
