@@ -9,6 +9,7 @@
 
 mod calendar;
 mod check;
+mod defaults;
 mod forms;
 mod gpus;
 mod networks;
@@ -30,6 +31,7 @@ use serde::{Deserialize, Serialize};
 
 pub use calendar::Calendar;
 pub use check::InvalidIntent;
+pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
 pub use gpus::GpuFilters;
 pub use networks::MAX_SHARED_PORTS;
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};

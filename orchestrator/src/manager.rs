@@ -220,7 +220,7 @@ impl Manager {
                 state.learn_images(&intent);
                 Ok(())
             } else {
-                let intent = intent.with_stored_ports(state.intent());
+                let intent = intent.without_new_defaults(state.intent());
                 state.update(context, intent)
             };
         });

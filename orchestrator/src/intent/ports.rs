@@ -132,7 +132,7 @@ impl Workload {
 
 impl Component {
     /// Removes and returns the optional ports, if the workload differs from a stored one only in them.
-    fn keep_stored_ports(&mut self, stored: &[Self]) -> Vec<Port> {
+    pub(super) fn keep_stored_ports(&mut self, stored: &[Self]) -> Vec<Port> {
         // A user who gives a port a local number wants it.
         let is_dispensable = |port: &Port| port.optional && !self.local.contains_key(&port.name);
         let (removed, ports): (Vec<_>, Vec<_>) = self.workload.ports.iter().cloned().partition(is_dispensable);

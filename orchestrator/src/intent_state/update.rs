@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{Key, RequestId, Span};
+use kernel::{Key, RequestId, Resources, Span};
 use rear_proto::{
     Code, Refusal, Row, Table,
     local::{Keep, Placement, ToRear, ToVfabric},
@@ -95,7 +95,6 @@ impl IntentState {
         // The providers of its containers may lack an ability that they need now.
         let had = self.intent.port_words();
         let needs_more = new.intent.port_words().iter().any(|word| !had.contains(word));
-        let same_place = self.intent.place == new.intent.place;
         self.cancel_wait_timer(context);
         self.cancel_replica_timers(context);
         for index in (0..self.replicas.len()).filter(|index| self.replicas[*index].exit.is_some()) {
@@ -123,6 +122,7 @@ impl IntentState {
             let has_protocols = old.workload.ports.iter().all(|port| {
                 self.intent.protocol(&old.component, &port.name) == new.intent.protocol(&old.component, &port.name)
             });
+            let same_place = !self.intent.place.moves(&new.intent.place, !old.workload.resources.gpu.is_zero());
             let is_same =
                 old.workload == replacement.workload && has_protocols && has_images && same_place && !learns_names;
             // A failed replica gets another try, and the others may need an ended service again.
@@ -223,9 +223,10 @@ impl IntentState {
     /// Checks that no workload starts without the data of its volumes, or of its accounts.
     fn check_data(&self, new: &Self) -> Result<(), Refusal> {
         let has_data = |workload: &Workload| matches!(&workload.image, Image::Pod(pod) if pod.keeps_data());
-        let is_moved = self.intent.place != new.intent.place;
+        let is_moved = |need: &Resources| self.intent.place.moves(&new.intent.place, !need.gpu.is_zero());
         let has_succeeded = |replica: &Replica| replica.exit.is_some() && replica.failure().is_none();
-        if let Some(bound) = self.replicas.iter().find(|it| is_moved && it.has_data_to_find() && !has_succeeded(it)) {
+        let mut moved = self.replicas.iter().filter(|replica| is_moved(&replica.workload.resources));
+        if let Some(bound) = moved.find(|it| it.has_data_to_find() && !has_succeeded(it)) {
             return Err(without_data(&bound.component));
         }
         let runs = |name: &str| self.replicas.iter().any(|replica| replica.component == name && replica.exit.is_none());
@@ -239,7 +240,7 @@ impl IntentState {
                 changed.workload.comparable() == component.workload.comparable()
                     && changed.replicas == component.replicas
             };
-            if is_moved || !changed.is_some_and(is_same) {
+            if is_moved(&component.workload.resources) || !changed.is_some_and(is_same) {
                 return Err(without_data(name));
             }
         }

@@ -53,7 +53,7 @@ impl Manager {
     /// Returns whether an intent is the same as when it was submitted or changed last, and nothing of it has failed.
     pub fn is_submitted(&self, id: &IntentId, intent: &Intent) -> bool {
         let Some(state) = self.intents.get(id).filter(|state| state.failure().is_none()) else { return false };
-        let mut intent = intent.clone().with_stored_ports(state.intent());
+        let mut intent = intent.clone().without_new_defaults(state.intent());
         for workload in intent.workloads.iter_mut().map(|component| &mut component.workload) {
             let known = state.intent().images(&workload.name);
             // An image that was not on this machine at one of the two times says nothing.

@@ -3,7 +3,7 @@
 use rear_proto::pod::{Container, Pod, Volume, VolumeSource};
 
 use super::*;
-use crate::intent::{Image, Protocol, Service, ServicePort};
+use crate::intent::{Image, NO_HOSTS, PERMITTED_HOSTS, Protocol, Service, ServicePort};
 
 /// Returns an intent of containers.
 fn containers(replicas: &[(&str, u16)]) -> Intent {
@@ -123,4 +123,31 @@ fn workload_with_data_stays_when_its_udp_port_is_demanded() {
     harness.submit_intent(with_udp.clone());
     with_udp.workloads[0].workload.ports[1].optional = false;
     assert_eq!(new_places(&mut harness, with_udp), 1, "only the client is replaced");
+}
+
+#[test]
+fn default_hosts_alone_do_not_change_a_stored_workload() {
+    let (plain, with_udp) = database();
+    let reaching = |hosts: &str| {
+        let mut intent = with_udp.clone();
+        intent.workloads.iter_mut().for_each(|component| component.workload.reach = vec![hosts.to_owned()]);
+        intent
+    };
+    let mut harness = Harness::new();
+    harness.submit_intent(plain);
+    assert!(harness.manager.is_submitted(&ID, &reaching(PERMITTED_HOSTS)));
+    assert!(!harness.manager.is_submitted(&ID, &reaching("*")));
+    assert_eq!(reaching(PERMITTED_HOSTS).without_new_defaults(&reaching(NO_HOSTS)), reaching(PERMITTED_HOSTS));
+}
+
+#[test]
+fn conditions_on_gpus_move_only_workloads_that_have_some() {
+    let (mut intent, _) = database();
+    intent.workloads[1].workload.resources.gpu = kernel::Quantity::units(1);
+    let mut harness = Harness::new();
+    harness.submit_intent(intent.clone());
+    intent.place.gpu = "gpu-vendor not in (amd, intel)".parse().unwrap();
+    assert_eq!(new_places(&mut harness, intent.clone()), 0, "the same manifest had no vendor in earlier versions");
+    intent.place.gpu = "gpu-vendor not in (amd, intel), gpu-model=L4".parse().unwrap();
+    assert_eq!(new_places(&mut harness, intent), 1, "the database stays with its data");
 }

@@ -1,0 +1,52 @@
+//! Values that manifests get without asking, and that earlier versions left out. The same manifests must not replace a pod.
+
+use rear_proto::{gpu::GpuFilter, selector::WordTest};
+
+use super::{Component, Constraints, Intent, Workload};
+
+/// The entry of `reach` for all hosts that the provider permits. Released providers would refuse `*` if their own list had it.
+pub const PERMITTED_HOSTS: &str = "*:*";
+/// The entry of `reach` for no host. An empty list would look like that of an earlier version.
+pub const NO_HOSTS: &str = "none";
+
+impl Intent {
+    /// Removes these values from each workload that `stored` has without them and otherwise unchanged.
+    #[must_use]
+    pub(crate) fn without_new_defaults(mut self, stored: &Self) -> Self {
+        for schedule in &mut self.schedules {
+            let Some(known) = stored.schedules.iter().find(|known| known.name == schedule.name) else { continue };
+            schedule.workloads.iter_mut().for_each(|component| component.keep_stored_reach(&known.workloads));
+        }
+        self.workloads.iter_mut().for_each(|component| component.keep_stored_reach(&stored.workloads));
+        self.with_stored_ports(stored)
+    }
+}
+
+impl Component {
+    fn keep_stored_reach(&mut self, stored: &[Self]) {
+        if self.workload.reach != [PERMITTED_HOSTS] {
+            return;
+        }
+        let mut without = Self { workload: Workload { reach: Vec::new(), ..self.workload.clone() }, ..self.clone() };
+        without.keep_stored_ports(stored);
+        if stored.iter().any(|known| known.workload.comparable() == without.workload.comparable()) {
+            self.workload.reach.clear();
+        }
+    }
+}
+
+impl Constraints {
+    /// Returns whether a workload needs another place when its intent gets the constraints `new`. Conditions on GPUs move only
+    /// workloads that have some, and not if they just add the vendor that a manifest has always meant.
+    pub(crate) fn moves(&self, new: &Self, has_gpus: bool) -> bool {
+        let names_vendor = matches!(
+            new.gpu.0.as_slice(),
+            [GpuFilter::Vendor(WordTest::NotIn(others))]
+            | [GpuFilter::Vendor(WordTest::NotIn(others)), GpuFilter::Model(WordTest::NotIn(_))] if others.len() == 2
+        );
+        if has_gpus && !(self.gpu.is_empty() && names_vendor) {
+            return self != new;
+        }
+        *self != Self { gpu: self.gpu.clone(), ..new.clone() }
+    }
+}
