@@ -64,6 +64,7 @@ pub(crate) fn read(container: &Written, inherited: Inherited, at: &At, scope: &m
         working_dir: working_dir.clone().filter(|folder| !folder.is_empty()),
         cpu: limits.cpu,
         memory: limits.memory,
+        gpus: scope.shares.gpus_of(name),
         startup_probe: probe(startup_probe, "startupProbe"),
         readiness_probe: probe(readiness_probe, "readinessProbe"),
         liveness_probe: probe(liveness_probe, "livenessProbe"),

@@ -11,12 +11,14 @@ mod claims;
 mod containers;
 mod decode;
 mod files;
+mod gpus;
 mod kinds;
 mod objects;
 mod placement;
 mod pod;
 mod ports;
 mod probes;
+mod reach;
 mod report;
 mod resources;
 mod scope;
@@ -48,7 +50,9 @@ use crate::{
     workloads::{Instance, Template},
 };
 
+pub use crate::gpus::{gpu_family, gpu_label_filters, gpu_resource, is_gpu_label, is_gpu_resource};
 pub use crate::placement::chooses_place;
+pub use crate::reach::REACH;
 pub use crate::report::{InvalidManifests, Note};
 
 /// The most bytes of all texts: a few times those of the largest published applications.
@@ -159,7 +163,8 @@ fn convert_objects(
         let links = services::variables(&found, template, &namespace);
         let shares = Shares::read(&template.spec, &template.at);
         let dispensable = volumes::dispensable(template);
-        let need = conditions.add(template);
+        let need = conditions.add(template, &shares);
+        let reach = reach::read(template, !shares.total.gpu.is_zero());
         let mut contents = Contents::default();
         let mut components = Vec::new();
         for instance in &template.instances {
@@ -168,7 +173,7 @@ fn convert_objects(
             let mut scope = Scope { template, instance, ports, values, claims, shares, links, dispensable, contents };
             let pod = pod::convert(&mut scope);
             let resources = resources::larger(resources::with_volumes(shares.total, &pod), &need);
-            components.push(component(template, instance, Image::Pod(Box::new(pod)), resources, ports));
+            components.push(component(template, instance, Image::Pod(Box::new(pod)), resources, ports, &reach));
         }
         if let Some(bundle) = contents.encode(&mut random) {
             let digest = Digest::of(&bundle);
@@ -198,6 +203,7 @@ fn convert_objects(
             schedule.workloads.iter_mut().for_each(|it| ports::make_udp_optional(&mut it.workload.ports, owner));
         }
     }
+    conditions.finish_gpus();
     values.report_missing();
     let (service_owners, services): (Vec<_>, Vec<_>) = services.into_iter().unzip();
     let intent = Intent {
@@ -205,7 +211,7 @@ fn convert_objects(
         workloads,
         place: conditions.place,
         ceiling: conditions.ceiling,
-        gpu_ceiling: None,
+        gpu_ceiling: conditions.gpu_ceiling,
         term: DEFAULT_TERM,
         wait: None,
         away: conditions.away,
@@ -233,12 +239,20 @@ fn convert_objects(
     Ok(Application { intent, own_name, bundles, notes: report.notes() })
 }
 
-fn component(template: &Template, instance: &Instance, image: Image, resources: Resources, ports: &Ports) -> Component {
+fn component(
+    template: &Template,
+    instance: &Instance,
+    image: Image,
+    resources: Resources,
+    ports: &Ports,
+    reach: &[String],
+) -> Component {
     let workload = Workload {
         ports: ports.named(),
         restart: template.restart,
         retries: template.retries,
         wall: template.wall,
+        reach: reach.to_vec(),
         ..Workload::new(&instance.name, image, resources)
     };
     Component::new(workload, instance.replicas)

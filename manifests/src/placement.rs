@@ -4,17 +4,24 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm};
 use kernel::{Resource, Resources, Span};
-use orchestrator::intent::{Constraints, UsedService};
+use orchestrator::intent::{Constraints, GpuFilters, UsedService};
 use rear_proto::{
     Selector,
+    gpu::GpuFilter,
     price::Rate,
     selector::{Bounds, Field, Filter, WordTest},
 };
 
-use crate::{report::At, workloads::Template};
+use crate::{
+    gpus::{self, GpuConditions, is_gpu_label},
+    report::At,
+    resources::Shares,
+    workloads::Template,
+};
 
 const SELECTOR: &str = "tombolo.io/selector";
 const MAX_PRICE: &str = "tombolo.io/max-price";
+const MAX_GPU_PRICE: &str = "tombolo.io/max-gpu-price";
 const AWAY: &str = "tombolo.io/away";
 /// Start of the annotations that name an offered service, followed by its name for the pods.
 const SERVICE: &str = "tombolo.io/service.";
@@ -26,7 +33,6 @@ const OPTIONAL: &[&str] =
 /// Labels that tell how a cloud provides a machine, not how the machine differs.
 const PROVISION: &[&str] = &[
     "cloud.google.com/compute-class",
-    "cloud.google.com/gke-gpu-driver-version",
     "cloud.google.com/gke-os-distribution",
     "cloud.google.com/gke-provisioning",
     "cloud.google.com/gke-spot",
@@ -35,7 +41,6 @@ const PROVISION: &[&str] = &[
     "karpenter.sh/capacity-type",
     "kubernetes.azure.com/mode",
     "kubernetes.azure.com/scalesetpriority",
-    "nvidia.com/gpu.present",
 ];
 
 /// Returns whether an annotation can choose a place.
@@ -49,6 +54,10 @@ pub fn chooses_place(annotation: &str) -> bool {
 pub(crate) struct Conditions {
     pub(crate) place: Constraints,
     pub(crate) ceiling: Option<Rate>,
+    pub(crate) gpu_ceiling: Option<Rate>,
+    gpus: GpuConditions,
+    /// The pods that have GPUs, with the conditions of their own labels.
+    gpu_pods: Vec<(At, Vec<GpuFilter>)>,
     pub(crate) away: Option<Span>,
     pub(crate) uses: Vec<UsedService>,
     /// Whether its UDP ports must work.
@@ -57,21 +66,53 @@ pub(crate) struct Conditions {
 
 impl Conditions {
     /// Adds the conditions of a workload, and returns the least resources that its machine must have.
-    pub(crate) fn add(&mut self, template: &Template) -> Resources {
+    pub(crate) fn add(&mut self, template: &Template, shares: &Shares) -> Resources {
         let mut need = Resources::default();
-        self.add_labels(template);
-        let pod =
-            template.object.field(if template.object.kind() == "Pod" { "metadata" } else { "spec.template.metadata" });
-        let own = [(&template.annotations, pod), (&template.outer_annotations, template.object.field("metadata"))];
-        for (annotations, at) in own {
-            self.add_annotations(annotations, &at.field("annotations"), &mut need);
+        let mut gpu_rules = Vec::new();
+        shares.gpu_resources.iter().for_each(|(name, at)| self.gpus.add_resource(name, at));
+        self.add_labels(template, &mut gpu_rules);
+        for (annotations, at) in template.all_annotations() {
+            self.add_annotations(annotations, &at, &mut need);
         }
+        if shares.total.gpu.is_zero() && need.gpu.is_zero() {
+            let needing = gpu_rules.iter().filter(|(rule, _)| !matches!(&*rule.operator, "NotIn" | "DoesNotExist"));
+            let text = "left out: the pod asks for no GPU, and gets none without a limit such as 'nvidia.com/gpu: 1'";
+            needing.for_each(|(_, at)| at.note(text));
+            return need;
+        }
+        let filters = gpus::read_labels(&gpu_rules);
+        self.gpu_pods.push((template.at.clone(), filters.iter().map(|(filter, _)| filter.clone()).collect()));
+        filters.into_iter().for_each(|(filter, at)| self.gpus.add(filter, at));
         need
     }
 
-    fn add_labels(&mut self, template: &Template) {
+    /// Adds the conditions on GPUs to the place, once all workloads are known.
+    pub(crate) fn finish_gpus(&mut self) {
+        if let Some(at) = self.gpus.first.as_ref().filter(|_| self.gpu_pods.is_empty()) {
+            at.refuse("no container asks for a GPU: add a limit such as 'nvidia.com/gpu: 1'");
+        }
+        for (at, own) in &self.gpu_pods {
+            let is_of_others = |filter: &&GpuFilter| {
+                !own.contains(filter) && self.gpu_pods.iter().any(|(_, other)| other.contains(filter))
+            };
+            let others = GpuFilters(self.gpus.filters.iter().filter(is_of_others).cloned().collect());
+            if !others.is_empty() {
+                at.note(format!("it gets GPUs with '{others}', too: an application has one kind of GPU"));
+            }
+        }
+        self.place.gpu = GpuFilters(std::mem::take(&mut self.gpus.filters));
+    }
+
+    /// Adds the rules for the labels of machines, and leaves those about GPUs in `gpu_rules`.
+    fn add_labels(&mut self, template: &Template, gpu_rules: &mut Vec<(NodeSelectorRequirement, At)>) {
         for (label, value) in template.spec.node_selector.iter().flatten() {
-            self.add_label(label, std::slice::from_ref(value), &template.at.field("nodeSelector").field(label));
+            let at = template.at.field("nodeSelector").field(label);
+            if is_gpu_label(label) {
+                let (key, operator, values) = (label.clone(), "In".to_owned(), Some(vec![value.clone()]));
+                gpu_rules.push((NodeSelectorRequirement { key, operator, values }, at));
+            } else {
+                self.add_label(label, std::slice::from_ref(value), &at);
+            }
         }
         let Some(Affinity { node_affinity: Some(affinity), .. }) = &template.spec.affinity else { return };
         let NodeAffinity {
@@ -95,6 +136,7 @@ impl Conditions {
             let NodeSelectorRequirement { key, operator, values } = rule;
             let at = at.item(0).field("matchExpressions").item(index);
             match operator.as_str() {
+                _ if is_gpu_label(key) => gpu_rules.push((rule.clone(), at)),
                 "In" => self.add_label(key, values.as_deref().unwrap_or_default(), &at),
                 // No machine has labels of a cluster, and each has an architecture and a system.
                 "NotIn" | "DoesNotExist" if well_known(key).is_none() => {}
@@ -149,7 +191,11 @@ impl Conditions {
                     Err(error) => at.refuse(error.to_string()),
                 },
                 MAX_PRICE => match text.parse::<Rate>() {
-                    Ok(rate) => self.add_ceiling(rate, &at),
+                    Ok(rate) => lower(&mut self.ceiling, rate, &at),
+                    Err(error) => at.refuse(error.to_string()),
+                },
+                MAX_GPU_PRICE => match text.parse::<Rate>() {
+                    Ok(rate) => lower(&mut self.gpu_ceiling, rate, &at),
                     Err(error) => at.refuse(error.to_string()),
                 },
                 AWAY => match text.parse::<Span>() {
@@ -207,7 +253,8 @@ impl Conditions {
             Filter::Amount(resource, Bounds::AtLeast(amount)) => {
                 *need.of_mut(resource) = need.of(resource).max(amount);
             }
-            Filter::Price(Bounds::AtMost(rate)) => self.add_ceiling(rate, at),
+            Filter::Price(Bounds::AtMost(rate)) => lower(&mut self.ceiling, rate, at),
+            Filter::Gpu(filter) => self.gpus.add(filter, at),
             Filter::Latency(Bounds::AtMost(latency)) => {
                 place.latency_ms = Some(place.latency_ms.map_or(latency, |other| other.min(latency)));
             }
@@ -225,9 +272,7 @@ impl Conditions {
             // Each workload asks for these by itself.
             Filter::Word(Field::Kind, WordTest::Is(word)) if word.eq_ignore_ascii_case("K8Slice") => {}
             Filter::Word(Field::Runtime, WordTest::Is(word)) if word.eq_ignore_ascii_case("oci") => {}
-            Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) | Filter::Gpu(_) => {
-                at.refuse(unsupported)
-            }
+            Filter::Amount(..) | Filter::Price(_) | Filter::Latency(_) | Filter::Word(..) => at.refuse(unsupported),
         }
     }
 
@@ -239,13 +284,14 @@ impl Conditions {
         }
         *known = domains;
     }
+}
 
-    fn add_ceiling(&mut self, rate: Rate, at: &At) {
-        match self.ceiling.map(|known| (known, rate.within(&known))) {
-            Some((_, Some(false))) => {}
-            Some((known, None)) => at.refuse(format!("another price is in {}: use one currency", known.currency)),
-            None | Some((_, Some(true))) => self.ceiling = Some(rate),
-        }
+/// Keeps the lower of two highest prices.
+fn lower(ceiling: &mut Option<Rate>, rate: Rate, at: &At) {
+    match ceiling.map(|known| (known, rate.within(&known))) {
+        Some((_, Some(false))) => {}
+        Some((known, None)) => at.refuse(format!("another price is in {}: use one currency", known.currency)),
+        None | Some((_, Some(true))) => *ceiling = Some(rate),
     }
 }
 

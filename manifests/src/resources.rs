@@ -7,9 +7,12 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity as Written,
 };
 use kernel::{Quantity, Resource, Resources};
-use rear_proto::pod::{Pod, VolumeSource};
+use rear_proto::{
+    gpu::is_whole,
+    pod::{Pod, VolumeSource},
+};
 
-use crate::report::At;
+use crate::{gpus::is_gpu_resource, report::At};
 
 /// For a container without a limit. Most small services need less, and small machines offer as much.
 const DEFAULT_CPU: Quantity = Quantity::millis(250);
@@ -29,11 +32,15 @@ pub(crate) struct Share {
 #[derive(Debug, Default)]
 pub(crate) struct Shares {
     containers: BTreeMap<String, Share>,
+    /// The container that gets the GPUs if none states a number.
+    first: Option<String>,
     pub(crate) total: Resources,
+    /// The names by which containers ask for GPUs, with their fields.
+    pub(crate) gpu_resources: Vec<(String, At)>,
 }
 
 impl Share {
-    fn read(resources: Option<&ResourceRequirements>, at: &At) -> Self {
+    fn read(resources: Option<&ResourceRequirements>, at: &At, gpu_resources: &mut Vec<(String, At)>) -> Self {
         let Some(ResourceRequirements { claims, limits, requests }) = resources else { return Self::default() };
         at.refuse_if(
             claims.as_ref().is_some_and(|claims| !claims.is_empty()),
@@ -41,8 +48,8 @@ impl Share {
             "claims of devices are not supported: write a limit such as 'nvidia.com/gpu: 1'",
         );
         Self {
-            limits: amounts(limits.as_ref(), &at.field("limits")),
-            requests: amounts(requests.as_ref(), &at.field("requests")),
+            limits: amounts(limits.as_ref(), &at.field("limits"), gpu_resources),
+            requests: amounts(requests.as_ref(), &at.field("requests"), gpu_resources),
         }
     }
 
@@ -71,10 +78,10 @@ impl Share {
 impl Shares {
     /// Reads the amounts of all containers.
     pub(crate) fn read(spec: &PodSpec, at: &At) -> Self {
-        let mut shares = Self::default();
+        let mut shares = Self { first: spec.containers.first().map(|first| first.name.clone()), ..Self::default() };
         let mut unlimited = Vec::new();
         let mut read = |container: &Container, at: At| {
-            let share = Share::read(container.resources.as_ref(), &at.field("resources"));
+            let share = Share::read(container.resources.as_ref(), &at.field("resources"), &mut shares.gpu_resources);
             if !share.is_limited() {
                 unlimited.push(container.name.clone());
             }
@@ -95,7 +102,7 @@ impl Shares {
             together = together.saturating_add(&read(container, at.field("containers").item(index)));
         }
         shares.total = larger(most, &together);
-        let whole = Share::read(spec.resources.as_ref(), &at.field("resources"));
+        let whole = Share::read(spec.resources.as_ref(), &at.field("resources"), &mut shares.gpu_resources);
         for resource in Resource::ALL {
             let amount =
                 [whole.limits.of(resource), whole.requests.of(resource)].into_iter().find(|amount| !amount.is_zero());
@@ -107,7 +114,20 @@ impl Shares {
                  {DEFAULT_MEMORY} memory"
             ));
         }
+        if shares.containers.len() > 1 && shares.containers.values().any(|share| !share.counted().storage.is_zero()) {
+            at.note("ephemeral-storage is a limit for all containers of the pod together, not for each");
+        }
         shares
+    }
+
+    /// Returns the number of GPUs that a container states. It is zero if only the first one has any, which gets them anyway:
+    /// released providers refuse pods that state a number.
+    pub(crate) fn gpus_of(&self, container: &str) -> u32 {
+        let mut others = self.containers.iter().filter(|(name, _)| Some(*name) != self.first.as_ref());
+        if others.all(|(_, share)| share.counted().gpu.is_zero()) {
+            return 0;
+        }
+        u32::try_from(self.of(container).counted().gpu.to_units()).unwrap_or(u32::MAX)
     }
 
     /// Returns the limits of a container. Beside other containers, a request without a limit is its limit, so that it gets
@@ -166,7 +186,7 @@ pub(crate) fn bytes(written: &Written, at: &At) -> Option<u64> {
     Some(if Quantity::units(units) < amount { units + 1 } else { units })
 }
 
-fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At) -> Resources {
+fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At, gpu_resources: &mut Vec<(String, At)>) -> Resources {
     let mut amounts = Resources::default();
     for (name, written) in written.into_iter().flatten() {
         let at = at.field(name);
@@ -174,7 +194,27 @@ fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At) -> Resources {
             "cpu" => (Resource::Cpu, quantity(written, &at)),
             "memory" => (Resource::Memory, bytes(written, &at).map(Quantity::bytes)),
             "ephemeral-storage" => (Resource::Storage, bytes(written, &at).map(Quantity::bytes)),
-            name if name.ends_with("/gpu") => (Resource::Gpu, quantity(written, &at)),
+            name if is_gpu_resource(name) => {
+                // Charts list the names of all vendors, with zero for the others.
+                let Some(count) = quantity(written, &at).filter(|count| !count.is_zero()) else { continue };
+                if !is_whole(count) {
+                    at.refuse("GPUs need a whole number: for a part of a card, use nvidia.com/mig-1g.5gb");
+                }
+                if !amounts.gpu.is_zero() {
+                    at.refuse("a container has one kind of GPU: keep one of them");
+                }
+                if gpu_resources.iter().all(|(known, _)| known != name) {
+                    gpu_resources.push((name.to_owned(), at));
+                }
+                (Resource::Gpu, Some(count))
+            }
+            "nvidia.com/gpumem" | "nvidia.com/gpumem-percentage" | "nvidia.com/gpucores" => {
+                at.refuse(
+                    "providers don't divide cards as HAMi does: ask for a slice such as nvidia.com/mig-1g.5gb, or for a \
+                     whole card with the annotation tombolo.io/selector: gpu-memory>=8Gi",
+                );
+                continue;
+            }
             _ => {
                 at.refuse("this resource is not available: use cpu, memory, ephemeral-storage or nvidia.com/gpu");
                 continue;

@@ -46,6 +46,15 @@ pub(crate) struct Template {
     pub(crate) schedule: Option<Schedule>,
 }
 
+impl Template {
+    /// Returns the annotations of the pod, and then those of the object, each with their field.
+    pub(crate) fn all_annotations(&self) -> [(&BTreeMap<String, String>, At); 2] {
+        let pod = if self.object.kind() == "Pod" { "metadata" } else { "spec.template.metadata" };
+        [(&self.annotations, pod), (&self.outer_annotations, "metadata")]
+            .map(|(annotations, path)| (annotations, self.object.field(path).field("annotations")))
+    }
+}
+
 /// Equal replicas of a template; numbered ones are instances of their own.
 #[derive(Debug, Clone)]
 pub(crate) struct Instance {

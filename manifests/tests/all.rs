@@ -3,8 +3,10 @@
 
 mod applications;
 mod containers;
+mod gpus;
 mod kinds;
 mod placement;
+mod reach;
 mod resources;
 mod sample;
 mod schedules;

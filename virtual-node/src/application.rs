@@ -70,7 +70,11 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
     if !(maps.is_empty() && secrets.is_empty()) {
         take_role(context, &namespace).await.map_err(|error| format!("cannot read ConfigMaps and Secrets: {error}"))?;
     }
-    let mut objects = vec![object(pod, spec, &context.settings.address.to_string())];
+    let mut written = object(pod, spec, &context.settings.address.to_string());
+    if let Some(hosts) = pod.annotations().get(manifests::REACH) {
+        written["metadata"]["annotations"] = json!({manifests::REACH: hosts});
+    }
+    let mut objects = vec![written];
     let maps_api = Api::<ConfigMap>::namespaced(client.clone(), &namespace);
     for name in maps {
         let found = read(&maps_api, &name).await.map_err(|error| unreadable("ConfigMap", &name, &error))?;

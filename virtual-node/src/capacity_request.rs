@@ -6,11 +6,14 @@ use k8s_openapi::api::core::v1::{NodeAffinity, Pod, PodSpec, Volume};
 use kernel::{Quantity, Resources};
 use kube::ResourceExt as _;
 use manifests::InvalidManifests;
-use orchestrator::intent::Constraints;
+use orchestrator::intent::{Constraints, GpuFilters};
 use rear_proto::price::Rate;
 use serde_json::{Value, json};
 
-use crate::objects::{DOMAIN, TYPE, belongs_to_daemon_set};
+use crate::{
+    gpus::{GpuRequest, NodeGpus},
+    objects::{DOMAIN, TYPE, belongs_to_daemon_set},
+};
 
 /// The labels of virtual nodes that a pod can ask for.
 const LABELS: [&str; 6] = [
@@ -22,7 +25,7 @@ const LABELS: [&str; 6] = [
     "topology.kubernetes.io/zone",
 ];
 /// The capacity that a pod needs.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct CapacityRequest {
     /// The pod's id.
     pub(crate) uid: String,
@@ -30,14 +33,38 @@ pub(crate) struct CapacityRequest {
     pub(crate) resources: Resources,
     pub(crate) place: Constraints,
     pub(crate) max_price: Option<Rate>,
+    pub(crate) max_gpu_price: Option<Rate>,
+    pub(crate) gpus: GpuRequest,
+    /// Whether it has conditions in annotations, which the scheduler doesn't read.
+    pub(crate) is_annotated: bool,
     /// Whether it refuses to share its node with some pods.
     pub(crate) needs_own_node: bool,
 }
 
 impl CapacityRequest {
     /// Returns whether the pod can run on a node that was bought for `place`.
-    pub(crate) fn may_use(&self, place: &Constraints) -> bool {
-        self.place == Constraints::default() || self.place == *place
+    pub(crate) fn can_run(&self, place: &Constraints) -> bool {
+        self.is_at(place) && self.place.gpu.0.iter().all(|filter| place.gpu.0.contains(filter))
+    }
+
+    /// Returns whether a node that was bought for `place` is meant for the pod; `node` has its GPUs once it exists. A pod without
+    /// GPUs would keep a dear node, and the room that the pods with GPUs need.
+    pub(crate) fn may_use(&self, place: &Constraints, node: Option<&NodeGpus>) -> bool {
+        if self.resources.gpu.is_zero() {
+            return self.is_at(place) && place.gpu.is_empty() && node.is_none_or(|gpus| gpus.resources.is_empty());
+        }
+        match node {
+            None => self.can_run(place),
+            Some(gpus) if self.is_annotated => self.can_run(place) && self.gpus.accepts(gpus),
+            Some(gpus) => self.is_at(place) && self.gpus.accepts(gpus),
+        }
+    }
+
+    /// Returns whether a place meets the pod's conditions, apart from those on GPUs.
+    fn is_at(&self, place: &Constraints) -> bool {
+        let plain = |place: &Constraints| Constraints { gpu: GpuFilters::default(), ..place.clone() };
+        let own = plain(&self.place);
+        own == Constraints::default() || own == plain(place)
     }
 }
 
@@ -63,6 +90,10 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
         return Err(format!(
             "virtual nodes have no label '{label}': remove the toleration, or the rule for this label"
         ));
+    }
+    let gpus = GpuRequest::of(&spec);
+    if let Some(label) = gpus.needless_label().filter(|_| spec.node_name.is_none()) {
+        return Err(format!("it selects '{label}', but asks for no GPU: add a limit such as 'nvidia.com/gpu: 1'"));
     }
     let mut selector = spec.node_selector.take().unwrap_or_default();
     selector.remove(TYPE.0);
@@ -94,6 +125,9 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
         resources,
         place: intent.place,
         max_price: intent.ceiling,
+        max_gpu_price: intent.gpu_ceiling.filter(|_| !resources.gpu.is_zero()),
+        gpus,
+        is_annotated: chooses_place(pod),
         needs_own_node,
     })
 }
@@ -104,7 +138,9 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
 /// # Errors
 /// A sentence for the pod's owner.
 pub(crate) fn check(pod: &Pod, place: &Constraints) -> Result<(), String> {
-    if capacity_request(pod)?.may_use(place) || !chooses_place(pod) {
+    let request = capacity_request(pod)?;
+    // Earlier versions bought GPUs without conditions.
+    if request.can_run(place) || !request.is_annotated || place.gpu.is_empty() && request.is_at(place) {
         return Ok(());
     }
     Err("the annotations of the pod ask for another place than this node has: use a node selector, which the scheduler follows"
@@ -124,7 +160,7 @@ pub(crate) fn foreign_label(spec: &PodSpec) -> Option<&str> {
     let terms = affinity.filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
     let rules = terms.flat_map(|it| &it.node_selector_terms).flat_map(|term| term.match_expressions.iter().flatten());
     let rules = rules.filter(|rule| matches!(rule.operator.as_str(), "In" | "Exists")).map(|rule| &rule.key);
-    selector.chain(rules).map(String::as_str).find(|label| !LABELS.contains(label))
+    selector.chain(rules).map(String::as_str).find(|label| !LABELS.contains(label) && !manifests::is_gpu_label(label))
 }
 
 /// Returns whether the content of a volume exists only in the cluster.

@@ -36,6 +36,8 @@ pub struct Limits {
     pub size: Resources,
     /// The highest price of a virtual node; `None` for any price.
     pub max_price: Option<Rate>,
+    /// The highest price of a virtual node with GPUs, for each of them; `None` for any price.
+    pub max_gpu_price: Option<Rate>,
     /// How long a pod waits before capacity is bought for it.
     pub delay: Span,
     /// How long a virtual node without pods stays.

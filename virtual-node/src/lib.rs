@@ -17,6 +17,7 @@
 //! | `nodes.rs`, `nodes/` | virtual nodes, from the purchase of their capacity to its release |
 //! | `pods.rs`, `pods/` | the pods on a node, from their start to their end |
 //! | `capacity_request.rs`, `application.rs` | the capacity that a pod needs; its conversion to an intent |
+//! | `gpus.rs` | the resource and the labels of a node's GPUs |
 //! | `eviction.rs` | the eviction of pods |
 //! | `objects.rs`, `pod_id.rs`, `remote_pods.rs` | labels and states of the cluster's objects; the id of a pod; all pods that run at providers |
 //! | `kubelet.rs`, `kubelet/` | the HTTPS endpoint for logs, commands and ports |
@@ -29,6 +30,7 @@ mod capacity_request;
 mod cluster_services;
 mod config;
 mod eviction;
+mod gpus;
 mod kubelet;
 mod mirrors;
 mod nodes;

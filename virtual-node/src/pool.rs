@@ -8,6 +8,7 @@ use kubernetes::Stream;
 use orchestrator::intent::{Constraints, Intent};
 use rear_proto::{
     Refusal,
+    gpu::Description,
     pod::{PodAnswer, PodCall, PodReport, Volume},
     workload::Reason,
 };
@@ -94,6 +95,8 @@ pub struct NodeClaim {
     pub place: Constraints,
     /// The requested resources, or those of the contract once there is one.
     pub resources: Resources,
+    /// The kind of its GPUs, if the offer is known.
+    pub gpus: Option<Description>,
     /// Labels for the Node object.
     pub labels: Vec<(String, String)>,
 }

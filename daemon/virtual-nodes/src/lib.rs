@@ -19,6 +19,8 @@ use orchestrator::{
 };
 use rear_proto::{
     Refusal,
+    flavour::Flavour,
+    gpu::Description,
     pod::{PodAnswer, PodCall, PodReport, Volume},
     workload::{Cause, Reason},
 };
@@ -73,6 +75,7 @@ pub async fn start(
             nodes: *nodes,
             size,
             max_price: config.virtual_nodes.ceiling().map_err(anyhow::Error::msg)?,
+            max_gpu_price: config.virtual_nodes.gpu_ceiling().map_err(anyhow::Error::msg)?,
             delay: *delay,
             idle: *idle,
         },
@@ -282,6 +285,8 @@ fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
         let is_open = peerings.any(|it| Some(it.contract) == contract && it.state == PeeringState::Open);
         let is_silent = contract.is_some_and(|contract| managers.contract.misses_keepalives(now, &contract));
         let bought = managers.contract.contracts().find(|known| Some(known.id) == contract);
+        let mut offers = managers.discovery.candidates(now).map(|view| view.flavour);
+        let offer = bought.as_ref().and_then(|contract| offers.find(|offer| offer.id == contract.flavour));
         let requested = intent.capacity.unwrap_or_default();
         Some(NodeClaim {
             id,
@@ -290,16 +295,15 @@ fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
             is_connected: is_open && !is_silent,
             place: intent.place.clone(),
             resources: bought.as_ref().map_or(requested, |contract| contract.partition),
-            labels: labels(managers, now, &intent.place, bought.as_ref()),
+            gpus: offer.and_then(Description::of),
+            labels: labels(&intent.place, bought.as_ref(), offer),
         })
     };
     managers.orchestrator.capacity_intents().filter_map(claim).collect()
 }
 
 /// Returns the labels that tell about the provider. A place that the pods have asked for is a label in the same words.
-fn labels(managers: &Managers, now: Time, place: &Constraints, bought: Option<&ContractView>) -> Vec<(String, String)> {
-    let mut offers = managers.discovery.candidates(now).map(|view| view.flavour);
-    let offer = bought.and_then(|contract| offers.find(|offer| offer.id == contract.flavour));
+fn labels(place: &Constraints, bought: Option<&ContractView>, offer: Option<&Flavour>) -> Vec<(String, String)> {
     let country = || offer?.location.as_ref()?.country.clone();
     let location = place.location.clone().or_else(country);
     let architecture = || offer?.kind.architecture().map(str::to_owned);

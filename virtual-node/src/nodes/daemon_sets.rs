@@ -18,6 +18,7 @@ use super::{allocatable::sum, requests::PodSize};
 use crate::{
     TAINT,
     capacity_request::{CapacityRequest, capacity_request, foreign_label},
+    gpus::GpuRequest,
     objects::{TYPE, belongs_to_daemon_set},
 };
 
@@ -32,6 +33,8 @@ struct DaemonPod {
     requests: Resources,
     /// The capacity that it needs at a provider; `None` if it needs a machine of the cluster, so that no provider runs it.
     capacity: Option<CapacityRequest>,
+    /// Whether it selects machines with GPUs, as their drivers and monitors do.
+    follows_gpus: bool,
 }
 
 impl DaemonPod {
@@ -45,7 +48,8 @@ impl DaemonPod {
         if !tolerates(spec) || avoids(spec) || foreign_label(spec).is_some() {
             return None;
         }
-        Some(Self { requests: kubernetes::requested(spec), capacity: capacity_request(&pod).ok() })
+        let follows_gpus = GpuRequest::of(spec).needless_label().is_some();
+        Some(Self { requests: kubernetes::requested(spec), capacity: capacity_request(&pod).ok(), follows_gpus })
     }
 
     fn size(&self) -> PodSize {
@@ -74,8 +78,9 @@ impl DaemonSetPods {
 
     /// Returns their sizes on a node in this place.
     pub(crate) fn sizes(&self, place: &Constraints) -> Vec<PodSize> {
-        let may_use = |pod: &&DaemonPod| pod.capacity.as_ref().is_none_or(|capacity| capacity.may_use(place));
-        self.0.iter().filter(may_use).map(DaemonPod::size).collect()
+        let may_use = |pod: &&DaemonPod| pod.capacity.as_ref().is_none_or(|capacity| capacity.can_run(place));
+        let present = self.0.iter().filter(|pod| !pod.follows_gpus || !place.gpu.is_empty());
+        present.filter(may_use).map(DaemonPod::size).collect()
     }
 
     /// Returns the resources that they take at the provider of a node in this place.

@@ -27,6 +27,7 @@ use super::{
 use crate::{
     capacity_request::CapacityRequest,
     config::Limits,
+    gpus::NodeGpus,
     objects::{belongs_to_daemon_set, has_ended, timestamp},
     pool::{ClaimPhase, NodeClaim},
 };
@@ -35,6 +36,10 @@ use crate::{
 const EVICTION_TIMEOUT: Span = Span::secs(30);
 /// How long the scheduler may take to use new capacity: its longest pause, with some time to spare.
 const SCHEDULING_TIMEOUT: Span = Span::secs(15);
+
+/// How long a new node with GPUs admits no pod while pods without GPUs wait for their own node: the scheduler may bind them to
+/// either. It is shorter than [`SCHEDULING_TIMEOUT`], so that nothing is bought twice.
+const YIELDING_TIMEOUT: Span = Span::secs(10);
 
 /// The objects on which decisions about nodes depend.
 #[derive(Debug, Default)]
@@ -100,7 +105,9 @@ impl NodeManager {
                 (ClaimPhase::Pending, _) | (ClaimPhase::Ending, None) => {}
                 (ClaimPhase::Open, None) => {
                     self.purchases.succeeded(now, &claim.id);
-                    let state = state(claim, &[], &requests, &daemon_sets.sizes(&claim.place));
+                    let waiting = requests.iter().filter(|request| request.may_use(&claim.place, None));
+                    let gpus = NodeGpus::new(claim, waiting.map(|request| &request.gpus));
+                    let state = state(claim, gpus, true, &[], &requests, &daemon_sets.sizes(&claim.place));
                     out.push(Action::CreateNode(Box::new(self.template.object(claim, &state, timestamp(now)))));
                 }
                 (ClaimPhase::Open, Some(node)) if is_deleting(node) => {
@@ -142,13 +149,14 @@ impl NodeManager {
             out.push(Action::SetProviderId { node: node.name_any() });
         }
         let daemon_pods = waiting_for(&node.name_any(), &observed.pending);
-        let state = state(claim, &self.requests.sizes(pods.iter()), requests, &daemon_pods);
+        let is_new = created(node).is_some_and(|time| now.since(time) < YIELDING_TIMEOUT);
+        let state = state(claim, NodeGpus::of(node), is_new, &self.requests.sizes(pods.iter()), requests, &daemon_pods);
         self.publish(now, node, &state, out);
+        let is_used = pods.iter().any(|pod| uses_node(pod) && !self.is_stray(pod, claim));
         let times = self.times.entry(claim.id).or_default();
         if published_pods(node).is_some_and(|before| before < state.allocatable.pods.to_units()) {
             times.grown_at = Some(now);
         }
-        let is_used = pods.iter().any(|pod| uses_node(pod));
         times.idle_since = times.idle_since.or(Some(now)).filter(|_| !is_used);
         let idle_for = times.idle_since.map_or(Span::ZERO, |since| now.since(since));
         if is_used || self.awaits_pods(now, claim.id, node) {
@@ -163,6 +171,13 @@ impl NodeManager {
                 true => Action::DeleteNode { node: node.name_any() },
             });
         }
+    }
+
+    /// Returns whether a pod has none of its node's GPUs, and can move to a cheaper node without losing work.
+    fn is_stray(&self, pod: &Pod, claim: &NodeClaim) -> bool {
+        !claim.resources.gpu.is_zero()
+            && self.requests.of(pod).is_ok_and(|request| request.resources.gpu.is_zero())
+            && pod.owner_references().iter().any(|owner| owner.kind == "ReplicaSet")
     }
 
     /// Ends the pods of a node, and then releases its capacity.
@@ -185,7 +200,12 @@ impl NodeManager {
         // A released node keeps its first reason.
         if claim.phase != ClaimPhase::Ending || !is_cordoned(node) {
             let problem = Some(("ContractEnds", reason.to_owned()));
-            let state = NodeState { capacity: claim.resources, allocatable: claim.resources, problem };
+            let state = NodeState {
+                capacity: claim.resources,
+                allocatable: claim.resources,
+                gpus: NodeGpus::of(node),
+                problem,
+            };
             self.publish(now, node, &state, out);
         }
         let mut remaining = pods.iter().filter(|pod| uses_node(pod)).peekable();
@@ -223,6 +243,7 @@ impl NodeManager {
             is_coming.then(|| Coming {
                 free: claim.resources.saturating_sub(&used),
                 place: claim.place.clone(),
+                gpus: nodes.get(&claim.id).map(|node| NodeGpus::of(node)),
                 pod: self.purchases.only_pod(&claim.id).cloned(),
             })
         };
@@ -231,21 +252,36 @@ impl NodeManager {
 
     /// Returns whether the scheduler may still have to use new capacity of a node.
     fn awaits_pods(&self, now: Time, claim: IntentId, node: &Node) -> bool {
-        let created = node.meta().creation_timestamp.as_ref();
-        let created = created.and_then(|time| u64::try_from(time.0.as_millisecond()).ok()).map(Time);
         let grown = self.times.get(&claim).and_then(|times| times.grown_at);
         let is_recent = |time: Time| now.since(time) < SCHEDULING_TIMEOUT;
-        created.is_none_or(is_recent) || grown.is_some_and(is_recent)
+        created(node).is_none_or(is_recent) || grown.is_some_and(is_recent)
     }
 }
 
+fn created(node: &Node) -> Option<Time> {
+    u64::try_from(node.meta().creation_timestamp.as_ref()?.0.as_millisecond()).ok().map(Time)
+}
+
 /// Returns the state of an open claim's node, with the sizes of the pods that run there and of those that wait for it.
-fn state(claim: &NodeClaim, running: &[PodSize], requests: &[CapacityRequest], daemon_pods: &[PodSize]) -> NodeState {
-    let waiting = requests.iter().filter(|request| request.may_use(&claim.place));
+fn state(
+    claim: &NodeClaim,
+    gpus: NodeGpus,
+    is_new: bool,
+    running: &[PodSize],
+    requests: &[CapacityRequest],
+    daemon_pods: &[PodSize],
+) -> NodeState {
+    let would_intrude = |request: &CapacityRequest| {
+        request.resources.gpu.is_zero()
+            && request.can_run(&claim.place)
+            && claim.resources.holds(&request.resources).is_ok()
+    };
+    let yields = is_new && !claim.resources.gpu.is_zero() && requests.iter().any(would_intrude);
+    let waiting = requests.iter().filter(|request| !yields && request.may_use(&claim.place, Some(&gpus)));
     let waiting: Vec<_> = waiting.map(|request| request.resources).collect();
     let allocatable = allocatable(&claim.resources, running, &waiting, daemon_pods);
     let problem = (!claim.is_connected).then(|| ("ProviderUnreachable", "the provider doesn't respond".to_owned()));
-    NodeState { capacity: claim.resources, allocatable, problem }
+    NodeState { capacity: claim.resources, allocatable, gpus, problem }
 }
 
 /// Returns whether a pod keeps its node: pods of DaemonSets and pods that have ended go with it.

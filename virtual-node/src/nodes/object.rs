@@ -1,6 +1,9 @@
 //! The Node object of a virtual node: its fields, its status, and their meaning.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 
 use k8s_openapi::{
     api::core::v1::{
@@ -18,6 +21,7 @@ use kube::{Resource as _, ResourceExt as _};
 
 use crate::{
     TAINT,
+    gpus::NodeGpus,
     objects::{OWNER, TYPE},
     pool::NodeClaim,
 };
@@ -55,6 +59,7 @@ pub(crate) struct NodeState {
     pub(crate) capacity: Resources,
     /// The resources that the scheduler may give to pods.
     pub(crate) allocatable: Resources,
+    pub(crate) gpus: NodeGpus,
     /// Why the node isn't ready: a reason and a message.
     pub(crate) problem: Option<(&'static str, String)>,
 }
@@ -110,7 +115,7 @@ impl NodeTemplate {
         ];
         let fixed = fixed.into_iter().chain(UNMANAGED);
         let mut labels: BTreeMap<_, _> = fixed.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-        labels.extend(claim.labels.iter().cloned());
+        labels.extend(claim.labels.iter().cloned().chain(state.gpus.labels.clone()));
         let taint = Taint { key: TAINT.to_owned(), effect: "NoSchedule".to_owned(), ..Taint::default() };
         let provider_id = self.has_provider_id.then(|| provider_id(&name));
         let metrics = (METRICS_PATH.to_owned(), format!("/metrics/resource/{name}"));
@@ -163,8 +168,8 @@ impl NodeTemplate {
         let absent = ["MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable"];
         let absent = absent.map(|name| condition(name, "False", "ContractActive", ""));
         NodeStatus {
-            capacity: Some(amounts(&state.capacity, &state.capacity)),
-            allocatable: Some(amounts(&state.allocatable, &state.capacity)),
+            capacity: Some(amounts(&state.capacity, &state.capacity, &state.gpus.resources)),
+            allocatable: Some(amounts(&state.allocatable, &state.capacity, &state.gpus.resources)),
             conditions: Some([ready].into_iter().chain(absent).collect()),
             // No host name: the API server would try to look it up.
             addresses: Some(vec![NodeAddress { type_: "InternalIP".to_owned(), address: self.address.to_string() }]),
@@ -214,7 +219,7 @@ fn value(amount: &Quantity) -> Option<kernel::Quantity> {
 }
 
 /// Returns resources as the cluster writes them, each that `capacity` has: a patch keeps amounts that are only missing.
-fn amounts(resources: &Resources, capacity: &Resources) -> BTreeMap<String, Quantity> {
+fn amounts(resources: &Resources, capacity: &Resources, gpu_names: &BTreeSet<String>) -> BTreeMap<String, Quantity> {
     let mut amounts = BTreeMap::from([
         ("cpu".to_owned(), Quantity(format!("{}m", resources.cpu.to_millis()))),
         ("memory".to_owned(), Quantity(resources.memory.to_units().to_string())),
@@ -223,8 +228,9 @@ fn amounts(resources: &Resources, capacity: &Resources) -> BTreeMap<String, Quan
     if !capacity.storage.is_zero() {
         amounts.insert("ephemeral-storage".to_owned(), Quantity(resources.storage.to_units().to_string()));
     }
-    if !capacity.gpu.is_zero() {
-        amounts.insert("nvidia.com/gpu".to_owned(), Quantity(resources.gpu.to_units().to_string()));
+    // Each name has all GPUs: the number of pods keeps the scheduler from giving one away twice.
+    for name in gpu_names {
+        amounts.insert(name.clone(), Quantity(resources.gpu.to_units().to_string()));
     }
     amounts
 }

@@ -8,23 +8,26 @@ use orchestrator::intent::Constraints;
 use rear_proto::price::Rate;
 
 use super::allocatable::larger;
-use crate::capacity_request::CapacityRequest;
+use crate::{capacity_request::CapacityRequest, gpus::NodeGpus};
 
 /// Capacity that is being bought, or that a new node has free.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Coming {
     pub(crate) free: Resources,
     pub(crate) place: Constraints,
+    /// The GPUs of its node, once that exists.
+    pub(crate) gpus: Option<NodeGpus>,
     /// The only pod that may count on it, if there may be no offer.
     pub(crate) pod: Option<String>,
 }
 
 /// The capacity of a new node.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct Purchase {
     pub(crate) resources: Resources,
     pub(crate) place: Constraints,
     pub(crate) max_price: Option<Rate>,
+    pub(crate) max_gpu_price: Option<Rate>,
     /// The pods for which it is bought.
     pub(crate) pods: Vec<String>,
 }
@@ -35,7 +38,9 @@ impl Purchase {
     pub(crate) fn add_smaller(&mut self, requests: &[CapacityRequest], bought: &[String], size: &Resources) {
         let own = requests.iter().filter(|request| self.pods.contains(&request.uid));
         let largest = own.fold(Resources::default(), |largest, request| larger(largest, &request.resources));
-        let others = requests.iter().filter(|request| !bought.contains(&request.uid) && request.may_use(&self.place));
+        // A second GPU for the same pod would be a dear precaution.
+        let is_other = |request: &&CapacityRequest| !bought.contains(&request.uid) && request.resources.gpu.is_zero();
+        let others = requests.iter().filter(is_other).filter(|request| request.may_use(&self.place, None));
         for CapacityRequest { uid, resources, .. } in others {
             let sum = self.resources.saturating_add(resources);
             if resources.holds(&largest).is_err() && size.holds(&sum).is_ok() {
@@ -56,8 +61,10 @@ pub(crate) fn plan(
 ) -> (Vec<Purchase>, Vec<String>) {
     let (mut purchases, mut too_large): (Vec<Purchase>, _) = (Vec::new(), Vec::new());
     for request in requests {
-        let CapacityRequest { uid, resources, place, max_price, needs_own_node } = request;
-        let is_usable = |it: &&mut Coming| request.may_use(&it.place) && it.pod.as_ref().is_none_or(|pod| pod == uid);
+        let CapacityRequest { uid, resources, place, max_price, max_gpu_price, needs_own_node, .. } = request;
+        let is_usable = |it: &&mut Coming| {
+            request.may_use(&it.place, it.gpus.as_ref()) && it.pod.as_ref().is_none_or(|pod| pod == uid)
+        };
         let mut usable = coming.iter_mut().filter(is_usable);
         if let Some((left, found)) = usable.find_map(|it| Some((it.free.checked_sub(resources).ok()?, it))) {
             found.free = left;
@@ -72,7 +79,8 @@ pub(crate) fn plan(
         }
         let fits = |purchase: &&mut Purchase| {
             let sum = purchase.resources.saturating_add(resources);
-            purchase.place == *place && purchase.max_price == *max_price && size.holds(&sum).is_ok()
+            let has_prices = (purchase.max_price, purchase.max_gpu_price) == (*max_price, *max_gpu_price);
+            purchase.place == *place && has_prices && size.holds(&sum).is_ok()
         };
         match purchases.iter_mut().find(fits).filter(|_| !needs_own_node) {
             Some(purchase) => {
@@ -83,6 +91,7 @@ pub(crate) fn plan(
                 resources: *resources,
                 place: place.clone(),
                 max_price: *max_price,
+                max_gpu_price: *max_gpu_price,
                 pods: vec![uid.clone()],
             }),
         }
@@ -102,7 +111,7 @@ mod tests {
 
     fn request(uid: &str, cpu: u64, location: Option<&str>) -> CapacityRequest {
         let place = Constraints { location: location.map(str::to_owned), ..Constraints::default() };
-        CapacityRequest { uid: uid.to_owned(), resources: cores(cpu), place, max_price: None, needs_own_node: false }
+        CapacityRequest { uid: uid.to_owned(), resources: cores(cpu), place, ..CapacityRequest::default() }
     }
 
     fn size() -> Resources {
@@ -157,7 +166,7 @@ mod tests {
         let requests = [request("small", 1, None), request("same", 4, None), request("large", 4, None)];
         let purchase = |size: &Resources| {
             let (resources, pods) = (cores(4), vec!["large".to_owned()]);
-            let mut purchase = Purchase { resources, place: Constraints::default(), max_price: None, pods };
+            let mut purchase = Purchase { resources, pods, ..Purchase::default() };
             purchase.add_smaller(&requests, &["large".to_owned()], size);
             (purchase.resources.cpu, purchase.pods.join(" "))
         };

@@ -160,10 +160,16 @@ impl Purchases {
             let time = now.0.to_le_bytes();
             let parts: Vec<_> = purchase.pods.iter().map(String::as_bytes).chain([&time[..]]).collect();
             let id = IntentId::derive("virtual node", &parts);
-            self.pending.insert(id, purchase.pods.clone());
+            let (pods, intent) = (purchase.pods.clone(), intent(&id, purchase, limits));
+            if intent.ceiling.zip(intent.gpu_ceiling).is_some_and(|(all, each)| all.currency != each.currency) {
+                let reason = "the highest prices of its node and of each GPU have different currencies: use one";
+                with_uids(unschedulable, &pods).for_each(|pod| self.warn(pod, reason.to_owned(), out));
+                continue;
+            }
+            self.pending.insert(id, pods);
             claims += 1;
             self.burst = (Some(now), 0);
-            out.push(Action::BuyCapacity { id, intent: Box::new(intent(&id, purchase, limits.max_price)) });
+            out.push(Action::BuyCapacity { id, intent: Box::new(intent) });
         }
         false
     }
@@ -220,11 +226,11 @@ fn with_uids<'a>(pods: &'a [Arc<Pod>], uids: &'a [String]) -> impl Iterator<Item
 }
 
 /// Returns the intent that buys the capacity of a node.
-fn intent(id: &IntentId, purchase: Purchase, limit: Option<Rate>) -> Intent {
-    let Purchase { resources, place, max_price, pods } = purchase;
+fn intent(id: &IntentId, purchase: Purchase, limits: &Limits) -> Intent {
+    let Purchase { resources, place, max_price, max_gpu_price, pods } = purchase;
     // If there is no offer for many pods, there may be some for fewer.
     let wait = if pods.len() > 1 { Span::ZERO } else { WAIT };
-    let ceiling = match (max_price, limit) {
+    let lower = |own: Option<Rate>, limit: Option<Rate>| match (own, limit) {
         (Some(own), Some(limit)) if own.within(&limit) == Some(true) => Some(own),
         (own, limit) => limit.or(own),
     };
@@ -232,8 +238,8 @@ fn intent(id: &IntentId, purchase: Purchase, limit: Option<Rate>) -> Intent {
         name: name_of(id),
         workloads: Vec::new(),
         place,
-        ceiling,
-        gpu_ceiling: None,
+        ceiling: lower(max_price, limits.max_price),
+        gpu_ceiling: lower(max_gpu_price, limits.max_gpu_price).filter(|_| !resources.gpu.is_zero()),
         term: DEFAULT_TERM,
         wait: Some(wait),
         away: None,

@@ -49,9 +49,11 @@ impl CapacityRequests {
 
     /// Returns the sizes of the pods that have not ended.
     pub(super) fn sizes<'a>(&self, pods: impl Iterator<Item = &'a Arc<Pod>>) -> Vec<PodSize> {
-        let size = |pod: &Arc<Pod>| PodSize {
-            requests: pod.spec.as_ref().map(kubernetes::requested).unwrap_or_default(),
-            limits: self.of(pod).map(|request| request.resources).unwrap_or_default(),
+        let size = |pod: &Arc<Pod>| {
+            let requests = pod.spec.as_ref().map(kubernetes::requested).unwrap_or_default();
+            let limits = self.of(pod).map(|request| request.resources).unwrap_or_default();
+            // The request for GPUs equals their limit, under any name.
+            PodSize { requests: Resources { gpu: requests.gpu.max(limits.gpu), ..requests }, limits }
         };
         pods.filter(|pod| !has_ended(pod)).map(size).collect()
     }

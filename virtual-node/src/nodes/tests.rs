@@ -5,5 +5,6 @@
 mod buying;
 mod cluster;
 mod draining;
+mod gpus;
 mod idling;
 mod random;

@@ -186,6 +186,7 @@ impl Pool for Agent {
                 is_connected: true,
                 place: intent.place,
                 resources: intent.capacity.unwrap(),
+                gpus: None,
                 labels: vec![("tombolo.io/domain".to_owned(), "beta".to_owned())],
             });
         });

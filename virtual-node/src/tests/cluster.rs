@@ -66,7 +66,14 @@ impl Cluster {
             machine: Some("c1".to_owned()),
             port: 0,
             service_ports: None,
-            limits: Limits { nodes: 4, size, max_price: None, delay: Span::ZERO, idle: Span::secs(60) },
+            limits: Limits {
+                nodes: 4,
+                size,
+                max_price: None,
+                max_gpu_price: None,
+                delay: Span::ZERO,
+                idle: Span::secs(60),
+            },
             role: Some(Role {
                 name: "reader".to_owned(),
                 namespace: "tombolo".to_owned(),

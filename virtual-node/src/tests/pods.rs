@@ -1,6 +1,7 @@
 //! Pods on virtual nodes, from their creation to their end.
 
 use memory_cluster::{NODES, is_ready};
+use orchestrator::intent::{Image, PERMITTED_HOSTS};
 use rear_proto::{
     pod::PodReport,
     workload::{Cause, Reason},
@@ -17,6 +18,32 @@ async fn pod_without_a_node_runs_at_a_provider() {
     assert_eq!((&pod["status"]["phase"], &pod["status"]["hostIP"]), (&json!("Running"), &json!("127.0.0.1")));
     assert_eq!(format!("{NODES}/{}", pod["spec"]["nodeName"].as_str().unwrap()), cluster.node());
     assert_eq!(cluster.agent.state().starts, [cluster.id("web").workload()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_reaches_the_permitted_hosts_unless_it_names_some() {
+    let cluster = Cluster::with_pod("web").await;
+    cluster.create_with("job", |pod| pod["metadata"]["annotations"] = json!({"tombolo.io/reach": "a.test"}));
+    cluster.until_running("job").await;
+    let reach = |name: &str| {
+        let id = cluster.id(name).0;
+        cluster.agent.state().pods[&id].workloads[0].workload.reach.clone()
+    };
+    assert_eq!([reach("web"), reach("job")], [[PERMITTED_HOSTS], ["a.test"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn gpu_stays_with_its_container_behind_a_sidecar() {
+    let cluster = Cluster::start().await;
+    cluster.create_with("model", |pod| {
+        let server = json!({"name": "server", "image": "server:1", "resources": {"limits": {"nvidia.com/gpu": "1"}}});
+        pod["spec"]["containers"].as_array_mut().unwrap().push(server);
+        pod["spec"]["nodeSelector"] = json!({"nvidia.com/gpu.product": "NVIDIA-L4"});
+    });
+    cluster.until_running("model").await;
+    let id = cluster.id("model").0;
+    let image = cluster.agent.state().pods[&id].workloads[0].workload.image.clone();
+    assert!(matches!(image, Image::Pod(pod) if pod.divide_gpus(1) == [0..0, 0..1]));
 }
 
 #[tokio::test(start_paused = true)]

@@ -24,6 +24,9 @@ kernel::settings! {
         pub pods: u32,
         /// The highest price of one virtual node, such as "0.5EUR/h"; any price if it is empty.
         pub max_price: String,
+        /// The highest price of a virtual node with GPUs, for each of them and with its cores and memory, such as
+        /// "0.8EUR/h"; any price if it is empty.
+        pub max_gpu_price: String,
         /// How long a pod waits before capacity is bought for it. With an autoscaler in the cluster, let that one try first.
         pub delay: Span,
         /// How long a virtual node without pods stays.
@@ -52,6 +55,7 @@ impl Default for VirtualNodes {
             // As many as a kubelet usually runs.
             pods: 110,
             max_price: String::new(),
+            max_gpu_price: String::new(),
             delay: Span::ZERO,
             idle: Span::secs(60),
             // That of kubelets.
@@ -82,11 +86,27 @@ impl VirtualNodes {
     /// Returns the highest price.
     ///
     /// # Errors
-    /// If it is not a price.
+    /// If it is not a price, or that for each GPU is none in the same currency.
     pub fn ceiling(&self) -> Result<Option<Rate>, String> {
-        let parsed = Some(&self.max_price).filter(|text| !text.trim().is_empty()).map(|text| text.parse::<Rate>());
-        parsed.transpose().map_err(|error| format!("virtual-nodes.max-price: {error}"))
+        let ceiling = price("max-price", &self.max_price)?;
+        if ceiling.zip(self.gpu_ceiling()?).is_some_and(|(all, each)| all.currency != each.currency) {
+            return Err("virtual-nodes.max-gpu-price must have the currency of virtual-nodes.max-price".to_owned());
+        }
+        Ok(ceiling)
     }
+
+    /// Returns the highest price for each GPU.
+    ///
+    /// # Errors
+    /// If it is not a price.
+    pub fn gpu_ceiling(&self) -> Result<Option<Rate>, String> {
+        price("max-gpu-price", &self.max_gpu_price)
+    }
+}
+
+fn price(setting: &str, text: &str) -> Result<Option<Rate>, String> {
+    let parsed = Some(text).filter(|text| !text.trim().is_empty()).map(str::parse::<Rate>);
+    parsed.transpose().map_err(|error| format!("virtual-nodes.{setting}: {error}"))
 }
 
 #[cfg(test)]
@@ -101,5 +121,15 @@ mod tests {
         for wrong in ["20000", "0-5", "9-8", "1-70000"] {
             assert!(ports(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn highest_prices_have_one_currency() {
+        let ceiling = |each: &str| {
+            VirtualNodes { max_price: "2EUR/h".to_owned(), max_gpu_price: each.to_owned(), ..VirtualNodes::default() }
+                .ceiling()
+        };
+        assert!(ceiling("").is_ok() && ceiling("1EUR/h").is_ok());
+        assert!(["1USD/h", "cheap"].iter().all(|each| ceiling(each).is_err_and(|why| why.contains("max-gpu-price"))));
     }
 }

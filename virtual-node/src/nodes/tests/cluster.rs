@@ -23,6 +23,7 @@ use super::super::{
 use crate::{
     TAINT,
     config::Limits,
+    gpus::{GpuRequest, NodeGpus},
     nodes::daemon_sets::DaemonSetPods,
     objects::{belongs_to_daemon_set, has_ended, timestamp},
     pool::{ClaimPhase, NodeClaim},
@@ -53,7 +54,7 @@ pub(super) fn limits() -> Limits {
         storage: Quantity::MAX,
         gpu: Quantity::MAX,
     };
-    Limits { nodes: 4, size, max_price: None, delay: Span::ZERO, idle: Span::secs(60) }
+    Limits { nodes: 4, size, max_price: None, max_gpu_price: None, delay: Span::ZERO, idle: Span::secs(60) }
 }
 
 fn manager(limits: &Limits) -> NodeManager {
@@ -129,7 +130,10 @@ impl Cluster {
                 continue;
             }
             let request = kubernetes::requested(pod.spec.as_ref().unwrap());
-            let node = self.nodes.values().find(|node| self.free(node).holds(&request).is_ok()).map(|it| it.name_any());
+            let (request, gpus) =
+                (Resources { gpu: Quantity::ZERO, ..request }, GpuRequest::of(pod.spec.as_ref().unwrap()));
+            let fits = |node: &&Arc<Node>| self.free(node).holds(&request).is_ok() && gpus.accepts(&NodeGpus::of(node));
+            let node = self.nodes.values().find(fits).map(|it| it.name_any());
             let Some(pod) = self.pods.get_mut(&name).map(Arc::make_mut) else { continue };
             let message = "0/1 nodes are available: 1 Insufficient cpu.".to_owned();
             let (status, reason, message) = match node {
@@ -312,7 +316,7 @@ impl Cluster {
 
 fn claim(id: IntentId, place: Constraints, resources: Resources) -> NodeClaim {
     let phase = ClaimPhase::Pending;
-    NodeClaim { id, phase, contract: None, is_connected: false, place, resources, labels: Vec::new() }
+    NodeClaim { id, phase, contract: None, is_connected: false, place, resources, gpus: None, labels: Vec::new() }
 }
 
 /// Writes the amounts as the API server does.
