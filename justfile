@@ -96,6 +96,11 @@ chaos faults="100" *args:
     cargo build
     .ci/chaos target/debug/tombolo {{ faults }} {{ args }}
 
+# Sells made-up GPUs with the Podman in a folder of conda-forge (wants root)
+gpus prefix:
+    cargo build
+    .ci/gpus target/debug/tombolo {{ prefix }}
+
 # The manifests of both kinds of nodes, from their chart (wants Go and Debian)
 manifest:
     .ci/kubernetes/chart manifests

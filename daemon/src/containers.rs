@@ -7,14 +7,14 @@ use daemon_files::{
     config::{self, Config, ContainerEngine, add_runtimes},
     data_dir::DataDir,
 };
-use daemon_host::clock::Clock;
+use daemon_host::{clock::Clock, host::AgentHandle};
 use orchestrator::intent::{ALL_PORTS, UDP};
-use rear_proto::{Signer, library};
+use rear_proto::{Signer, gpu::Device, library};
 use runtime::{
     ClusterError, Containers, ContainersConfig, Driver, Drivers, Event, Kubernetes, KubernetesConfig, Library, Network,
     RelayConfig,
 };
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 pub use daemon_files::config::RUNTIME;
 
@@ -22,6 +22,9 @@ pub use daemon_files::config::RUNTIME;
 const SERVE_RELAY: &str = "serve-relay";
 /// The command with which this program serves the sockets of a container.
 const SERVE_SOCKETS: &str = "serve-sockets";
+
+/// A check starts programs, and must not do so without a pause.
+const LEAST_GPU_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The parts of the node that containers use.
 pub(crate) struct Environment {
@@ -45,8 +48,26 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     config.offer.iter_mut().for_each(|offer| add_runtimes(offer, words));
 }
 
-/// Returns the driver for components alone, or with one for containers, if the configuration lists [`RUNTIME`]; also the
-/// cluster, if containers run there.
+/// The drivers of a node.
+pub(crate) struct Runtimes {
+    pub(crate) driver: Arc<dyn Driver>,
+    /// The cluster, if containers run there.
+    pub(crate) cluster: Option<Arc<Kubernetes>>,
+    /// The GPUs of this machine, if containers run here.
+    pub(crate) gpus: Option<watch::Receiver<Vec<Device>>>,
+}
+
+/// Passes each check of the GPUs to the agent, until that ends.
+pub(crate) async fn report_gpus(mut gpus: watch::Receiver<Vec<Device>>, agent: AgentHandle) {
+    while gpus.changed().await.is_ok() {
+        let devices = gpus.borrow_and_update().clone();
+        if agent.send_event(agent::Event::Gpus(devices)).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Returns the driver for components alone, or with one for containers, if the configuration lists [`RUNTIME`].
 ///
 /// # Errors
 /// If there is no working container engine or cluster.
@@ -58,9 +79,9 @@ pub(crate) async fn add_driver(
     clock: &Arc<Clock>,
     events: mpsc::Sender<Event>,
     Environment { network, library }: Environment,
-) -> anyhow::Result<(Arc<dyn Driver>, Option<Arc<Kubernetes>>)> {
+) -> anyhow::Result<Runtimes> {
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
-        return Ok((components, None));
+        return Ok(Runtimes { driver: components, cluster: None, gpus: None });
     }
     let (owner, clock) = (signer.id().to_string(), Arc::clone(clock));
     let clock: runtime::Clock = Arc::new(move || clock.read().0);
@@ -69,7 +90,8 @@ pub(crate) async fn add_driver(
         let containers = connect_cluster(&config.runtime, owner, Some(clock), network, events);
         let images = Some(config.runtime.kube_image_port).filter(|port| *port > 0);
         let containers = Arc::new(containers.await.context(unusable)?.with_library(library).with_images(images));
-        return Ok((Arc::new(Drivers { components, containers: Arc::clone(&containers) as _ }), Some(containers)));
+        let driver = Arc::new(Drivers { components, containers: Arc::clone(&containers) as _ });
+        return Ok(Runtimes { driver, cluster: Some(containers), gpus: None });
     }
     let settings = ContainersConfig {
         owner,
@@ -84,7 +106,11 @@ pub(crate) async fn add_driver(
         network,
     };
     let containers = Containers::connect(settings, events).await.context(unusable)?.with_library(library);
-    Ok((Arc::new(Drivers { components, containers: Arc::new(containers) }), None))
+    let config::Runtime { max_image_gib, cdi_dirs, check_gpus_every, .. } = &config.runtime;
+    let containers = containers.with_image_limit(max_image_gib.saturating_mul(1 << 30));
+    let containers = containers.with_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
+    let gpus = Some(containers.gpus());
+    Ok(Runtimes { driver: Arc::new(Drivers { components, containers: Arc::new(containers) }), cluster: None, gpus })
 }
 
 /// Connects to a Kubernetes cluster.

@@ -16,6 +16,7 @@ use tokio::net::TcpListener;
 
 use crate::{
     cluster::Seller,
+    containers,
     machine::{self, Machine},
     node::{MIB, RunningNode},
 };
@@ -118,6 +119,9 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
     }
     if let Some(collector) = daemon_files::config::collector(&config.traces).map_err(anyhow::Error::msg)? {
         node.spawn(traces::export(collector, agent(), node.id.to_string()));
+    }
+    if let Some(gpus) = machine.gpus.clone() {
+        node.spawn(containers::report_gpus(gpus, agent()));
     }
     node.spawn(Arc::clone(&machine.bundles).clean_regularly(agent()));
     if let Some(library) = node.library.clone() {

@@ -24,6 +24,7 @@ use ledger::{DirLock, LEDGER, Ledger, Seq, row, verify};
 use rear_proto::{
     Code, Response, Row, Signer,
     flavour::{Domain as DomainName, Party},
+    gpu::Device,
     local::DomainSecret,
     membership::{Role, Token},
 };
@@ -53,6 +54,8 @@ pub struct Programs {
     pub runtimes: Vec<String>,
     /// The program that runs containers, if they are among these.
     pub containers: ContainerEngine,
+    /// The GPUs that containers can have.
+    pub gpus: Vec<Device>,
 }
 
 /// A newly created node.
@@ -116,7 +119,7 @@ pub fn init<'a>(
         ledger.sync()?;
         let has_usual_port = listening::choose_usual_port(&data.listened());
         data.commit_key()?;
-        let offered = config.offer.first().map(|offer| offer.base);
+        let offered = config.offer.iter().map(|offer| offer.base).reduce(|sum, base| sum.saturating_add(&base));
         Ok(CreatedNode { id: signer.id(), domain: name, founded, has_usual_port, offered })
     })
 }
@@ -169,14 +172,15 @@ fn begin(
     // Not defaults: an upgrade must neither take a port nor open one to the internet.
     config.transport.port_443 = config.role == Role::Supernode && listening::is_https_free();
     config.transport.map_ports = config.role == Role::Supernode || matches!(domain, Domain::Found(_));
-    let Programs { runtimes, containers } = programs;
+    let Programs { runtimes, containers, gpus } = programs;
     config.runtime.containers = containers;
     let (of_cluster, here): (Vec<_>, Vec<_>) =
         runtimes.iter().cloned().partition(|runtime| containers == ContainerEngine::Kubernetes && runtime == RUNTIME);
     if offer && !here.is_empty() {
-        let offer = measure::machine(data.path())?.offer(here);
-        offer.check().context("this machine has too little free capacity for an offer: use --no-offer")?;
-        config.offer.push(offer);
+        for offer in measure::machine(data.path())?.offers(&here, &gpus) {
+            offer.check().context("this machine has too little free capacity for an offer: use --no-offer")?;
+            config.offer.push(offer);
+        }
     }
     if offer && !of_cluster.is_empty() {
         config.offer.push(cluster::default_template());

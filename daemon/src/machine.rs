@@ -42,6 +42,8 @@ pub(crate) struct Machine {
     pub(crate) bundles: Arc<Bundles>,
     pub(crate) workload_library: WorkloadLibrary,
     pub(crate) metrics: Metrics,
+    /// The GPUs that containers can have, if they run on this machine.
+    pub(crate) gpus: Option<tokio::sync::watch::Receiver<Vec<rear_proto::gpu::Device>>>,
 }
 
 /// Opens the platform, and completes the configuration with facts of the machine.
@@ -59,8 +61,9 @@ pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<
     let components = components.with_network(Arc::new(network.clone()));
     let components = Arc::new(components.with_library(Arc::new(workload_library.clone())));
     let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
-    let (driver, cluster) =
+    let containers::Runtimes { driver, cluster, gpus } =
         containers::add_driver(components, config, data, &signer, &run.clock, events, environment).await?;
+    config.rear.gpus = Some(gpus.as_ref().map(|gpus| gpus.borrow().clone()).unwrap_or_default());
     containers::announce_abilities(config, cluster.as_deref());
     if config.name.is_empty() {
         config.name = measure::host_name();
@@ -78,7 +81,7 @@ pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<
     let observer: Box<dyn Observer> = if cfg!(debug_assertions) { Box::new(Grants::default()) } else { Box::new(()) };
 
     let bundles = Arc::new(Bundles::new(data.bundles()));
-    let machine = Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, metrics };
+    let machine = Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, metrics, gpus };
     let platform = Platform {
         signer,
         run,

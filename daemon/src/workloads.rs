@@ -120,6 +120,11 @@ impl WorkloadExecutor {
                                 places.check_isolation(abroad).await.map_err(StartError::Invalid)?;
                                 pod.place = Place { gpus: pod.place.gpus, ..places.of(allocation, &agent).await };
                             }
+                            if pod.place.gpus > 0 {
+                                let devices =
+                                    agent.read(move |managers, _| managers.rear.devices_of(&allocation).to_vec());
+                                pod.place.devices = devices.await.map_err(|_| StartError::ShuttingDown)?;
+                            }
                             start_pod(&*driver, pod, &bundles).await
                         });
                     }

@@ -74,6 +74,8 @@ kinds! {
     Silence = "silence", stops_work: false;
     /// Data was removed early.
     Data = "data", stops_work: false;
+    /// A GPU is faulty, or an offer has GPUs that the machine can't supply.
+    Gpus = "gpus", stops_work: false;
 }
 
 impl Warning {

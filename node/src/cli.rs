@@ -11,6 +11,7 @@ mod empty;
 mod explain;
 mod federation;
 mod global;
+mod gpus;
 mod intents;
 mod library;
 mod logs;

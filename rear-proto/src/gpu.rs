@@ -1,11 +1,11 @@
-//! GPUs: what an offer says about them, and the devices of a machine.
+//! GPUs: their description in offers, and the devices of a machine.
 //!
 //! A flavour has GPUs of one kind. Their description travels in its additional properties, which nodes of all versions pass on.
 
 mod filter;
 mod price;
 
-use std::{fmt, str::FromStr};
+use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use kernel::Quantity;
 use serde::{Deserialize, Serialize};
@@ -81,14 +81,30 @@ pub enum Share {
 pub struct Version(String);
 
 /// A GPU of this machine that its container engine can give to a container.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Device {
     /// Its name for the engine: `nvidia.com/gpu=GPU-…`.
     pub name: String,
+    /// Its other names. A contract may have one from an earlier CDI file.
+    pub aliases: Vec<String>,
     /// Its kind.
     pub description: Description,
     /// The reason why it can't be used.
     pub fault: Option<Fault>,
+    /// Its latest usage.
+    pub usage: GpuUsage,
+}
+
+/// The usage of a GPU. A value is `None` if the driver doesn't report it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct GpuUsage {
+    /// The part of the last moments in which it computed, in per cent.
+    pub busy_percent: Option<u8>,
+    /// Its used memory, in bytes.
+    pub memory_used: Option<u64>,
+    /// Its temperature, in degrees Celsius.
+    pub celsius: Option<u16>,
 }
 
 /// The reason why a GPU can't be used.
@@ -100,6 +116,8 @@ pub enum Fault {
     MemoryErrors,
     /// It has slowed down to protect itself from heat.
     Overheated,
+    /// Its driver doesn't answer, or its CDI file can't be read. It may well work for those that have it.
+    Unchecked,
 }
 
 /// The error for text that is not a vendor, a share or a version.
@@ -113,17 +131,23 @@ impl Description {
         (!flavour.base.gpu.is_zero()).then(|| Self::read(&flavour.kind, &flavour.properties))
     }
 
-    /// Reads the description from the parts of an offer. Values that this version can't read count as unknown.
+    /// Reads the description from the parts of an offer.
     pub fn read(kind: &Kind, properties: &Properties) -> Self {
-        fn parsed<T: FromStr>(properties: &Properties, name: &str) -> Option<T> {
-            properties.additional.get(name)?.parse().ok()
+        let model = match kind {
+            Kind::K8Slice(slice) => slice.gpu_model.clone(),
+            Kind::Vm(vm) => vm.gpu_model.clone(),
+            Kind::Service(_) | Kind::Sensor(_) => None,
+        };
+        Self::from_parts(model, &properties.additional)
+    }
+
+    /// Reads the description from a model and additional properties. Values that this version can't read count as unknown.
+    pub fn from_parts(model: Option<String>, properties: &BTreeMap<String, String>) -> Self {
+        fn parsed<T: FromStr>(properties: &BTreeMap<String, String>, name: &str) -> Option<T> {
+            properties.get(name)?.parse().ok()
         }
         Self {
-            model: match kind {
-                Kind::K8Slice(slice) => slice.gpu_model.clone(),
-                Kind::Vm(vm) => vm.gpu_model.clone(),
-                Kind::Service(_) | Kind::Sensor(_) => None,
-            },
+            model,
             memory: parsed(properties, MEMORY),
             vendor: parsed(properties, VENDOR),
             driver: parsed(properties, DRIVER),
@@ -183,6 +207,13 @@ pub fn is_whole(amount: Quantity) -> bool {
     Quantity::units(amount.to_units()) == amount
 }
 
+impl Device {
+    /// Returns whether one of some names is its own.
+    pub fn is_among(&self, names: &[String]) -> bool {
+        names.iter().any(|name| *name == self.name || self.aliases.contains(name))
+    }
+}
+
 impl Vendor {
     /// All vendors.
     pub const ALL: [Self; 3] = [Self::Nvidia, Self::Amd, Self::Intel];
@@ -224,6 +255,7 @@ impl Fault {
             Self::Gone => "gone",
             Self::MemoryErrors => "memory-errors",
             Self::Overheated => "overheated",
+            Self::Unchecked => "unchecked",
         }
     }
 }
@@ -234,6 +266,7 @@ impl fmt::Display for Fault {
             Self::Gone => "is gone",
             Self::MemoryErrors => "has uncorrected memory errors",
             Self::Overheated => "is overheated",
+            Self::Unchecked => "cannot be checked",
         })
     }
 }

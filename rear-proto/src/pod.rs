@@ -18,7 +18,7 @@ pub use self::{
     call::{LogLines, PodAction, PodAnswer, PodCall, Streams, Upgrade},
     check::check_mounts,
     report::{ContainerEnd, ContainerReport, ContainerState, PodReport},
-    usage::{ContainerUsage, GpuUsage, PodUsage},
+    usage::{ContainerUsage, MAX_USAGE, PodUsage, UsedGpu},
 };
 use crate::refusal::{Code, Refusal};
 

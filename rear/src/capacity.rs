@@ -210,7 +210,8 @@ impl Capacity {
 
     /// Checks an offer against the limits of other nodes, which reject a whole response for one invalid flavour.
     pub(crate) fn check_for_others(&self, offer: &Offer) -> Result<(), Refusal> {
-        let mut flavour = self.as_flavour(&offer.flavour(&self.me), offer, Epoch::default());
+        let shown = self.devices_for(offer).map(|devices| offer.fitted(devices)).filter(|it| it.base == offer.base);
+        let mut flavour = self.as_flavour(&offer.flavour(&self.me), shown.as_ref().unwrap_or(offer), Epoch::default());
         // The domain is checked elsewhere, and may be unknown yet.
         flavour.domain.name.clone_from(&offer.name);
         flavour.validate()

@@ -1,6 +1,6 @@
 //! Offers and the GPUs of this machine: the devices that an offer sells, and the offer that others see.
 
-use kernel::Quantity;
+use kernel::{Quantity, Resource, Resources};
 use rear_proto::{
     flavour::Kind,
     gpu::{self, Description, Device, GpuFilter},
@@ -13,18 +13,34 @@ use crate::offer::Offer;
 /// The reason why this machine can't supply all GPUs of an offer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GpuShortage {
-    #[error("has GPUs, but only containers can use them: add \"{CONTAINERS}\" to its runtimes, or remove 'gpu'")]
+    #[error("has GPUs, but runs no containers, which alone can use them")]
     NoContainers,
-    #[error("has {0} GPUs: the number must be whole")]
+    #[error("has {0} GPUs, which is no whole number")]
     NotWhole(Quantity),
-    #[error("has GPUs, but this node can give none to a container: `tombolo doctor` names the cause")]
+    #[error("has GPUs, but this node can give none to a container")]
     NoDevices,
     #[error("describes GPUs that this machine lacks: it has {has}")]
     OtherKind { has: String },
-    #[error("has GPUs without a model, and this machine has {has}: set 'gpuModel', with one offer for each model")]
+    #[error("doesn't say which GPUs it has, and this machine has {has}")]
     SeveralKinds { has: String },
-    #[error("has {wanted} GPUs, but this machine has {has}, and other offers have {elsewhere} of them: reduce 'gpu'")]
-    TooMany { wanted: u64, has: String, elsewhere: u64 },
+    #[error("has {wanted} GPUs, but this machine has {has}")]
+    TooMany { wanted: u64, has: String },
+    #[error("has GPUs that other offers have, too: this machine has {has}")]
+    OfferedTwice { has: String },
+}
+
+impl GpuShortage {
+    /// Returns the way to solve it.
+    pub const fn remedy(&self) -> &'static str {
+        match self {
+            Self::NoContainers => "add \"oci\" to its runtimes, or remove 'gpu'",
+            Self::NoDevices => "`tombolo doctor` names the cause",
+            Self::OtherKind { .. } => "correct or remove 'gpuModel', 'gpuMemory', 'gpuVendor' and 'gpuShare'",
+            Self::SeveralKinds { .. } => "set 'gpuModel', with one offer for each model",
+            Self::NotWhole(_) | Self::TooMany { .. } => "reduce 'gpu'",
+            Self::OfferedTwice { .. } => "reduce 'gpu' in one of them; `tombolo flavours` lists them",
+        }
+    }
 }
 
 /// Groups devices by their kind, in the order of the first of each.
@@ -112,7 +128,12 @@ impl Offer {
                 if wanted.to_units().saturating_add(elsewhere) <= own.len() as u64 {
                     return None;
                 }
-                GpuShortage::TooMany { wanted: wanted.to_units(), has: summary(own.iter().copied()), elsewhere }
+                let (wanted, has) = (wanted.to_units(), summary(own.iter().copied()));
+                if wanted > own.len() as u64 {
+                    GpuShortage::TooMany { wanted, has }
+                } else {
+                    GpuShortage::OfferedTwice { has }
+                }
             }
             several => GpuShortage::SeveralKinds { has: summary(several.iter().flatten().copied()) },
         })
@@ -124,6 +145,11 @@ impl Offer {
         let mut offer = self.clone();
         let count = Quantity::units(self.base.gpu.to_units().min(own.len() as u64));
         offer.base.gpu = count;
+        if !count.is_zero() && self.price.priced.contains(&Resource::Gpu) {
+            // A missing GPU must not make the others dearer.
+            let left = Resources { gpu: count, ..Resources::default() };
+            offer.price.amount = self.price.of(&left, &self.base).map_or(self.price.amount, |rate| rate.amount);
+        }
         let mut found = description(&own);
         if !own.is_empty() {
             found.memory = found.memory.or(Description::read(&self.kind, &self.properties).memory);

@@ -3,6 +3,7 @@
 
 mod consume;
 mod custody;
+mod gpus;
 mod operator_orders;
 mod paths;
 mod provide;

@@ -5,6 +5,7 @@
 //! | `driver` | the trait, its types, and the code that the implementations share |
 //! | `wasm` | [`Wasm`] needs no installed software: it runs WebAssembly components for WASI 0.2, and limits each one to the memory, processor time, files and network of its [`Spec`]. [`Cache`] stores modules by digest. |
 //! | `containers` | [`Containers`] runs pods with Docker or Podman |
+//! | `gpus` | finds the GPUs of this machine, for `containers` |
 //! | `kubernetes` | [`Kubernetes`] runs pods in a cluster; all access to clusters |
 //!
 //! Callers choose the workloads, and decide when to stop them; these crates read no contracts and know no peers.
@@ -13,20 +14,22 @@
 mod drivers;
 
 pub use containers::{
-    Containers, ContainersConfig, EngineError, EngineProblem, check_engine, create_image, find_engine, image_ids,
-    judge_engine, open_engine, registry_of, remove_containers, remove_image, serve_sockets, start_remedy,
+    Containers, ContainersConfig, EngineError, EngineProblem, check_engine, create_image, find_engine, find_gpus,
+    image_ids, judge_engine, open_engine, registry_of, remove_containers, remove_image, serve_sockets, start_remedy,
 };
 pub use driver::datagrams::Senders;
 pub use driver::library::{Library, NoLibrary, StoredImage};
 pub use driver::logs::{Clock, LogChunk, LogLine, LogStream};
 pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Network};
-pub use driver::pod::{Place, PodSpec, Pull};
+pub use driver::pod::{GpuKind, Place, PodSpec, Pull};
 pub use driver::spec::{Allow, Digest, Limits, Restart, Spec};
 pub use driver::{CallError, Cause, ConnectError, Driver, Event, Reason, StartError, Status, Stream, Usage};
 pub use drivers::Drivers;
+pub use gpus::{Problem as GpuProblem, Survey as MachineGpus};
 pub use kubernetes::{
-    ClusterAccess, ClusterError, Gpu, Kubernetes, KubernetesConfig, Machine, Placeholder, RelayConfig, Right,
-    receive_files, requested, serve_images, serve_network_test, serve_relay,
+    ClusterAccess, ClusterError, Gpu, GpuObstacle, GpuPool, GpuSurvey, Kubernetes, KubernetesConfig, Machine,
+    Placeholder, RelayConfig, Right, UnusableGpus, receive_files, requested, serve_images, serve_network_test,
+    serve_relay,
 };
 pub use wasm_driver::{
     Cache, CacheError, CacheLimits, Config, InUse, Kind, NotAComponent, OpenError, Wasm, common_hosts, inspect,

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    applications, doctor, events, explain, federations, interconnect, library, manifests, openapi, operators, overview,
-    partners, reachability, routes,
+    applications, doctor, events, explain, federations, gpus, interconnect, library, manifests, openapi, operators,
+    overview, partners, reachability, routes,
     schema::Scope,
     subscriptions, tokens, zones,
 };
@@ -80,6 +80,12 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Why an intent waits, or runs where it does; asks other nodes",
         )
         .get(Operate, "/v1/intents/{id}/logs", routes::logs, "Lines of a replica's log")
+        .list(
+            Read,
+            "/v1/intents/{id}/gpus",
+            gpus::of_intent,
+            "The use of an intent's GPUs, as their providers measure it",
+        )
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
         .group("Offers and contracts")
         .list(Read, "/v1/flavours", routes::flavours, "This node's offers")

@@ -12,6 +12,7 @@ pub mod documents;
 mod events;
 mod explain;
 mod federations;
+mod gpus;
 mod interconnect;
 mod invitations;
 mod library;

@@ -47,6 +47,7 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "map.js": JS,
     "names.js": JS,
     "intents.js": JS,
+    "gpus.js": JS,
     "story.js": JS,
     "market.js": JS,
     "partners.js": JS,

@@ -2,6 +2,7 @@
 
 import { Act } from "./act.js";
 import { call, may, useApi } from "./api.js";
+import { UsedGpus } from "./gpus.js";
 import { useNames, Words } from "./names.js";
 import { Age, Copy, newestFirst, Section, State, Table } from "./parts.js";
 import { Story } from "./story.js";
@@ -262,6 +263,7 @@ export function Intent({ id }) {
       <${Explanation} intent=${intent} nameOf=${nameOf} />
       <details><summary>As commands</summary><${Copy} text=${`tombolo intents show ${intent.id}`} /><${Copy} text=${`tombolo explain ${intent.id}`} /></details>
     <//>
+    <${UsedGpus} intent=${intent} />
     ${may("operate") && ["Deploying", "Running", "Succeeded", "Failed"].includes(intent.phase) && intent.workloads.some((it) => it.node) && html`<${Log} intent=${intent} />`}
     <${Section} title="Story"><${Story} steps=${intent.steps} phases=${intent.phasesMs} nameOf=${nameOf} hasNames=${intent.workloads.length > 1} /><//>`;
 }

@@ -8,7 +8,7 @@ import { amounts, count, isLive, options, price, withText, word } from "./values
 import { html, useState } from "./vendor/preact.js";
 
 const capacity = (offer) =>
-  html`${amounts(offer.available)} <small>of ${amounts({ cpu: offer.characteristics.cpu, memory: offer.characteristics.memory })}</small>`;
+  html`${amounts(offer.available)} <small>of ${amounts({ cpu: offer.characteristics.cpu, memory: offer.characteristics.memory, gpu: offer.characteristics.gpu })} ${offer.characteristics.gpuModel} ${offer.properties.additional["gpu-memory"]}</small>`;
 
 function Search({ nameOf }) {
   const [selector, setSelector] = useState("");

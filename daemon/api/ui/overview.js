@@ -1,6 +1,7 @@
 // The first page: problems, lent and borrowed capacity, waiting intents, and the map.
 
 import { isScreen, useApi } from "./api.js";
+import { OwnGpus } from "./gpus.js";
 import { InviteNode, InvitePartner } from "./invitations.js";
 import { NewIntent, Pages, Phase } from "./intents.js";
 import { lostNodes, NodeMap } from "./map.js";
@@ -30,6 +31,7 @@ function Capacity({ flavours, allocations }) {
   return html`
     ${bar("cpu", "cpu", plain)}
     ${bar("memory", "memory", bytes)}
+    ${flavours.some((it) => it.characteristics.gpu) && bar("GPUs", "gpu", plain)}
     ${waiting.length > 0 && html`<p class="soft">The light part is bought, but not in use yet.</p>`}`;
 }
 
@@ -142,6 +144,7 @@ export function Overview({ node }) {
       <${Section} title="Borrowed"><${Contracts} all=${live.filter((it) => it.role === "consumer")} empty="This node uses no capacity of others." /><//>
       <${Section} title="Intents"><${Work} intents=${intents} /><//>
     </div>
+    <${OwnGpus} node=${node} />
     ${!isScreen() && html`<${NextSteps} map=${map} node=${node} intents=${intents} />`}
     <${Section} title="Nodes and partners"><${NodeMap} map=${map} domain=${node.domain.name} /><//>`;
 }

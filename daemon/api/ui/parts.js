@@ -25,7 +25,7 @@ const GOOD = [
   "connected",
   "yes",
 ];
-const BAD = ["Failed", "Lost", "Silent", "Rejected", "Refused", "failed", "Crashed", "BackingOff", "Left"];
+const BAD = ["Failed", "Lost", "Silent", "Rejected", "Refused", "failed", "Crashed", "BackingOff", "Left", "faulty"];
 
 /** Words of the API that say the same. */
 const SAME = { On: "Active" };

@@ -64,6 +64,7 @@ mod spare;
 mod standby;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 use std::{
     io,
@@ -84,6 +85,7 @@ use tokio::{sync::Semaphore, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use virtual_node::ClusterServices;
 
+pub use self::usage::PodPlace;
 use self::{
     environment::Environment,
     failure::Failure,

@@ -9,10 +9,14 @@ use std::path::Path;
 
 use kernel::{Quantity, Resource, Resources};
 use ledger::commit::free_space;
-use rear::offer::{EXPIRES_IN, Offer};
+use rear::{
+    gpus::{by_kind, description},
+    offer::{EXPIRES_IN, Offer},
+};
 use rear_proto::{
     Currency, Flavour, Kind, Money, Period, Policies, Price, Properties,
     flavour::{K8Slice, Partitionable},
+    gpu::{Description, Device},
 };
 use sysinfo::System;
 
@@ -115,6 +119,16 @@ pub fn oversold_capacity(offered: impl IntoIterator<Item = Resources>) -> Option
     beyond(offered, &whole_machine()?)
 }
 
+/// Returns a warning if the offers of a configuration have more storage than the whole disk with `data_dir`.
+pub fn oversold_storage(offers: &[Offer], data_dir: &Path) -> Option<String> {
+    let disk = rustix::fs::statvfs(data_dir).ok()?;
+    let disk = Quantity::bytes(disk.f_blocks.saturating_mul(disk.f_frsize) / STORAGE_STEP * STORAGE_STEP);
+    let slices = offers.iter().filter(|offer| matches!(offer.kind, Kind::K8Slice(_)));
+    let sum = slices.map(|offer| offer.base.storage).fold(Quantity::ZERO, Quantity::saturating_add);
+    (sum > disk && !disk.is_zero())
+        .then(|| format!("the flavours of this node have storage {sum}, but the disk of its data directory has {disk}"))
+}
+
 /// Returns the processors and the memory that this process may use.
 fn whole_machine() -> Option<Resources> {
     let mut system = System::new().ok()?;
@@ -139,6 +153,32 @@ fn beyond(offered: impl IntoIterator<Item = Resources>, most: &Resources) -> Opt
 }
 
 impl Machine {
+    /// Returns one offer for each kind of healthy GPU, or one without GPUs. The kinds share the rest by their numbers.
+    pub fn offers(&self, runtimes: &[String], gpus: &[Device]) -> Vec<Offer> {
+        let kinds = by_kind(gpus.iter().filter(|gpu| gpu.fault.is_none()));
+        let all = kinds.iter().map(Vec::len).sum::<usize>() as u128;
+        if all == 0 {
+            return vec![self.offer(runtimes.to_vec())];
+        }
+        let of_kind = |(number, kind): (usize, &Vec<&Device>)| {
+            let mut free = self.free;
+            for resource in Resource::ALL {
+                let part = self.free.of(resource).nanos() / all * kind.len() as u128;
+                *free.of_mut(resource) = Quantity::from_nanos(part).unwrap_or_default();
+            }
+            let free = Resources { gpu: Quantity::units(kind.len() as u64), ..rounded(&free) };
+            let mut offer = Self { free, ..self.clone() }.offer(runtimes.to_vec());
+            if number > 0 {
+                offer.name = format!("{}-{}", offer.name, number + 1);
+            }
+            // The node reads the versions at each start.
+            Description { driver: None, compute: None, ..description(kind) }
+                .write(&mut offer.kind, &mut offer.properties);
+            Offer { gpu_price: Some(Money(0)), ..offer }
+        };
+        kinds.iter().enumerate().map(of_kind).collect()
+    }
+
     /// Returns an offer of the free capacity for the given runtimes: divisible into small partitions, and free of charge
     /// until the operator sets a price.
     pub fn offer(&self, runtimes: Vec<String>) -> Offer {
@@ -148,7 +188,7 @@ impl Machine {
             pods: Quantity::units(1),
             ..Resources::default()
         };
-        let mut step = Resources { storage: Quantity::bytes(PART_STORAGE), ..least };
+        let mut step = Resources { storage: Quantity::bytes(PART_STORAGE), gpu: Quantity::units(1), ..least };
         // A resource with zero capacity has no step size.
         for resource in Resource::ALL {
             if self.free.of(resource).is_zero() {

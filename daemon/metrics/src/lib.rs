@@ -7,6 +7,7 @@
 //!
 //! No label has an id of a node, an intent or a contract: their number grows without end.
 
+mod gpus;
 mod observer;
 mod tables;
 pub mod traces;

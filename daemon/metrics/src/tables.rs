@@ -29,11 +29,12 @@ pub(super) struct Sums {
     partners: BTreeMap<String, bool>,
     /// The virtual nodes that are ready, and the others.
     virtual_nodes: [u64; 2],
+    gpus: Vec<daemon_schema::Gpu>,
 }
 
 /// Reads the sums. Runs in the agent's task, so it copies no rows.
 pub(super) fn sums(managers: &Managers, now: Time) -> Sums {
-    let mut sums = Sums::default();
+    let mut sums = Sums { gpus: daemon_views::gpus::gpus(managers), ..Sums::default() };
     let own = managers.federation.status(now);
     sums.role = own.as_ref().map_or("none", |own| own.role.name());
     sums.certificate_end = own.as_ref().map(|own| own.expires.0 as f64 / 1000.0);
@@ -109,6 +110,8 @@ impl Sums {
             cores,
         );
         add(to, "capacity_memory_bytes", "Offered memory, by its use", capacity(|it| it.memory.to_units() as f64));
+        add(to, "capacity_gpus", "Offered GPUs, by their use", capacity(|it| it.gpu.to_units() as f64));
+        super::gpus::add_to(to, &self.gpus);
         let rows = self.contracts.iter().map(|((role, state), count)| {
             (vec![("role", (*role).to_owned()), ("state", (*state).to_owned())], *count as f64)
         });

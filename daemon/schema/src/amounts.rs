@@ -123,6 +123,10 @@ pub struct Price {
     pub rate: Rate,
     /// The resources that determine the price of a partition.
     pub priced: Vec<EnumValue>,
+    /// The part of the amount that each GPU costs; a partition then pays its share of the rest on top. Left out if GPUs have no
+    /// price of their own.
+    #[serde(rename = "perGpu", default, skip_serializing_if = "Option::is_none")]
+    pub per_gpu: Option<Money>,
 }
 
 impl From<&price::Price> for Price {
@@ -131,6 +135,7 @@ impl From<&price::Price> for Price {
         Self {
             rate: Rate { amount: *amount, currency: *currency, period: period.name().into() },
             priced: priced.iter().map(|resource| resource.name().into()).collect(),
+            per_gpu: None,
         }
     }
 }

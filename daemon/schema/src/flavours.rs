@@ -4,7 +4,10 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use kernel::{FlavourId, NodeId};
 use rear::offer::Offer;
-use rear_proto::flavour::{self, Kind};
+use rear_proto::{
+    flavour::{self, Kind},
+    gpu,
+};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +87,7 @@ pub struct Characteristics {
     /// For a slice: the drivers that can run workloads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub runtimes: Option<Vec<String>>,
-    /// For a slice or a virtual machine with accelerators: their model.
+    /// For a slice or a virtual machine with GPUs: their model. `properties.additional` has the other facts about them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gpu_model: Option<String>,
     /// For a virtual machine: its operating system.
@@ -200,7 +203,7 @@ impl From<&flavour::Flavour> for Flavour {
                 tags: flavour.properties.tags.clone(),
                 additional: flavour.properties.additional.clone(),
             },
-            price: Price::from(&flavour.price),
+            price: Price { per_gpu: gpu::price_of_one(flavour).map(|rate| rate.amount), ..Price::from(&flavour.price) },
             location: flavour.location.clone().map(|place| {
                 let flavour::Location { latitude, longitude, country, city, notes } = place;
                 Location { latitude, longitude, country, city, notes }

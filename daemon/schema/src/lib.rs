@@ -16,6 +16,7 @@
 //! | `deals.rs`, `reservations.rs`, `contracts.rs`, `allocations.rs`, `routers.rs`, `ratings.rs` | agreements and their resources |
 //! | `intents.rs`, `explain.rs`, `logs.rs` | users' workloads, the reasons for their state, and their output |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
+//! | `gpus.rs` | GPUs, with their use and their faults |
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
 //! | `rows.rs` | the key and the state of each kind of row |
@@ -33,6 +34,7 @@ mod explain;
 mod federations;
 mod federator;
 mod flavours;
+mod gpus;
 mod intents;
 mod library;
 mod logs;
@@ -72,6 +74,7 @@ pub use federations::{
 };
 pub use federator::{Federator, FederatorBody, OwnFederator, Secret};
 pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, Partitionable, Policies, Properties};
+pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
     ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, KeptData, Phases, PlannedWorkload, Silent, Step,
     SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,

@@ -2,8 +2,8 @@
 
 use super::{
     Allocation, Candidate, Contract, Federation, Flavour, HostedWorkload, Intent, IntroducedDomain,
-    LibrarySubscription, ListedPartner, Member, Obstacle, PartnershipRequest, Peer, Rating, Reachability, Reservation,
-    Revision, Router, Status, Subscription, Token, VirtualNode, Zone,
+    LibrarySubscription, ListedPartner, Member, Obstacle, PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu,
+    Reservation, Revision, Router, Status, Subscription, Token, VirtualNode, Zone,
 };
 
 /// A row of a list.
@@ -68,6 +68,7 @@ rows! {
     Peer, |it| "node" => ("{}", it.node);
     Rating, |it| "peer" => ("{}", it.peer);
     Reachability, |it| "node" => ("{}", it.node);
+    ReplicaGpu, |it| "workload/number" => ("{}/{}", it.workload, it.number), short: Some(it.workload.clone());
     Reservation, |it| "id" => ("{}", it.id), "state" => Some(&it.state);
     Revision, |it| "item:revision" => ("{}:{}", it.item, it.revision),
         short: Some(it.digest.map_or_else(|| it.item.clone(), |digest| digest.to_string())), "state" => Some(&it.state);

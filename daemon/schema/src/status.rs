@@ -4,7 +4,7 @@ use kernel::{DomainKey, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::EnumValue;
+use super::{EnumValue, Gpu};
 
 /// The identity and state of this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -60,6 +60,9 @@ pub struct Status {
     /// The size of that data, as far as it is known.
     #[serde(default)]
     pub kept_bytes: u64,
+    /// The GPUs that its container engine can give to workloads.
+    #[serde(default)]
+    pub gpus: Vec<Gpu>,
     /// Number of its starts.
     pub starts: u32,
     /// Number of requests refused because of overload.
@@ -118,7 +121,7 @@ pub struct DuplicateNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
     /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`,
-    /// `supernodes`, `partners`, `intents`, `schedules`, `silence` or `data`.
+    /// `supernodes`, `partners`, `intents`, `schedules`, `silence`, `data` or `gpus`.
     pub kind: EnumValue,
     /// The problem.
     pub text: String,

@@ -2,7 +2,7 @@
 
 use kernel::{Quantity, Resources, Span};
 use rear_proto::{
-    Refusal,
+    Refusal, gpu,
     library::Reference,
     pod::{Container, Pod, Value, Variable},
     workload::{Image, Workload},
@@ -30,9 +30,12 @@ pub struct Policy {
 }
 
 /// Returns the hosts that a workload requests and this node permits: `example.org` and `example.org:80` have one port in
-/// common.
+/// common. This node's `*` permits only the ports of the web.
 pub(crate) fn permitted_hosts(requested: &[String], permitted: &[String]) -> Vec<String> {
-    let pairs = requested.iter().flat_map(|requested| permitted.iter().map(move |own| (own, requested)));
+    let expanded =
+        permitted.iter().flat_map(|own| if own.trim() == "*" { vec!["*:80", "*:443"] } else { vec![own.as_str()] });
+    let requested = requested.iter().filter(|entry| *entry != orchestrator::intent::NO_HOSTS);
+    let pairs = requested.flat_map(|requested| expanded.clone().map(move |own| (own, requested)));
     pairs.filter_map(|(own, requested)| runtime::common_hosts(own, requested)).collect()
 }
 
@@ -61,7 +64,8 @@ pub(crate) fn pod(
     policy: &Policy,
     node_name: String,
 ) -> Result<PodSpec, String> {
-    let gpus = if workload.resources.gpu.is_zero() { 0 } else { workload.resources.gpu.min(within.gpu).to_units() };
+    let asked_gpus = workload.resources.gpu;
+    let gpus = asked_gpus.min(within.gpu).to_units();
     let limits = limits(&workload, within);
     let Workload { name, image, ports, args, env, restart, reach, .. } = workload;
     let mut pod = match image {
@@ -74,13 +78,19 @@ pub(crate) fn pod(
             return Err("the workload has no container image".to_owned());
         }
     };
+    if pod.gpus() > gpus || !gpu::is_whole(asked_gpus) || asked_gpus.to_units() > gpus {
+        return Err(format!(
+            "the workload needs other GPUs than the {} whole ones of its contract",
+            within.gpu.to_units()
+        ));
+    }
     pod.all_containers().try_for_each(|container| check_image(&container.image, abroad, policy))?;
     for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
         container.env.insert(0, Variable { name: NODE_VARIABLE.to_owned(), value: Value::NodeName });
     }
     let reach = permitted_hosts(&reach, &policy.reach);
     if let Some(entry) = reach.iter().find(|entry| !is_host_name(entry)) {
-        return Err(format!("containers can reach hosts by their full names only, not '{entry}': change 'reach'"));
+        return Err(format!("containers can reach hosts by their names only, not '{entry}': change 'reach'"));
     }
     Ok(PodSpec {
         id: instance.to_string(),
@@ -101,10 +111,11 @@ pub(crate) fn pod(
     })
 }
 
-/// Returns whether an entry of `reach` is a name that a container can look up.
+/// Returns whether an entry of `reach` is a name that a container can look up, or a pattern of names.
 fn is_host_name(entry: &str) -> bool {
     let host = entry.rsplit_once(':').map_or(entry, |(host, _)| host);
-    host.contains(|it: char| it.is_ascii_alphabetic()) && !host.contains(['*', ':', '['])
+    let name = host.strip_prefix("*.").unwrap_or(host);
+    host == "*" || name.contains(|it: char| it.is_ascii_alphabetic()) && !name.contains(['*', ':', '['])
 }
 
 /// Checks the reference of an image and, for another domain, its registry.
@@ -134,6 +145,18 @@ fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pod_of_a_manifest_gets_all_names_that_this_node_permits() {
+        let hosts = |requested: &str, permitted: &[&str]| {
+            permitted_hosts(&[requested.to_owned()], &permitted.iter().map(|&own| own.to_owned()).collect::<Vec<_>>())
+        };
+        let all = hosts(orchestrator::intent::PERMITTED_HOSTS, &["a.test", "*.b.test:443", "192.0.2.1", "*"]);
+        assert_eq!(all, ["a.test", "*.b.test:443", "*:80", "*:443"]);
+        assert!(all.iter().all(|entry| is_host_name(entry)));
+        assert!(hosts("mail.test:25", &["*"]).is_empty() && hosts("192.0.2.1", &["*:*"]).is_empty());
+        assert_eq!(hosts("git.test:22", &["*:*"]), ["git.test:22"]);
+    }
 
     #[test]
     fn images_of_other_domains_come_from_listed_registries() {

@@ -2,6 +2,7 @@
 
 pub mod connections;
 pub mod federations;
+pub mod gpus;
 pub mod page;
 pub mod tables;
 pub mod warnings;

@@ -68,6 +68,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         intents: managers.orchestrator.count(),
         kept: managers.rear.kept().count(),
         kept_bytes: managers.rear.kept().filter_map(|it| it.kept).fold(0, |sum, it| it.bytes.saturating_add(sum)),
+        gpus: crate::gpus::gpus(managers),
         starts: host.starts,
         refused_requests: host.refused_requests,
         turned_away: host.refused_requests,

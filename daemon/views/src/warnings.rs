@@ -40,7 +40,8 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
     let warnings = warnings.chain(managers.rear.removed_early().filter(|it| now.since(it.at) < DAY).map(data));
-    let warnings = warnings.chain(supernode(managers, now)).chain(partners(managers, now));
+    let warnings =
+        warnings.chain(supernode(managers, now)).chain(partners(managers, now)).chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
     warnings.chain(of_intents).collect()
 }

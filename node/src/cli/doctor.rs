@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `machine.rs`, `engine.rs`, `cluster.rs` | checks of the data directory, the machine, its container engine and its cluster, which need no
 //! daemon |
+//! | `gpus.rs` | checks of this machine's GPUs, with and without the daemon |
 //! | `daemon.rs`, `network.rs`, `limits.rs` | checks of the running daemon: its warnings, its domain and partners; its connections; its limits |
 
 mod cluster;
 mod daemon;
 mod engine;
+mod gpus;
 mod limits;
 mod machine;
 mod network;
@@ -36,8 +38,12 @@ pub(crate) struct DoctorArgs {
 /// Runs all checks.
 async fn all(global: &Global) -> Vec<Check> {
     let (mut checks, config) = machine::checks(global);
-    let (of_cluster, of_daemon) =
-        tokio::join!(cluster::checks(config.as_ref()), daemon::checks(global, config.as_ref()));
+    let (of_gpus, of_cluster, of_daemon) = tokio::join!(
+        gpus::devices(config.as_ref()),
+        cluster::checks(config.as_ref()),
+        daemon::checks(global, config.as_ref())
+    );
+    checks.extend(of_gpus);
     checks.extend(of_cluster);
     checks.extend(of_daemon);
     checks

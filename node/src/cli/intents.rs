@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use daemon::{
-    api::schema::{ApiError, Intent, Step, Submitted, Workload},
+    api::schema::{ApiError, Intent, ReplicaGpu, Step, Submitted, Workload},
     clock::Stopwatch,
 };
 use kernel::{IntentId, Span};
@@ -192,6 +192,10 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         if let Some(silent) = &workload.silent {
             terminal::print_line(&format!("{name}: {}", silence(silent)))?;
         }
+    }
+    // Earlier daemons don't have this call.
+    for gpu in client.read::<Vec<ReplicaGpu>>(path(id)?.push("gpus")).await.unwrap_or_default() {
+        terminal::print_line(&format!("{}: {}", gpu.workload.cell(), super::gpus::readings(&gpu.readings)))?;
     }
     notes_of_kept(&intent).iter().try_for_each(|note| terminal::print_line(note))?;
     print_endpoints(&intent)?;

@@ -15,11 +15,12 @@ use daemon::{
     recreate::recreate,
 };
 use futures::future::BoxFuture;
+use rear::gpus::{by_kind, summary};
 use rear_proto::{
     flavour::Party,
     membership::{Role, Token},
 };
-use runtime::EngineError;
+use runtime::{EngineError, MachineGpus};
 use serde_json::json;
 
 use super::{Global, RoleArg, domain, drain::DrainArgs, exit::WrongUsage, paths, system, terminal};
@@ -146,7 +147,10 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         .into());
     }
     let in_engine = runtimes.contains(&RuntimeArg::Docker);
+    let gpus =
+        if in_engine { runtime::find_gpus(Config::default().runtime.cdi_dirs).await } else { MachineGpus::default() };
     let programs = Programs {
+        gpus: gpus.devices.clone(),
         runtimes: runtimes
             .into_iter()
             .map(|runtime| match runtime {
@@ -186,6 +190,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         };
         terminal::print_line(&format!("offers  {amounts}; change it in the configuration"))?;
     }
+    print_gpus(&gpus, created.offered.is_some())?;
     match engine {
         Ok(engine) if in_engine => {
             terminal::print_line(&format!("runs    containers, too, with the engine at {}", engine.display()))?;
@@ -207,6 +212,19 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         system::use_folder(data.path())?;
     }
     Ok(terminal::print_line(&format!("next    {}", system::start_command(global)))?)
+}
+
+/// Names the GPUs of a new node, and the reasons why others are missing.
+fn print_gpus(MachineGpus { devices, problems }: &MachineGpus, is_offered: bool) -> std::io::Result<()> {
+    for kind in by_kind(devices.iter().filter(|device| device.fault.is_none())) {
+        let state = if is_offered { "offered" } else { "not offered" };
+        terminal::print_line(&format!("gpus    {}, {state}", summary(kind)))?;
+    }
+    for (name, fault) in devices.iter().filter_map(|device| Some((&device.name, device.fault?))) {
+        terminal::eprint_line(&format!("note: the GPU {name} {fault}, so it is not offered: check its driver"));
+    }
+    problems.iter().for_each(|problem| terminal::eprint_line(&format!("note: {problem}: {}", problem.remedy())));
+    Ok(())
 }
 
 /// Adds containers to an existing node.
@@ -256,6 +274,9 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     }
     if let Some(api) = global.api_to_serve()? {
         config.api = api;
+    }
+    if let Some(warning) = measure::oversold_storage(&config.offer, data.path()) {
+        tracing::warn!("{warning}");
     }
     let daemon = Daemon::start(&data, config).await?;
     let flavours: Vec<_> = daemon.agent_handle.read(|managers, _| managers.rear.flavours().collect()).await?;

@@ -308,8 +308,9 @@ fn print_component(component: &Component) -> anyhow::Result<()> {
         }
     };
     let resources = workload.resources;
+    let gpus = if resources.gpu.is_zero() { String::new() } else { format!("{} gpu, ", resources.gpu) };
     Ok(terminal::print_line(&format!(
-        "  {} × {}: {} {DIM}({} cpu, {} memory each){DIM:#}",
+        "  {} × {}: {} {DIM}({} cpu, {gpus}{} memory each){DIM:#}",
         component.replicas,
         workload.name.cell(),
         images.cell(),

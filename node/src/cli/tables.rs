@@ -21,7 +21,7 @@ use super::{
     },
     client::Client,
     empty::{EmptyTable, EntriesAt},
-    names,
+    gpus, names,
     patient::PatientClient,
     response,
     terminal::{self, ShrinkableColumn},
@@ -75,7 +75,8 @@ pub(crate) const STATUS: Table<Status> = Table {
     note: |it| {
         let size = if it.kept_bytes > 0 { format!(", {}", size(it.kept_bytes)) } else { String::new() };
         let kept = count(it.kept, "ended allocation");
-        (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: `tombolo allocations --state kept`"))
+        let kept = (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: `tombolo allocations --state kept`"));
+        it.gpus.iter().enumerate().map(gpus::own).chain(kept).reduce(|above, line| format!("{above}\n{line}"))
     },
     ..Table::PLAIN
 };
@@ -317,6 +318,7 @@ pub(crate) const FLAVOURS: Table<Flavour> = Table {
         ("AVAILABLE", |it| it.available.cell()),
         ("PRICE", |it| it.price.rate.cell()),
     ],
+    note: gpus::of_flavour,
     ..Table::PLAIN
 };
 pub(crate) const CANDIDATES: Table<Candidate> = Table {
@@ -332,6 +334,7 @@ pub(crate) const CANDIDATES: Table<Candidate> = Table {
         ("PRICE", |it| it.seen.flavour.price.rate.cell()),
         ("AGE s", |it| it.seen.age_s.cell()),
     ],
+    note: |it| gpus::of_flavour(&it.seen.flavour),
     ..Table::PLAIN
 };
 pub(crate) const RESERVATIONS: Table<Reservation> = Table {

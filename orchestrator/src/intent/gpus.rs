@@ -114,3 +114,6 @@ impl Workload {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

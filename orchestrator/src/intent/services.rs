@@ -137,7 +137,9 @@ mod tests {
     use super::*;
 
     fn sample() -> Intent {
-        serde_json::from_str(include_str!("forms/intent.json")).unwrap()
+        let mut intent: Intent = serde_json::from_str(include_str!("forms/intent.json")).unwrap();
+        intent.workloads[0].workload.resources.gpu = kernel::Quantity::ZERO;
+        intent
     }
 
     #[test]

@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn names_of_used_services_are_unique() {
-        let intent: Intent = serde_json::from_str(include_str!("forms/intent.json")).unwrap();
+        let mut intent: Intent = serde_json::from_str(include_str!("forms/intent.json")).unwrap();
+        intent.workloads[0].workload.resources.gpu = kernel::Quantity::ZERO;
         let check = |names: &[&str]| {
             let service =
                 |name: &&str| UsedService { name: (*name).to_owned(), service: "postgres".to_owned(), ceiling: None };

@@ -33,6 +33,8 @@ const VERSION_8: &str = include_str!("whole.v8.hex");
 const VERSION_9: &str = include_str!("whole.v9.hex");
 /// The same intent with networks, written by version 10.
 const VERSION_10: &str = include_str!("whole.v10.hex");
+/// The same intent with a condition on GPUs, written by version 11.
+const VERSION_11: &str = include_str!("whole.v11.hex");
 /// A replica that succeeded and one that failed, written by version 1.
 const ENDED: &str = include_str!("ended.v1.hex");
 
@@ -130,12 +132,14 @@ fn a_record_of_version_9_is_read_whole() {
 
 #[test]
 fn intent_record_encoding_is_stable() {
-    let whole = bytes(VERSION_10);
+    let whole = bytes(VERSION_11);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
     assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
     let mut intent = with_protocols();
     intent.workloads[0].networks = vec!["lab".to_owned()];
     intent.workloads[0].shared = [("http".to_owned(), "ward".to_owned())].into();
+    assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_10)).unwrap().intent(), &intent);
+    intent.place.gpu = "gpu-model=L4".parse().unwrap();
     assert_eq!(state.intent(), &intent);
 }
 

@@ -2,7 +2,13 @@
 //!
 //! A usage travels as JSON. Readers ignore fields that they don't know.
 
+use kernel::Quantity;
 use serde::{Deserialize, Serialize};
+
+use crate::gpu::{Device, GpuUsage};
+
+/// The most bytes of a usage that a reader accepts.
+pub const MAX_USAGE: u64 = 64 << 10;
 
 /// The usage of a pod's containers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -26,21 +32,23 @@ pub struct ContainerUsage {
     pub memory: u64,
     /// Its GPUs, if the provider measures them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub gpus: Vec<GpuUsage>,
+    pub gpus: Vec<UsedGpu>,
 }
 
-/// The usage of one GPU. A value is `None` if the driver doesn't report it.
+/// A GPU of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct GpuUsage {
+pub struct UsedGpu {
     /// Its model, or else its vendor.
     pub model: String,
-    /// The part of the last moments in which it computed, in per cent.
-    pub busy_percent: Option<u8>,
-    /// Its used memory, in bytes.
-    pub memory_used: Option<u64>,
     /// All its memory, in bytes.
     pub memory: Option<u64>,
-    /// Its temperature, in degrees Celsius.
-    pub celsius: Option<u16>,
+    /// Its usage.
+    pub usage: GpuUsage,
+}
+
+impl From<&Device> for UsedGpu {
+    fn from(Device { description, usage, .. }: &Device) -> Self {
+        Self { model: description.name(), memory: description.memory.map(Quantity::to_units), usage: *usage }
+    }
 }

@@ -1,7 +1,5 @@
 //! The GPUs of allocations. A device belongs to one allocation, until that is freed or has only data left.
 
-use std::collections::BTreeSet;
-
 use kernel::{FlavourId, Quantity};
 use rear_proto::gpu::Device;
 
@@ -37,8 +35,10 @@ impl Capacity {
     /// Returns the healthy devices of an offer that no allocation has; `None` if it needs none.
     pub(super) fn free_devices(&self, offer: &Offer) -> Option<Vec<String>> {
         let own = offer.devices(self.devices_for(offer)?);
-        let taken: BTreeSet<_> = self.allocations.values().flat_map(|allocation| &allocation.devices).collect();
-        let free = own.into_iter().filter(|device| device.fault.is_none() && !taken.contains(&device.name));
+        let taken: Vec<_> = self.allocations.values().flat_map(|allocation| allocation.devices.clone()).collect();
+        // A device that an allocation has under an unknown name may be any of them.
+        let is_certain = self.devices().iter().filter(|device| device.is_among(&taken)).count() == taken.len();
+        let free = own.into_iter().filter(|device| is_certain && device.fault.is_none() && !device.is_among(&taken));
         Some(free.map(|device| device.name.clone()).collect())
     }
 
@@ -50,8 +50,11 @@ impl Capacity {
 
     /// Replaces the GPUs of this machine.
     pub(crate) fn set_devices(&mut self, cx: &mut Context<'_>, devices: Vec<Device>) {
-        if self.devices.as_ref() != Some(&devices) {
-            self.devices = Some(devices);
+        let same = |(old, new): (&Device, &Device)| *old == Device { usage: old.usage, ..new.clone() };
+        let is_known =
+            self.devices.as_ref().is_some_and(|old| old.len() == devices.len() && old.iter().zip(&devices).all(same));
+        self.devices = Some(devices);
+        if !is_known {
             self.supply_devices(cx);
             self.announce_gpus(cx, None);
         }

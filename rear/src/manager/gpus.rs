@@ -31,8 +31,10 @@ impl Manager {
 
     pub(crate) fn gpus_found(&mut self, cx: &mut Context<'_>, devices: Vec<Device>) {
         self.capacity.set_devices(cx, devices);
-        let fault =
-            |name: &String| self.gpus().iter().find(|it| it.name == *name).map_or(Some(Fault::Gone), |it| it.fault);
+        let fault = |name: &String| {
+            let device = self.gpus().iter().find(|it| it.is_among(std::slice::from_ref(name)));
+            device.map_or(Some(Fault::Gone), |it| it.fault).filter(|fault| *fault != Fault::Unchecked)
+        };
         let (mut failing, mut lost) = (BTreeMap::new(), Vec::new());
         for allocation in self.capacity.live_allocations().filter(|it| it.status != Status::Released) {
             let faults: Vec<_> = allocation.devices.iter().filter_map(fault).collect();

@@ -29,7 +29,9 @@ impl Manager {
         let checked = offer.check().map_err(|wrong| Refusal::new(Code::Malformed, wrong.to_string()));
         let checked = checked.and_then(|()| self.capacity.check_for_others(&offer));
         let checked = checked.and_then(|()| match self.capacity.gpu_shortage(&offer) {
-            Some(shortage) => Err(Refusal::new(Code::Malformed, format!("offer '{}' {shortage}", offer.name))),
+            Some(shortage) => {
+                Err(Refusal::new(Code::Malformed, format!("offer '{}' {shortage}: {}", offer.name, shortage.remedy())))
+            }
             None => Ok(()),
         });
         let result = checked.map(|()| CommandResponse::Offered(self.capacity.offer(cx, offer, true)));

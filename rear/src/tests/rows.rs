@@ -17,15 +17,15 @@ fn stay<R: Record>(table: Table, rows: &str) {
 
 #[test]
 fn rows_keep_their_encoding() {
-    stay::<Allocation>(Table::Allocations, include_str!("rows/allocations.v3.hex"));
-    stay::<OwnFlavour>(Table::Flavours, include_str!("rows/flavours.v2.hex"));
+    stay::<Allocation>(Table::Allocations, include_str!("rows/allocations.v4.hex"));
+    stay::<OwnFlavour>(Table::Flavours, include_str!("rows/flavours.v3.hex"));
     stay::<Rating>(Table::Ratings, include_str!("rows/ratings.v1.hex"));
 }
 
 #[test]
 fn allocations_of_version_2_have_no_kept_data() {
     let rows = include_str!("rows/allocations.v2.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/allocations.v3.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/allocations.v4.hex").lines()) {
         let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((old.kept, hex::encode(record::encode(&old))), (None, next.to_owned()));
     }
@@ -34,8 +34,26 @@ fn allocations_of_version_2_have_no_kept_data() {
 #[test]
 fn flavours_of_version_1_lead_nowhere() {
     let rows = include_str!("rows/flavours.v1.hex").lines();
-    for (row, next) in rows.zip(include_str!("rows/flavours.v2.hex").lines()) {
+    for (row, next) in rows.zip(include_str!("rows/flavours.v3.hex").lines()) {
         let own: OwnFlavour = record::decode(Table::Flavours, &hex::decode(row).unwrap()).unwrap();
         assert_eq!((&own.offer.access, hex::encode(record::encode(&own))), (&None, next.to_owned()));
+    }
+}
+
+#[test]
+fn flavours_of_version_2_have_no_price_for_gpus() {
+    let rows = include_str!("rows/flavours.v2.hex").lines();
+    for (row, next) in rows.zip(include_str!("rows/flavours.v3.hex").lines()) {
+        let own: OwnFlavour = record::decode(Table::Flavours, &hex::decode(row).unwrap()).unwrap();
+        assert_eq!((own.offer.gpu_price, hex::encode(record::encode(&own))), (None, next.to_owned()));
+    }
+}
+
+#[test]
+fn allocations_of_version_3_have_no_devices() {
+    let rows = include_str!("rows/allocations.v3.hex").lines();
+    for (row, next) in rows.zip(include_str!("rows/allocations.v4.hex").lines()) {
+        let old: Allocation = record::decode(Table::Allocations, &hex::decode(row).unwrap()).unwrap();
+        assert_eq!((old.devices.len(), hex::encode(record::encode(&old))), (0, next.to_owned()));
     }
 }

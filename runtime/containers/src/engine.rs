@@ -1,7 +1,7 @@
 //! Calls to the container engine, Docker or Podman.
 #![allow(clippy::disallowed_types, reason = "the engine's client takes hash maps, and their order doesn't matter")]
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
-use super::errors::is_missing;
+use super::errors::{NO_DEVICES, is_missing};
 use super::finding;
 use super::images::Images;
 use super::volumes::{PlannedVolume, Storage};
@@ -29,6 +29,8 @@ const OWNER: &str = "io.tombolo.node";
 const WORKLOAD: &str = "io.tombolo.workload";
 /// Label with the digest of the pod's specification, by which a restarted node recognises its containers.
 const SPEC: &str = "io.tombolo.spec";
+/// Label with the GPUs of a pod, separated by spaces.
+const GPUS: &str = "io.tombolo.gpus";
 /// Label of volumes that survive restarts of the pod.
 const KEPT: &str = "io.tombolo.kept";
 /// Pause between two looks at a container whose wait has ended early.
@@ -90,9 +92,22 @@ impl Engine {
         // Podman waits this long when it removes a running container; `stop` names its own time.
         let body = ContainerCreateBody { stop_timeout: Some(0), ..body };
         let options = CreateContainerOptionsBuilder::default().name(name).build();
+        let needs_devices = body.host_config.as_ref().is_some_and(|host| host.device_requests.is_some());
         self.docker.create_container(Some(options), body).await?;
         self.docker.start_container(name, None).await?;
+        if needs_devices && !self.has_devices(name).await? {
+            self.remove(name).await?;
+            return Err(Error::DockerStreamError { error: NO_DEVICES.to_owned() });
+        }
         self.started_at(name).await
+    }
+
+    /// Returns whether a container has got devices: old engines start it without them, and report success. Docker repeats the
+    /// request, and Podman lists the device files from the start on.
+    async fn has_devices(&self, name: &str) -> Result<bool, Error> {
+        let host = self.inspect(name).await?.host_config.unwrap_or_default();
+        Ok(host.devices.is_some_and(|files| !files.is_empty())
+            || host.device_requests.is_some_and(|all| !all.is_empty()))
     }
 
     /// Returns the time of a container's latest start, as the engine writes it. Each start has its own.
@@ -202,6 +217,15 @@ impl Engine {
         Ok(all.into_iter().filter_map(|it| Some((name(it.names?)?, it.labels?.remove(WORKLOAD)?))).collect())
     }
 
+    /// Returns the GPUs of this node's pods on the engine, by the ids of their workloads.
+    pub(super) async fn labelled_gpus(&self) -> Result<BTreeMap<String, Vec<String>>, Error> {
+        let options = ListContainersOptionsBuilder::default().all(true).filters(&self.owned()).build();
+        let all = read(self.docker.list_containers(Some(options)).await)?.into_iter().filter_map(|it| it.labels);
+        Ok(all
+            .filter_map(|mut it| Some((it.remove(WORKLOAD)?, it.get(GPUS)?.split(' ').map(str::to_owned).collect())))
+            .collect())
+    }
+
     /// Creates a volume of a pod, unless it exists, and returns its name.
     pub(super) async fn create_volume(&self, id: &str, volume: &PlannedVolume) -> Result<String, Error> {
         let key = hex::encode(Sha256::digest(&volume.key));
@@ -243,6 +267,12 @@ impl Engine {
 
     fn owned(&self) -> HashMap<String, Vec<String>> {
         HashMap::from([("label".to_owned(), vec![format!("{OWNER}={}", self.owner)])])
+    }
+
+    pub(super) fn labels_with_gpus(&self, id: &str, spec: &str, gpus: &[String]) -> HashMap<String, String> {
+        let mut labels = self.labels(id, spec);
+        labels.extend((!gpus.is_empty()).then(|| (GPUS.to_owned(), gpus.join(" "))));
+        labels
     }
 
     pub(super) fn labels(&self, id: &str, spec: &str) -> HashMap<String, String> {

@@ -1,11 +1,15 @@
 //! Errors of the container engine.
 
 use bollard::errors::Error;
+use driver::lifecycle::Ended;
+use driver::{Cause, Reason};
 
 use super::registry::registry_of;
 
 /// The message for an image over the limit of this node.
 pub(super) const TOO_LARGE: &str = "the image is too large for this node";
+/// The message for a container that the engine has created without its GPUs.
+pub(super) const NO_DEVICES: &str = "the container engine of the node has ignored the request for GPUs";
 
 /// Returns whether an object doesn't exist.
 pub(super) fn is_missing(error: &Error) -> bool {
@@ -70,7 +74,7 @@ impl PullFailure {
                  the provider with `docker pull`"
             ),
             Self::OtherPlatform => format!("{registry} has it only for other processors"),
-            Self::TooLarge => TOO_LARGE.to_owned(),
+            Self::TooLarge => format!("{TOO_LARGE}, whose operator sets the limit in `runtime.max-image-gib`"),
             Self::Unreachable => format!("the provider's machine doesn't have it, and can't reach {registry}"),
             Self::Other => "the container engine of the node refused it".to_owned(),
         };
@@ -91,7 +95,7 @@ pub(super) fn is_refused_for_good(error: &Error) -> bool {
 /// Returns the part of an error that is about the workload itself; the rest may describe this machine.
 pub(super) fn public_message(error: &Error) -> String {
     let text = message(error);
-    let known = OF_PROGRAM.into_iter().chain(["not found", TOO_LARGE]).find_map(|start| text.find(start));
+    let known = OF_PROGRAM.into_iter().chain(["not found", TOO_LARGE, NO_DEVICES]).find_map(|start| text.find(start));
     let part = known.map(|at| text[at..].chars().take(200).collect());
     part.unwrap_or_else(|| "the container engine of the node refused it".to_owned())
 }
@@ -103,6 +107,12 @@ pub(super) fn message(error: &Error) -> String {
         Error::DockerStreamError { error } => error.clone(),
         other => other.to_string(),
     }
+}
+
+/// The reason for an error of the engine, which may be restarting.
+pub(super) fn lost(error: Error) -> Ended {
+    tracing::warn!(%error, "cannot create a pod");
+    Ended::Failure(Reason::new(Cause::NotStarted, "the container engine of the node cannot create the pod"))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
@@ -19,14 +20,16 @@ use super::errors::{PullFailure, TOO_LARGE, is_missing};
 use super::finding::{connect, find_engine};
 use super::library_images::{self, name_in_engine};
 
-/// Most bytes of a pulled image, compressed.
-const MAX_IMAGE: i64 = 8 << 30;
+/// Three times the largest usual images, those for CUDA and servers of models.
+const DEFAULT_LIMIT: u64 = 64 << 30;
 /// Name of the file with the pulled images.
 const FILE: &str = "pulled-images";
 
 /// The images of the engine, as one node uses them.
 pub(super) struct Images {
     docker: Docker,
+    /// Most bytes of a pulled image, compressed.
+    pub(super) limit: AtomicU64,
     /// The images that this node has pulled, by reference. A file has them, too, so that they are also removed after a
     /// crash.
     pulled: Mutex<BTreeMap<String, Pulled>>,
@@ -63,7 +66,7 @@ impl Images {
             Some((words.next()?, Pulled { users: 0, ids: words.collect() }))
         };
         let pulled = pulled.lines().filter_map(read).collect();
-        Self { docker, pulled: Mutex::new(pulled), file }
+        Self { docker, limit: AtomicU64::new(DEFAULT_LIMIT), pulled: Mutex::new(pulled), file }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
@@ -195,7 +198,7 @@ impl Images {
             }
             let sum = |of: fn(&(i64, i64)) -> i64| layers.values().map(of).fold(0_i64, i64::saturating_add);
             let (current, total) = (sum(|layer| layer.0), sum(|layer| layer.1));
-            if total > MAX_IMAGE {
+            if total.unsigned_abs() > self.limit.load(Ordering::Relaxed) {
                 return Err(Error::DockerStreamError { error: TOO_LARGE.to_owned() });
             }
             // Each quarter, so that a large image fills no log.

@@ -12,6 +12,7 @@
 //! | `images.rs`, `registry.rs`, `credentials.rs` | images; their registries; the credentials for these |
 //! | `library_images.rs` | loads images from the libraries of customers |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
+//! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
 //! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
 //! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
@@ -24,9 +25,11 @@
 mod board;
 mod calls;
 mod credentials;
+mod devices;
 mod engine;
 mod errors;
 mod finding;
+mod gpu_watch;
 mod images;
 mod leftovers;
 mod library_images;
@@ -63,17 +66,21 @@ use driver::pod::PodSpec;
 use driver::spec::Spec;
 use driver::{CallError, ConnectError, Driver, Event, StartError, Status, Stream, Usage};
 use futures::future::BoxFuture;
+use rear_proto::gpu::Device;
 use rear_proto::pod::{PodAnswer, PodCall};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use self::devices::Claims;
 use self::engine::Engine;
+use self::gpu_watch::GpuWatch;
 use self::program::Program;
 use self::task::PodTask;
 use self::workload::Workload;
 
 pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
+pub use self::gpu_watch::find_gpus;
 pub use self::images::image_ids;
 pub use self::leftovers::remove_containers;
 pub use self::namespace::serve_sockets;
@@ -135,6 +142,9 @@ pub struct Containers {
     engine: Arc<Engine>,
     program: Arc<Program>,
     library: Arc<dyn Library>,
+    /// The GPUs of this machine, with their latest readings.
+    gpus: watch::Receiver<Vec<Device>>,
+    claims: Arc<Claims>,
     workloads: Arc<Registry<Workload>>,
     reports: Reports,
     tasks: TaskTracker,
@@ -163,6 +173,8 @@ impl Containers {
                 engine,
                 program,
                 library: Arc::new(NoLibrary),
+                gpus: watch::channel(Vec::new()).1,
+                claims: Arc::default(),
                 workloads: Arc::default(),
                 reports,
                 tasks: TaskTracker::new(),
@@ -174,6 +186,33 @@ impl Containers {
     #[must_use]
     pub fn with_library(self, library: Arc<dyn Library>) -> Self {
         Self { library, ..self }
+    }
+
+    /// Refuses to pull images with more bytes, compressed.
+    #[must_use]
+    pub fn with_image_limit(self, bytes: u64) -> Self {
+        self.engine.images.limit.store(bytes, Ordering::Relaxed);
+        self
+    }
+
+    /// Checks the GPUs of this machine now, and again after each `interval`. `folders` have the CDI files, unless the engine names
+    /// its own.
+    pub fn with_gpus(self, folders: Vec<PathBuf>, interval: Duration) -> BoxFuture<'static, Self> {
+        Box::pin(async move {
+            let mut checks = GpuWatch::new(self.engine.docker.clone(), folders);
+            let survey = checks.check().await;
+            for problem in &survey.problems {
+                tracing::warn!("{problem}: {}", problem.remedy());
+            }
+            let (results, gpus) = watch::channel(survey.devices);
+            tokio::spawn(checks.run(interval, results));
+            Self { gpus, ..self }
+        })
+    }
+
+    /// Returns the GPUs that pods can have, with the result of each later check.
+    pub fn gpus(&self) -> watch::Receiver<Vec<Device>> {
+        self.gpus.clone()
     }
 
     /// Returns a pod that accepts streams now, if it `has` the port.
@@ -213,6 +252,8 @@ impl Driver for Containers {
             folder: self.config.folder.join(self.engine.name(&id)),
             engine: Arc::clone(&self.engine),
             spec: Arc::new(pod),
+            claims: Arc::clone(&self.claims),
+            gpus: self.gpus.clone(),
             creations: TaskTracker::new(),
             has_run: AtomicBool::new(false),
             kept_volumes: OnceLock::new(),
@@ -239,6 +280,7 @@ impl Driver for Containers {
                 tracing::error!(id, %error, "the task of a pod has failed");
                 workload.lifecycle.report(Status::Stopped).await;
             }
+            workload.claims.release(&id).await;
             workloads.remove(&id);
             workload.lifecycle.gone.cancel();
         });

@@ -12,6 +12,7 @@ use driver::spec::Limits;
 use futures::TryStreamExt as _;
 use rear_proto::pod::Container;
 
+use super::devices;
 use super::engine::Engine;
 use super::images::Image;
 use super::names::NAME_FILES;
@@ -29,8 +30,9 @@ const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
 const PROGRAM_CAPABILITIES: [&str; 4] = ["NET_ADMIN", "CHOWN", "FOWNER", "DAC_OVERRIDE"];
 /// Least processor time that Linux can limit a container to, in thousandths of a processor.
 const LEAST_CPU: u64 = 10;
-/// Most processes and threads of a container.
-const MAX_PROCESSES: i64 = 1024;
+/// Most processes and threads of a container, for each of its cores and in all. Servers of models start several for each core.
+const PROCESSES_PER_CORE: u64 = 1024;
+const MAX_PROCESSES: u64 = 16_384;
 /// Size at which the engine drops the oldest lines of a container's log: the driver has its own copy.
 const ENGINE_LOG: &str = "4m";
 /// Most processes and threads of the program that serves a namespace.
@@ -42,6 +44,8 @@ pub(super) struct ContainerPlan<'a> {
     pub(super) container: &'a Container,
     pub(super) image: &'a Image,
     pub(super) limits: Limits,
+    /// Its GPUs, by their names for the engine.
+    pub(super) gpus: &'a [String],
     pub(super) mounts: &'a [PlannedMount],
     /// Folder with the files of [`PodNames`](super::names::PodNames).
     pub(super) names: &'a Path,
@@ -61,6 +65,7 @@ impl Engine {
         args: &[String],
         folder: (&Path, &str),
         volumes: &[String],
+        gpus: &[String],
     ) -> Result<Option<String>, Error> {
         if self.docker.inspect_image(EMPTY_IMAGE).await.is_err() {
             let options = CreateImageOptionsBuilder::default().from_src("-").repo(EMPTY_IMAGE).build();
@@ -98,7 +103,7 @@ impl Engine {
             image: Some(EMPTY_IMAGE.to_owned()),
             entrypoint: Some(program.command(args)),
             hostname: Some(spec.hostname()),
-            labels: Some(self.labels(&spec.id, &spec.digest())),
+            labels: Some(self.labels_with_gpus(&spec.id, &spec.digest(), gpus)),
             host_config: Some(host),
             ..ContainerCreateBody::default()
         };
@@ -112,7 +117,7 @@ impl Engine {
         plan: ContainerPlan<'_>,
         volumes: &[String],
     ) -> Result<Option<String>, Error> {
-        let ContainerPlan { spec, container, image, limits, mounts, names, variables, command, args } = plan;
+        let ContainerPlan { spec, container, image, limits, gpus, mounts, names, variables, command, args } = plan;
         // Those of the engine are writable files on this machine's disk, which no limit includes.
         let mut files: Vec<_> = NAME_FILES.iter().map(|file| (names.join(file), format!("/etc/{file}"))).collect();
         let mut mounted = Vec::new();
@@ -146,7 +151,11 @@ impl Engine {
             nano_cpus: Some(i64::try_from(processors.saturating_mul(1_000_000)).unwrap_or(i64::MAX)),
             memory: Some(memory),
             memory_swap: Some(memory),
-            pids_limit: Some(MAX_PROCESSES),
+            pids_limit: Some(
+                i64::try_from(processors.div_ceil(1000).saturating_mul(PROCESSES_PER_CORE).min(MAX_PROCESSES))
+                    .unwrap_or_default(),
+            ),
+            device_requests: devices::request(gpus),
             mounts: Some(mounted),
             binds: Some(binds),
             readonly_rootfs: Some(container.read_only),

@@ -18,13 +18,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, State};
 use super::engine::{Engine, Exit};
-use super::errors::{is_refused_for_good, public_message};
+use super::errors::{is_refused_for_good, lost, public_message};
 use super::images::Image;
 use super::probes::Probed;
 use super::settings::ContainerPlan;
 use super::variables::Variables;
 use super::volumes::PlannedMount;
-use super::workload::{Workload, lost};
+use super::workload::Workload;
 
 /// How long the output of an ended container may still arrive.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,6 +43,8 @@ pub(super) struct Member {
     pub(super) name: String,
     pub(super) image: Image,
     pub(super) limits: Limits,
+    /// Its GPUs, by their names for the engine.
+    pub(super) gpus: Vec<String>,
     pub(super) mounts: Vec<PlannedMount>,
     /// Whether the container is there already, from before a restart of the node.
     pub(super) is_adopted: AtomicBool,
@@ -148,6 +150,7 @@ impl Supervisor<'_> {
                 container: &member.container,
                 image: &member.image,
                 limits: member.limits,
+                gpus: &member.gpus,
                 mounts: &member.mounts,
                 names: &workload.folder,
                 variables: variables.to_engine(),

@@ -20,14 +20,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, status};
 use super::credentials::credentials;
-use super::errors::{PullFailure, public_message};
+use super::devices::{self, Claim};
+use super::errors::{PullFailure, lost, public_message};
 use super::images::Image;
 use super::names::PodNames;
 use super::program::Program;
 use super::sockets::{self, Command};
 use super::supervisor::{Member, Supervisor};
 use super::volumes::{Storage, Volumes};
-use super::workload::{Workload, lost};
+use super::workload::Workload;
 
 /// Folder in the namespace's container that the driver shares with it.
 const SHARED: &str = "/shared";
@@ -158,7 +159,10 @@ impl PodTask {
         let (mut members, mut volumes) = (Vec::new(), Volumes::default());
         let engine = &self.workload.engine;
         let digest = spec.digest();
-        let is_adopted = engine.has(&engine.namespace(&spec.id), &digest, true).await.map_err(lost)?
+        let folders = self.workload.folder.parent().unwrap_or(&self.workload.folder);
+        let Claim { devices: gpus, is_new } = self.workload.claims.take(engine, spec, folders).await?;
+        let is_adopted = !is_new
+            && engine.has(&engine.namespace(&spec.id), &digest, true).await.map_err(lost)?
             && self.has_old_namespace().await?;
         let folders = {
             let spec = &self.workload.spec;
@@ -174,6 +178,7 @@ impl PodTask {
                 is_adopted: AtomicBool::new(is_there),
                 name,
                 limits: limits(spec, container),
+                gpus: devices::of_container(spec, &gpus, number),
                 image,
                 mounts,
             }));
@@ -349,7 +354,8 @@ impl PodTask {
                 tokio::fs::write(folder.join(STARTED_AT), "").await
             };
             created.await.map_err(|error| broken(&spec.id, &error))?;
-            let started_at = engine.start_namespace(spec, &program, &args, (folder, SHARED), &volumes).await;
+            let gpus = workload.claims.of(&spec.id).await;
+            let started_at = engine.start_namespace(spec, &program, &args, (folder, SHARED), &volumes, &gpus).await;
             let started_at = started_at.map_err(lost)?.unwrap_or_default();
             let mut tries = 0;
             while let Err(error) = sockets::send(folder, Command::Prepare(preparations.clone())).await {

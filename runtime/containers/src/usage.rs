@@ -4,8 +4,9 @@ use bollard::models::ContainerStatsResponse;
 use bollard::query_parameters::StatsOptionsBuilder;
 use driver::{CallError, Stream, text_answer};
 use futures::TryStreamExt as _;
-use rear_proto::pod::{ContainerUsage, PodAnswer, PodUsage};
+use rear_proto::pod::{ContainerUsage, PodAnswer, PodUsage, UsedGpu};
 
+use super::devices;
 use super::engine::Engine;
 use super::workload::Workload;
 
@@ -22,9 +23,12 @@ impl Workload {
     /// Returns the usage of the pod as JSON.
     pub(super) async fn usage(&self) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
         let mut usage = PodUsage::default();
+        let of_pod = self.claims.of(&self.spec.id).await;
         for (number, container) in self.spec.pod.all_containers().enumerate() {
             let found = self.engine.usage(&self.engine.container(&self.spec.id, number)).await;
-            usage.containers.extend(found.map(|found| ContainerUsage { name: container.name.clone(), ..found }));
+            let own = devices::of_container(&self.spec, &of_pod, number);
+            let gpus = self.gpus.borrow().iter().filter(|gpu| gpu.is_among(&own)).map(UsedGpu::from).collect();
+            usage.containers.extend(found.map(|found| ContainerUsage { name: container.name.clone(), gpus, ..found }));
         }
         let usage = serde_json::to_vec(&usage).map_err(|_| CallError::Invalid)?;
         Ok(text_answer(200, usage))

@@ -2,6 +2,7 @@
 
 use driver::pod::PodSpec;
 use driver::pod::content;
+use rear_proto::gpu::{NO_DEVICES, VISIBLE_DEVICES};
 use rear_proto::pod::{Container, Value};
 
 /// Most bytes of a variable or an argument, as in Linux, and of all variables of a container. References multiply texts.
@@ -68,9 +69,15 @@ impl Variables {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// Returns them as the engine takes them.
+    /// Returns them as the engine takes them. Where NVIDIA's runtime is the default, a variable of the customer or of the image
+    /// would open GPUs that no contract has.
     pub(super) fn to_engine(&self) -> Vec<String> {
-        self.0.iter().map(|(name, value)| format!("{name}={value}")).collect()
+        let own = self
+            .0
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+            .filter(|(name, _)| *name != VISIBLE_DEVICES);
+        own.chain([(VISIBLE_DEVICES, NO_DEVICES)]).map(|(name, value)| format!("{name}={value}")).collect()
     }
 }
 
@@ -92,6 +99,7 @@ mod tests {
                 variable("HOST", text("db")),
                 variable("URL", text("http://$(HOST):$(PORT)/")),
                 variable("PORT", text("80")),
+                variable(VISIBLE_DEVICES, text("all")),
                 variable("HOST", text("other")),
                 variable("ME", Value::PodName),
             ],
@@ -99,7 +107,10 @@ mod tests {
         };
         let spec = sample(Pod::single(container.clone()));
         let variables = Variables::of(&spec, &container).unwrap();
-        assert_eq!(variables.to_engine(), ["URL=http://db:$(PORT)/", "PORT=80", "HOST=other", "ME=web-1"]);
+        assert_eq!(
+            variables.to_engine(),
+            ["URL=http://db:$(PORT)/", "PORT=80", "HOST=other", "ME=web-1", "NVIDIA_VISIBLE_DEVICES=void"]
+        );
         assert_eq!(variables.expand("$(PORT) $$(PORT) $ $(NONE) $(PORT").unwrap(), "80 $(PORT) $ $(NONE) $(PORT");
     }
     #[test]

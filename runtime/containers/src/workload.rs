@@ -4,13 +4,14 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
-use bollard::errors::Error;
-use driver::lifecycle::{Ended, Lifecycle};
+use driver::lifecycle::Lifecycle;
 use driver::logs::Logs;
 use driver::pod::PodSpec;
-use driver::{Cause, Reason};
+use rear_proto::gpu::Device;
+use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
+use super::devices::Claims;
 use super::engine::Engine;
 
 /// State shared between the driver and a pod's task.
@@ -19,6 +20,10 @@ pub(super) struct Workload {
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
     pub(super) engine: Arc<Engine>,
+    /// The GPUs of all pods.
+    pub(super) claims: Arc<Claims>,
+    /// The GPUs of this machine, with their latest readings.
+    pub(super) gpus: watch::Receiver<Vec<Device>>,
     /// Folder with the socket to the namespace, and the files for all containers.
     pub(super) folder: PathBuf,
     /// Containers that the engine is creating.
@@ -31,10 +36,4 @@ pub(super) struct Workload {
     pub(super) keeps_data: AtomicBool,
     /// Their bytes when the pod ended.
     pub(super) kept_bytes: AtomicU64,
-}
-
-/// The reason for an error of the engine, which may be restarting.
-pub(super) fn lost(error: Error) -> Ended {
-    tracing::warn!(%error, "cannot create a pod");
-    Ended::Failure(Reason::new(Cause::NotStarted, "the container engine of the node cannot create the pod"))
 }

@@ -14,7 +14,7 @@ use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::Pod;
 use kernel::Time;
 use kube::ResourceExt as _;
-use rear_proto::pod::{ContainerUsage, PodAction, PodCall, PodUsage};
+use rear_proto::pod::{ContainerUsage, MAX_USAGE, PodAction, PodCall, PodUsage};
 use tokio::{io::AsyncReadExt as _, time::timeout};
 
 use crate::{Context, objects::has_ended, pod_id::PodId, remote_pods::RemotePod};
@@ -25,8 +25,6 @@ const CALLS: usize = 32;
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first processor time of a container, in nanoseconds. Metrics servers leave out pods of which one container has none.
 const FIRST_TIME: u64 = 1000;
-/// The most bytes of a pod's usage.
-const MAX_USAGE: u64 = 64 << 10;
 
 /// Processor time of containers whose providers tell only the present rate.
 #[derive(Debug, Default)]

@@ -1,5 +1,8 @@
 //! Settings for running workloads.
 
+use std::path::PathBuf;
+
+use kernel::Span;
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
@@ -11,8 +14,8 @@ kernel::settings! {
         pub max_module_mib: u64,
         /// Space for all stored components, in MiB; when it is full, the least recently used ones are removed.
         pub modules_mib: u64,
-        /// Hosts to which workloads may send HTTP requests, if they ask for them: "host" or "host:port". None by
-        /// default.
+        /// Hosts that workloads may reach, if they ask for them, as pods of manifests do: "host", "host:port", "*.hf.co",
+        /// or "*" for ports 80 and 443 of all names with a public address. None by default.
         pub reach: Vec<String>,
         /// Whether a workload that asks for storage gets an empty directory of its own.
         pub scratch: bool,
@@ -27,6 +30,14 @@ kernel::settings! {
         pub oci_runtime: String,
         /// The program that runs containers: "docker", also for Podman, or "kubernetes".
         pub containers: ContainerEngine,
+        /// Maximum size of a container image that Docker or Podman pulls for a workload, compressed, in GiB.
+        ///
+        /// Images for CUDA and servers of models have up to 20.
+        pub max_image_gib: u64,
+        /// Folders with the CDI files that name this machine's GPUs; the same as the container engine's. Docker names its own.
+        pub cdi_dirs: Vec<PathBuf>,
+        /// Time between two checks of the GPUs. A GPU that is gone or overheated in four checks in a row loses its workloads.
+        pub check_gpus_every: Span,
         /// Context of the kubeconfig. Without it, the node uses the cluster that it runs in, or else the current
         /// context.
         pub kube_context: String,
@@ -58,6 +69,9 @@ kernel::settings! {
         /// Percentage of each machine of the cluster that this node never offers. The price and the rules are those of
         /// the first `[[offer]]` that runs containers; its price is for its amounts, and a larger machine costs more.
         pub keep_percent: u8,
+        /// Whether partners may buy the time-sliced GPUs of the cluster. All users of such a card share its memory and
+        /// its crashes, so this node otherwise offers them to its own domain only.
+        pub time_sliced_for_partners: bool,
     }
 }
 
@@ -85,6 +99,9 @@ impl Default for Runtime {
             shared_images: Vec::new(),
             oci_runtime: String::new(),
             containers: ContainerEngine::default(),
+            max_image_gib: 64,
+            cdi_dirs: ["/etc/cdi", "/var/run/cdi"].map(PathBuf::from).into(),
+            check_gpus_every: Span::secs(30),
             kube_context: String::new(),
             reaches_pods: false,
             isolates_pods: false,
@@ -95,6 +112,7 @@ impl Default for Runtime {
             // Half of those that new clusters of Google have.
             kube_services: 2048,
             keep_percent: 20,
+            time_sliced_for_partners: false,
         }
     }
 }

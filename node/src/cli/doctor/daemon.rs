@@ -9,7 +9,10 @@ use daemon::{
     measure,
 };
 
-use rear_proto::flavour::DOMAIN_ONLY;
+use rear_proto::{
+    flavour::DOMAIN_ONLY,
+    gpu::{self, Share},
+};
 use serde_json::Value;
 
 use super::{
@@ -71,6 +74,7 @@ pub(super) async fn checks(global: &Global, config: Option<&Config>) -> Vec<Chec
     let kinds = WarningKind::ALL.iter().filter(|kind| !others.contains(kind));
     checks.extend(kinds.map(|kind| warning(kind.name(), kind.stops_work(), &status.warnings)));
     checks.extend([supernodes(&status), members(&status, &peers), overload(&status), restart(global)]);
+    checks.extend(super::gpus::of_daemon(&status.gpus));
     let uses_machine = config.is_none_or(|config| config.runtime.containers != ContainerEngine::Kubernetes);
     checks.extend(offers(&flavours).filter(|_| uses_machine));
     checks.extend((!uses_machine).then(|| isolation(&flavours)));
@@ -196,7 +200,10 @@ fn isolation(flavours: &[Flavour]) -> Check {
     let (property, domain) = DOMAIN_ONLY;
     let is_closed =
         |it: &Flavour| it.properties.additional.get(property).is_some_and(|offered_to| offered_to == domain);
-    if !flavours.iter().any(is_closed) {
+    // Time-sliced GPUs have another reason to stay in the domain.
+    let is_time_sliced =
+        |it: &&Flavour| it.properties.additional.get(gpu::SHARE).is_some_and(|share| share == Share::TimeSliced.name());
+    if !flavours.iter().filter(|it| !is_time_sliced(it)).any(is_closed) {
         return Check::ok(ID, "partners may use the capacity of the cluster");
     }
     let found = "the network of the cluster is not known to isolate pods, so only this domain may use its capacity";

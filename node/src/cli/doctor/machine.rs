@@ -46,10 +46,13 @@ pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
     checks.extend([disk(&data, config.storage.floor_mib), speed(&data), api(&config), engine::containers(&config)]);
     checks.extend(engine::details(&config));
     checks.push(ledger(&data));
-    checks.push(match measure::oversold_offers(&config.offer) {
-        Some(warning) => Check::warning("offers", warning, "lower the amounts in [[offer]] of config.toml"),
-        None => Check::ok("offers", "within the capacity of this machine"),
-    });
+    checks.push(
+        match measure::oversold_offers(&config.offer).or_else(|| measure::oversold_storage(&config.offer, data.path()))
+        {
+            Some(warning) => Check::warning("offers", warning, "lower the amounts in [[offer]] of config.toml"),
+            None => Check::ok("offers", "within the capacity of this machine"),
+        },
+    );
     (checks, Some(config))
 }
 

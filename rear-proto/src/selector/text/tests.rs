@@ -102,7 +102,7 @@ fn invalid_selectors_are_refused_with_position_and_reason() {
         (
             "ram>=1",
             "at character 1, 'ram>=1': unknown field 'ram': use cpu, memory, pods, storage, gpu, price, latency, kind, \
-             arch, location, domain, tags or property.NAME",
+             arch, location, domain, tags, gpu-memory, gpu-model or property.NAME",
         ),
     ] {
         assert_eq!(text.parse::<Selector>().unwrap_err().to_string(), message);

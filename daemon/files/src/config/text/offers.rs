@@ -25,7 +25,7 @@ const TABLES: &[(&str, &str)] = &[
     (
         "[offer.price]",
         "The price of the total capacity per period (minute, hour, day, month). A partition costs its largest share \
-         of the priced resources.",
+         of the priced resources, and `perGpu` for each of its GPUs.",
     ),
 ];
 

@@ -1,0 +1,37 @@
+//! Reads the usage of this node's own pods, wherever they run.
+
+use kernel::{AllocationId, ContractId};
+use rear_proto::pod::{MAX_USAGE, PodAction, PodCall, PodUsage};
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+use vfabric::messages::Instance;
+
+use super::Tunnels;
+
+/// The place of a pod.
+#[derive(Debug, Clone, Copy)]
+pub enum PodPlace {
+    /// This node.
+    Here(AllocationId),
+    /// The provider of a contract.
+    There(ContractId),
+}
+
+impl Tunnels {
+    /// Returns the usage of a pod; `None` if it doesn't run, or its provider doesn't tell.
+    pub async fn pod_usage(&self, place: PodPlace, workload: &str) -> Option<PodUsage> {
+        let call = PodCall { action: PodAction::Usage, upgrade: None };
+        match place {
+            PodPlace::Here(allocation) => {
+                let instance = Instance { allocation, workload: workload.to_owned() };
+                read(self.0.environment.call(&instance.to_string(), call).await.ok()?.1).await
+            }
+            PodPlace::There(contract) => read(self.call_pod(contract, workload, &call).await.ok()?.1).await,
+        }
+    }
+}
+
+async fn read(stream: impl AsyncRead + Unpin) -> Option<PodUsage> {
+    let mut text = Vec::new();
+    stream.take(MAX_USAGE).read_to_end(&mut text).await.ok()?;
+    serde_json::from_slice(&text).ok()
+}

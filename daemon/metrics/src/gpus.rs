@@ -1,0 +1,32 @@
+//! Metrics of this machine's GPUs. None names a customer.
+
+use daemon_schema::Gpu;
+use prometheus_client::{metrics::family::Family, registry::Registry};
+
+use super::{Float, Labels, add};
+
+pub(super) fn add_to(to: &mut Registry, gpus: &[Gpu]) {
+    let mut gauge = |name: &str, help: &str, value: fn(&Gpu) -> Option<f64>| {
+        let family = Family::<Labels, Float>::default();
+        for (gpu, value) in gpus.iter().filter_map(|gpu| Some((gpu, value(gpu)?))) {
+            family
+                .get_or_create(&vec![("device", label(&gpu.device)), ("model", label(&gpu.readings.model))])
+                .set(value);
+        }
+        add(to, name, help, family);
+    };
+    gauge("gpu_busy_ratio", "The part of the last moments in which a GPU computed", |it| {
+        Some(f64::from(it.readings.busy_percent?) / 100.0)
+    });
+    gauge("gpu_memory_bytes", "All memory of a GPU", |it| Some(it.readings.memory_bytes? as f64));
+    gauge("gpu_memory_used_bytes", "Used memory of a GPU", |it| Some(it.readings.memory_used_bytes? as f64));
+    gauge("gpu_temperature_celsius", "Temperature of a GPU", |it| it.readings.celsius.map(f64::from));
+    gauge("gpu_faulty", "Whether a GPU is gone, overheated or unchecked, or has memory errors", |it| {
+        Some(f64::from(it.fault.is_some()))
+    });
+}
+
+/// The encoder writes values of labels as they are.
+fn label(text: &str) -> String {
+    text.replace(['"', '\\', '\n'], " ")
+}

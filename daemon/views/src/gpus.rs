@@ -1,0 +1,50 @@
+//! The GPUs of this machine as JSON, and warnings about them.
+
+use agent::Managers;
+use daemon_schema as schema;
+use federation::{Warning, WarningKind};
+use rear_proto::{
+    gpu::{Device, Fault},
+    pod::UsedGpu,
+};
+
+/// Returns the GPUs of this machine.
+pub fn gpus(managers: &Managers) -> Vec<schema::Gpu> {
+    let row = |device: &Device| {
+        let allocation = managers.rear.living().find(|it| device.is_among(&it.devices)).map(|it| it.id);
+        let state = match (device.fault, allocation) {
+            (Some(_), _) => "faulty",
+            (None, Some(_)) => "allocated",
+            (None, None) if managers.rear.offers_gpu(device) => "free",
+            (None, None) => "not-offered",
+        };
+        schema::Gpu {
+            device: device.name.clone(),
+            vendor: device.description.vendor.map(|vendor| vendor.name().into()),
+            readings: UsedGpu::from(device).into(),
+            state: state.into(),
+            fault: device.fault.map(|fault| fault.name().into()),
+            allocation,
+        }
+    };
+    managers.rear.gpus().iter().map(row).collect()
+}
+
+/// Returns a warning for each faulty GPU on offer, and for each offer with GPUs that the machine can't supply.
+pub(crate) fn warnings(managers: &Managers) -> impl Iterator<Item = Warning> {
+    let offered = managers.rear.gpus().iter().filter(|device| managers.rear.offers_gpu(device));
+    let faults = offered.filter_map(|device| {
+        let text = format!("the GPU {} {}, so this node doesn't sell it", device.name, device.fault?);
+        let remedy = match device.fault? {
+            Fault::Gone | Fault::MemoryErrors => {
+                "reset it, or restart the machine; it is sold again once it is healthy"
+            }
+            Fault::Overheated => "check its cooling",
+            Fault::Unchecked => "`tombolo doctor` names the cause",
+        };
+        Some(Warning::new(WarningKind::Gpus, text, remedy))
+    });
+    faults.chain(managers.rear.gpu_shortages().map(|(offer, shortage)| {
+        Warning::new(WarningKind::Gpus, format!("offer '{}' {shortage}", offer.name), shortage.remedy())
+    }))
+}

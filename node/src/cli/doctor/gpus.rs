@@ -1,0 +1,53 @@
+//! Checks of this machine's GPUs.
+
+use daemon::{
+    api::schema::{Check, Gpu, Outcome},
+    config::Config,
+};
+use rear::gpus::summary;
+use rear_proto::gpu::{Fault, Vendor};
+
+use super::engine;
+
+const ID: &str = "gpu-devices";
+
+/// Checks that containers can have each GPU, and that an offer has it. Needs no daemon.
+pub(super) async fn devices(config: Option<&Config>) -> Vec<Check> {
+    let Some(config) = config.filter(|config| engine::containers(config).result == Outcome::Ok) else {
+        return Vec::new();
+    };
+    let survey = runtime::find_gpus(config.runtime.cdi_dirs.clone()).await;
+    let mut checks: Vec<_> = survey.problems.iter().map(|it| Check::warning(ID, it.to_string(), it.remedy())).collect();
+    if !survey.devices.is_empty() {
+        checks.push(Check::ok(ID, summary(&survey.devices)));
+    } else if checks.is_empty() {
+        checks.push(Check::skipped(ID, "this machine has no GPU for containers"));
+    }
+    checks
+}
+
+/// Checks that the daemon offers and measures the GPUs that it has found.
+pub(super) fn of_daemon(gpus: &[Gpu]) -> impl Iterator<Item = Check> {
+    let idle: Vec<_> = gpus.iter().filter(|gpu| gpu.state == "not-offered").collect();
+    let unoffered = idle.first().map(|first| {
+        let model = &first.readings.model;
+        let count = idle.iter().filter(|gpu| gpu.readings.model == *model).count();
+        let remedy = format!(
+            "to offer them, write `gpu = {count}` under [offer.characteristics] in config.toml, and restart the node; each model \
+             needs an offer of its own, with `gpuModel`"
+        );
+        Check::warning("gpu-offers", format!("no offer has {count} × {model}"), remedy)
+    });
+    let is_unread = |gpu: &Gpu| {
+        gpu.vendor.as_deref() == Some(Vendor::Nvidia.name())
+            && gpu.fault.as_deref() != Some(Fault::Gone.name())
+            && gpu.readings.celsius.is_none()
+            && gpu.readings.busy_percent.is_none()
+    };
+    let unread = gpus.iter().any(is_unread).then(|| {
+        let remedy = "check that `nvidia-smi` works. For the system's service, run `sudo systemctl edit tombolo`, write `PrivateDevices=no` \
+                      and `ProtectClock=no` under [Service], and restart it";
+        Check::warning("gpu-readings", "the daemon gets no answer from nvidia-smi, so it sees neither use nor faults", remedy)
+    });
+    unoffered.into_iter().chain(unread)
+}

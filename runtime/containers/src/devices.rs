@@ -1,0 +1,121 @@
+//! Gives each pod its GPUs among those of its contract.
+//!
+//! The manager chooses the devices of a contract. A label on the container of a pod's namespace names the pod's share of them,
+//! so it has the same ones after a restart of the node or of the engine. No other pod gets a device while that container exists.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use bollard::models::DeviceRequest;
+use driver::lifecycle::Ended;
+use driver::pod::PodSpec;
+use driver::{Cause, Reason};
+use tokio::sync::Mutex;
+
+use super::engine::Engine;
+use super::errors::lost;
+
+/// The GPUs of the pods of this run, by their ids. A pod has them before its containers exist.
+#[derive(Default)]
+pub(super) struct Claims(Mutex<BTreeMap<String, Vec<String>>>);
+
+/// The GPUs of a pod.
+#[derive(Default)]
+pub(super) struct Claim {
+    pub(super) devices: Vec<String>,
+    /// Whether the containers of an earlier run have others.
+    pub(super) is_new: bool,
+}
+
+impl Claims {
+    /// Chooses the GPUs of a pod. `folders` has the files of all pods.
+    ///
+    /// # Errors
+    /// A final one if the contract lacks them; otherwise, other pods have yet to end.
+    pub(super) async fn take(&self, engine: &Engine, spec: &PodSpec, folders: &Path) -> Result<Claim, Ended> {
+        let count = usize::try_from(spec.place.gpus).unwrap_or(usize::MAX);
+        if count == 0 {
+            return Ok(Claim::default());
+        }
+        if spec.place.devices.len() < count {
+            return Err(Ended::Final("the provider's machine has no GPU for this contract".to_owned()));
+        }
+        let mut claims = self.0.lock().await;
+        let mut labelled = engine.labelled_gpus().await.map_err(lost)?;
+        let before = labelled.remove(&spec.id).unwrap_or_default();
+        claims.remove(&spec.id);
+        // The manager has given these devices to this contract, so a pod of another one without a task is a leftover.
+        let is_leftover = |id: &String, devices: &mut Vec<String>| {
+            contract(id) != contract(&spec.id)
+                && !claims.contains_key(id)
+                && devices.iter().any(|it| spec.place.devices.contains(it))
+        };
+        let leftovers: BTreeMap<_, _> = labelled.extract_if(.., is_leftover).collect();
+        if !leftovers.is_empty() {
+            engine.remove_pods(folders, |id| leftovers.contains_key(id), false).await.map_err(lost)?;
+        }
+        let taken = labelled.values().chain(claims.values()).flatten().collect();
+        let Some(devices) = choose(&spec.place.devices, &before, &taken, count) else {
+            return Err(Ended::Failure(Reason::new(Cause::NotStarted, "another workload still has the GPU")));
+        };
+        claims.insert(spec.id.clone(), devices.clone());
+        Ok(Claim { is_new: devices != before, devices })
+    }
+
+    /// Returns the GPUs of a pod.
+    pub(super) async fn of(&self, id: &str) -> Vec<String> {
+        self.0.lock().await.get(id).cloned().unwrap_or_default()
+    }
+
+    pub(super) async fn release(&self, id: &str) {
+        self.0.lock().await.remove(id);
+    }
+}
+
+/// Returns the part of a pod's id that all pods of its contract share.
+fn contract(id: &str) -> &str {
+    id.split_once('/').map_or(id, |(contract, _)| contract)
+}
+
+/// Chooses `count` devices of a contract that are not `taken`, first those from `before`.
+fn choose(of_contract: &[String], before: &[String], taken: &BTreeSet<&String>, count: usize) -> Option<Vec<String>> {
+    let kept = before.iter().filter(|device| of_contract.contains(device));
+    let others = of_contract.iter().filter(|device| !before.contains(device));
+    let devices: Vec<_> = kept.chain(others).filter(|device| !taken.contains(device)).take(count).cloned().collect();
+    (devices.len() == count).then_some(devices)
+}
+
+/// Returns the devices of a pod's container by its number; init containers come first.
+pub(super) fn of_container(spec: &PodSpec, of_pod: &[String], number: usize) -> Vec<String> {
+    let numbers = spec.pod.divide_gpus(of_pod.len() as u64).into_iter().nth(number).unwrap_or_default();
+    numbers.filter_map(|number| of_pod.get(usize::try_from(number).ok()?).cloned()).collect()
+}
+
+/// Returns the only form of a request that both Docker and Podman follow.
+pub(super) fn request(devices: &[String]) -> Option<Vec<DeviceRequest>> {
+    let request = DeviceRequest {
+        driver: Some("cdi".to_owned()),
+        device_ids: Some(devices.to_vec()),
+        ..DeviceRequest::default()
+    };
+    (!devices.is_empty()).then(|| vec![request])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(text: &str) -> Vec<String> {
+        text.chars().map(String::from).collect()
+    }
+
+    #[test]
+    fn pod_keeps_its_devices_and_gets_none_of_another_pod() {
+        let chosen =
+            |before, taken, count| choose(&names("abc"), &names(before), &names(taken).iter().collect(), count);
+        assert_eq!(chosen("", "a", 1), Some(names("b")));
+        assert_eq!(chosen("cb", "", 2), Some(names("cb")));
+        assert_eq!(chosen("x", "", 1), Some(names("a")));
+        assert_eq!(chosen("", "ab", 2), None);
+    }
+}

@@ -1,0 +1,97 @@
+//! Finds the GPUs of this machine, and measures their use, without a library of a vendor.
+//!
+//! The files of the Container Device Interface (CDI) decide which GPUs there are, because container engines know no others. The
+//! other sources only describe them.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `cdi.rs` | the devices in CDI files |
+//! | `nvidia.rs`, `smi.rs` | NVIDIA's cards and their slices; the output of `nvidia-smi` |
+//! | `drm.rs` | the cards of all vendors in sysfs |
+//! | `problem.rs` | the reasons why a GPU can't be offered, with their remedies |
+
+mod cdi;
+mod drm;
+mod nvidia;
+mod problem;
+mod smi;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeSet, path::PathBuf};
+
+use futures::future::BoxFuture;
+use rear_proto::gpu::{Device, Fault, GpuUsage, Vendor};
+
+pub use self::problem::Problem;
+
+/// The places that describe the GPUs of a machine.
+#[derive(Debug, Clone)]
+pub struct Sources {
+    /// The folders with CDI files. A later one replaces devices of an earlier one.
+    pub cdi: Vec<PathBuf>,
+    /// The folder above `proc` and `sys`.
+    pub root: PathBuf,
+    /// The program `nvidia-smi`.
+    pub nvidia_smi: PathBuf,
+}
+
+/// The GPUs of a machine at one time.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Survey {
+    /// Those that CDI files name.
+    pub devices: Vec<Device>,
+    /// The reasons why others are missing.
+    pub problems: Vec<Problem>,
+}
+
+impl Sources {
+    /// Returns the sources of this machine.
+    pub fn with_cdi(cdi: Vec<PathBuf>) -> Self {
+        Self { cdi, root: "/".into(), nvidia_smi: "nvidia-smi".into() }
+    }
+
+    /// Reads all sources. Starts no program on a machine without NVIDIA's cards.
+    pub fn survey(&self) -> BoxFuture<'_, Survey> {
+        Box::pin(async move {
+            let (named, mut problems) = cdi::read(&self.cdi);
+            let (of_nvidia, others): (Vec<_>, Vec<_>) = named.iter().partition(|it| it.vendor == Vendor::Nvidia);
+            let mut devices = nvidia::devices(self, &of_nvidia).await;
+            let cards = drm::cards(&self.root);
+            devices.extend(others.into_iter().map(|named| drm::device(named, &cards)));
+            let present = cards.iter().filter(|card| !card.is_integrated).map(|card| card.vendor);
+            let present: BTreeSet<_> =
+                present.chain(nvidia::has_driver(&self.root).then_some(Vendor::Nvidia)).collect();
+            let unnamed = present.into_iter().filter(|vendor| named.iter().all(|it| it.vendor != *vendor));
+            problems.extend(unnamed.map(Problem::NoCdiFile));
+            Survey { devices, problems }
+        })
+    }
+}
+
+impl Survey {
+    /// Fills gaps from an earlier survey: a driver that no longer answers changes no card, and heals none.
+    pub fn remember(&mut self, earlier: &[Device]) {
+        for Device { name, description: now, usage, fault, .. } in &mut self.devices {
+            let Some(known) = earlier.iter().find(|it| it.name == *name) else { continue };
+            let before = known.description.clone();
+            if now.memory.is_none() && before.memory.is_some() {
+                *fault = fault.or(known.fault).or(Some(Fault::Unchecked));
+            } else if *usage == GpuUsage::default() && known.fault == Some(Fault::MemoryErrors) {
+                *fault = known.fault;
+            }
+            now.model = now.model.take().or(before.model);
+            now.memory = now.memory.or(before.memory);
+            now.driver = now.driver.take().or(before.driver);
+            now.compute = now.compute.take().or(before.compute);
+        }
+    }
+}
+
+/// Returns the name of a model as offers may have it; `None` if it is empty.
+fn model(text: &str) -> Option<String> {
+    /// Far more than the longest name of a card.
+    const LONGEST: usize = 60;
+    let name: String = text.trim().chars().filter(|c| !c.is_control()).take(LONGEST).collect();
+    (!name.is_empty()).then_some(name)
+}
