@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use crate::{
     Context, Role,
-    capacity_request::{object, reason},
+    capacity_request::{capacity_request, object, reason},
     cluster_services,
     pod_id::PodId,
     services::is_headless,
@@ -89,12 +89,15 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
     }
     let converted = manifests::convert_values("pod", objects, rand::random).map_err(|error| reason(&error))?;
     let mut intent = converted.intent;
+    // An annotation can ask for GPUs, too.
+    let bought_gpus = capacity_request(pod).map(|request| request.resources.gpu).unwrap_or_default();
     let id = PodId::of(pod);
     let machine = pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default();
     for component in &mut intent.workloads {
         // Its own name may exist in several namespaces.
         component.workload.name = id.workload();
         component.workload.ports = Vec::new();
+        component.workload.resources.gpu = component.workload.resources.gpu.max(bought_gpus);
         let Image::Pod(converted) = &mut component.workload.image else { continue };
         converted.all_ports = true;
         // Kubelets set them to the API server of their own cluster.

@@ -1,6 +1,9 @@
 //! Values that manifests get without asking, and that earlier versions left out. The same manifests must not replace a pod.
 
-use rear_proto::{gpu::GpuFilter, selector::WordTest};
+use rear_proto::{
+    gpu::{GpuFilter, Vendor},
+    selector::WordTest,
+};
 
 use super::{Component, Constraints, Intent, Workload};
 
@@ -37,13 +40,10 @@ impl Component {
 
 impl Constraints {
     /// Returns whether a workload needs another place when its intent gets the constraints `new`. Conditions on GPUs move only
-    /// workloads that have some, and not if they just add the vendor that a manifest has always meant.
+    /// workloads that have some, and not if they just add the vendor that `nvidia.com/gpu` has always meant.
     pub(crate) fn moves(&self, new: &Self, has_gpus: bool) -> bool {
-        let names_vendor = matches!(
-            new.gpu.0.as_slice(),
-            [GpuFilter::Vendor(WordTest::NotIn(others))]
-            | [GpuFilter::Vendor(WordTest::NotIn(others)), GpuFilter::Model(WordTest::NotIn(_))] if others.len() == 2
-        );
+        let others = WordTest::NotIn([Vendor::Amd, Vendor::Intel].map(|vendor| vendor.name().to_owned()).into());
+        let names_vendor = new.gpu.0 == [GpuFilter::Vendor(others)];
         if has_gpus && !(self.gpu.is_empty() && names_vendor) {
             return self != new;
         }

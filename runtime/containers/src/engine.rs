@@ -14,6 +14,7 @@ use bollard::query_parameters::{
     StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
 use bollard::{Docker, container::LogOutput};
+use driver::pod::PodSpec;
 use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
@@ -120,7 +121,7 @@ impl Engine {
     }
 
     /// Returns whether a container of this very pod has started; `running`: and still runs.
-    pub(super) async fn has(&self, name: &str, spec: &str, running: bool) -> Result<bool, Error> {
+    pub(super) async fn has(&self, name: &str, spec: &PodSpec, running: bool) -> Result<bool, Error> {
         let found = match self.inspect(name).await {
             Err(error) if is_missing(&error) => return Ok(false),
             found => found?,
@@ -128,7 +129,7 @@ impl Engine {
         let labels = found.config.and_then(|config| config.labels).unwrap_or_default();
         let state = found.state.unwrap_or_default();
         let was_started = state.status != Some(ContainerStateStatusEnum::CREATED);
-        let is_same = labels.get(SPEC).is_some_and(|known| known == spec);
+        let is_same = labels.get(SPEC).is_some_and(|known| spec.has_digest(known));
         Ok(is_same && was_started && (!running || state.running == Some(true)))
     }
 

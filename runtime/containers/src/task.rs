@@ -158,11 +158,10 @@ impl PodTask {
         let secrets: Vec<_> = secrets.collect::<Result<_, _>>().map_err(Ended::Final)?;
         let (mut members, mut volumes) = (Vec::new(), Volumes::default());
         let engine = &self.workload.engine;
-        let digest = spec.digest();
         let folders = self.workload.folder.parent().unwrap_or(&self.workload.folder);
         let Claim { devices: gpus, is_new } = self.workload.claims.take(engine, spec, folders).await?;
         let is_adopted = !is_new
-            && engine.has(&engine.namespace(&spec.id), &digest, true).await.map_err(lost)?
+            && engine.has(&engine.namespace(&spec.id), spec, true).await.map_err(lost)?
             && self.has_old_namespace().await?;
         let folders = {
             let spec = &self.workload.spec;
@@ -172,7 +171,7 @@ impl PodTask {
             let image = self.image(container, &secrets, is_adopted).await?;
             let mounts = volumes.mounts(spec, container, &image, &folders).map_err(Ended::Final)?;
             let name = engine.container(&spec.id, number);
-            let is_there = is_adopted && engine.has(&name, &digest, false).await.map_err(lost)?;
+            let is_there = is_adopted && engine.has(&name, spec, false).await.map_err(lost)?;
             members.push(Arc::new(Member {
                 container: container.clone(),
                 is_adopted: AtomicBool::new(is_there),

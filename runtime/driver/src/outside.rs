@@ -4,9 +4,13 @@
 //! address must be allowed explicitly.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+
+/// Each lookup blocks a thread, and a workload can choose names whose servers never answer. The process needs its other threads.
+static LOOKUPS: Semaphore = Semaphore::const_new(64);
 
 /// Why a host can't be reached.
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +35,7 @@ pub async fn connect(host: &str, port: u16) -> Result<TcpStream, OutsideError> {
     let addresses: Vec<SocketAddr> = match host.parse::<IpAddr>() {
         Ok(address) => vec![(address, port).into()],
         Err(_) => {
-            let all = tokio::net::lookup_host((host, port)).await.map_err(|_| OutsideError::Unknown)?;
+            let all = look_up(host.to_owned(), port).await.ok_or(OutsideError::Unknown)?;
             let public: Vec<_> = all.filter(|address| is_public(address.ip())).collect();
             if public.is_empty() {
                 return Err(OutsideError::Private);
@@ -40,6 +44,16 @@ pub async fn connect(host: &str, port: u16) -> Result<TcpStream, OutsideError> {
         }
     };
     Ok(TcpStream::connect(addresses.as_slice()).await?)
+}
+
+async fn look_up(host: String, port: u16) -> Option<impl Iterator<Item = SocketAddr>> {
+    let permit = LOOKUPS.acquire().await.ok()?;
+    // The thread keeps the permit, also when nobody waits for it any more.
+    let blocking = move || {
+        let _permit = permit;
+        (host, port).to_socket_addrs().ok()
+    };
+    tokio::task::spawn_blocking(blocking).await.ok()?
 }
 
 /// Returns whether an address is public, according to the IANA registries of special-purpose addresses.
@@ -65,10 +79,11 @@ fn is_public_v4(address: Ipv4Addr) -> bool {
         || address.is_documentation();
     let in_special_block = matches!(
         address.octets(),
-        // The last one is the address at which Azure's machines get their settings.
-        [0, ..] | [100, 64..=127, ..] | [192, 0, 0, _] | [198, 18..=19, ..] | [240..=255, ..] | [168, 63, 129, 16]
+        [0, ..] | [100, 64..=127, ..] | [192, 0, 0, _] | [198, 18..=19, ..] | [240..=255, ..]
     );
-    !special && !in_special_block
+    // The address at which Azure's machines get their settings, and the Services of Google's clusters.
+    let is_inside_cloud = matches!(address.octets(), [168, 63, 129, 16] | [34, 118, 224..=239, _]);
+    !special && !in_special_block && !is_inside_cloud
 }
 
 /// IANA only assigns addresses in 2000::/3, of which 2001:0::/23 and 2001:db8::/32 are special.
@@ -97,6 +112,7 @@ mod tests {
             "192.168.0.1",
             "169.254.169.254",
             "168.63.129.16",
+            "34.118.224.1",
             "100.64.0.1",
             "198.18.0.1",
             "224.0.0.1",

@@ -15,6 +15,8 @@ const LOCAL_ENDINGS: [&str; 7] = ["arpa", "internal", "invalid", "local", "local
 const MAX_NAME: usize = 253;
 /// The most bytes before the host's name: more than servers accept for the head of a request.
 const MAX_GREETING: usize = 32 * 1024;
+/// The most pieces in which they may arrive: all of them are parsed again after each.
+const MAX_PIECES: usize = 128;
 /// Longest wait for them. Clients of protocols in which the server begins would wait for ever.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of a handshake of TLS.
@@ -56,7 +58,7 @@ pub fn covering(name: &str) -> Vec<String> {
 pub(crate) async fn read_host(stream: &mut (impl AsyncRead + Unpin), pattern: &str) -> io::Result<(String, Vec<u8>)> {
     let mut greeting = Vec::new();
     let reading = async {
-        loop {
+        for _ in 0..MAX_PIECES {
             greeting.reserve(MAX_GREETING / 8);
             if stream.read_buf(&mut greeting).await? == 0 || greeting.len() > MAX_GREETING {
                 return Err(unnamed());
@@ -66,6 +68,7 @@ pub(crate) async fn read_host(stream: &mut (impl AsyncRead + Unpin), pattern: &s
                 return Ok(host);
             }
         }
+        Err(unnamed())
     };
     let host = timeout(GREETING_TIMEOUT, reading).await.map_err(|_| unnamed())??;
     let host = host.trim_end_matches('.').to_ascii_lowercase();

@@ -98,8 +98,17 @@ impl PodSpec {
         self.limits.storage_bytes.max(LEAST_DISK)
     }
 
-    /// Returns a digest that changes with any part of the specification.
+    /// Returns a digest that changes with any part of the specification that needs new containers. A running pod can get other hosts.
     pub fn digest(&self) -> String {
+        Self { reach: Vec::new(), ..self.clone() }.digest_with_hosts()
+    }
+
+    /// Returns whether containers with a digest are those of this specification. Earlier versions included the hosts in it.
+    pub fn has_digest(&self, digest: &str) -> bool {
+        digest == self.digest() || digest == self.digest_with_hosts()
+    }
+
+    fn digest_with_hosts(&self) -> String {
         // A pod that was moved stays the same.
         let anywhere = Self { place: Place::default(), ..self.clone() };
         // The text has no secrets: bundles print only their size, and the pod contains the bundle's digest.
@@ -156,6 +165,14 @@ mod tests {
         };
         assert_eq!(digest(|_| {}), "03ff647d5469dd0af761579e6b9388c145cafa244d9cb5a5f4a9bf81fb6d11cc");
         assert_ne!(digest(|container| container.stdin = true), digest(|_| {}));
+    }
+
+    #[test]
+    fn pod_runs_on_when_its_provider_permits_other_hosts() {
+        let without = sample(Pod::single(Container::default()));
+        let with = PodSpec { reach: vec!["models.test".to_owned()], ..without.clone() };
+        assert!(with.has_digest(&without.digest()) && without.has_digest(&with.digest()));
+        assert!(with.has_digest(&with.digest_with_hosts()));
     }
 
     #[test]

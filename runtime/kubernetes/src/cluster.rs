@@ -189,8 +189,8 @@ impl Cluster {
     }
 
     /// Returns whether a pod has this very specification.
-    pub(super) fn is_same(pod: &k8s_openapi::api::core::v1::Pod, digest: &str) -> bool {
-        pod.annotations().get(SPEC).is_some_and(|known| known == digest)
+    pub(super) fn is_same(pod: &k8s_openapi::api::core::v1::Pod, spec: &driver::pod::PodSpec) -> bool {
+        pod.annotations().get(SPEC).is_some_and(|known| spec.has_digest(known))
     }
 
     /// Returns the ids of the workloads whose pods exist, with these pods.

@@ -176,7 +176,7 @@ impl PodTask {
         tokio::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {
             // A workload without restarts never runs twice: the end of this pod is its result.
-            if Cluster::is_same(&pod, &digest) && (spec.restart == Restart::Never || !is_finished(&pod)) {
+            if Cluster::is_same(&pod, spec) && (spec.restart == Restart::Never || !is_finished(&pod)) {
                 cluster.pods.set(key, Some(pod));
                 return Ok(());
             }

@@ -106,7 +106,11 @@ impl NodeManager {
                 (ClaimPhase::Open, None) => {
                     self.purchases.succeeded(now, &claim.id);
                     let waiting = requests.iter().filter(|request| request.may_use(&claim.place, None));
-                    let gpus = NodeGpus::new(claim, waiting.map(|request| &request.gpus));
+                    let mut waiting: Vec<_> =
+                        waiting.filter(|request| request.resources.gpu <= claim.resources.gpu).collect();
+                    // The pod with the most GPUs has caused the purchase, and gets its labels first.
+                    waiting.sort_by_key(|request| std::cmp::Reverse(request.resources.gpu));
+                    let gpus = NodeGpus::new(claim, waiting.into_iter().map(|request| &request.gpus));
                     let state = state(claim, gpus, true, &[], &requests, &daemon_sets.sizes(&claim.place));
                     out.push(Action::CreateNode(Box::new(self.template.object(claim, &state, timestamp(now)))));
                 }
