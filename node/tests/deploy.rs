@@ -39,10 +39,13 @@ fn rights_in(file: &str, kind: &str, name: &str) -> Vec<String> {
 fn the_node_in_a_cluster_may_do_only_what_it_needs() {
     let everywhere = [
         "clusterroles tombolo-contract: bind",
+        "deviceclasses: list watch",
         "federations: create delete list patch watch",
         "namespaces: create delete list",
         "nodes: list watch",
         "pods: get list watch",
+        "resourceclaims: list watch",
+        "resourceslices: list watch",
         "rolebindings: create",
         "runtimeclasses: get",
     ];

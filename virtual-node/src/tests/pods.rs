@@ -47,6 +47,15 @@ async fn gpu_stays_with_its_container_behind_a_sidecar() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn pod_gets_the_gpu_that_its_annotation_has_bought() {
+    let cluster = Cluster::start().await;
+    cluster.create_with("model", |pod| pod["metadata"]["annotations"] = json!({"tombolo.io/selector": "gpu>=1"}));
+    cluster.until_running("model").await;
+    let id = cluster.id("model").0;
+    assert_eq!(cluster.agent.state().pods[&id].workloads[0].workload.resources.gpu.to_units(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn pods_of_one_moment_share_a_node() {
     let cluster = Cluster::start().await;
     let names = ["a", "b", "c"];

@@ -152,3 +152,18 @@ fn lower_price_for_each_gpu_applies() {
     };
     assert_eq!([bought("0.5EUR/h"), bought("2EUR/h")], ["0.5EUR/h".parse().ok(), "1EUR/h".parse().ok()]);
 }
+
+#[test]
+fn node_gets_no_label_of_a_pod_that_is_too_large_for_it() {
+    let counting = |name, count: &str| {
+        let mut pod = with_gpu(name, "nvidia.com/gpu", json!({"nvidia.com/gpu.count": count}));
+        for amounts in ["limits", "requests"] {
+            pod["spec"]["containers"][0]["resources"][amounts]["nvidia.com/gpu"] = json!(count);
+        }
+        pod
+    };
+    let mut cluster = buying(vec![counting("b", "1")]);
+    cluster.create(counting("a", "8"));
+    sell(&mut cluster, Some(l4()));
+    assert_eq!(node(&cluster, "b").labels()["nvidia.com/gpu.count"], "1");
+}
