@@ -2,13 +2,10 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use kernel::{DomainKey, FlavourId, NodeId, Quantity, Resources, Span};
+use kernel::{DomainKey, FlavourId, NodeId, Resources, Span};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    gpu,
-    price::{Money, Price, Rate},
-};
+use crate::price::Price;
 
 /// An offer.
 ///
@@ -44,20 +41,6 @@ pub struct Flavour {
     pub origin: FlavourId,
     /// How long the offer stays valid without an update.
     pub expires_in: Span,
-}
-
-impl Flavour {
-    /// Returns the price of a partition: as [`Price::of`] computes it, and separately for its GPUs if they have a price of their own.
-    pub fn price_of(&self, partition: &Resources) -> Option<Rate> {
-        let undivided = self.price.of(partition, &self.base)?;
-        let Some(of_gpus) = gpu::gpu_part(self) else { return Some(undivided) };
-        let part =
-            |amount, partition| Some(Price { amount, ..self.price.clone() }.of(&partition, &self.base)?.amount.0);
-        let gpus = part(of_gpus, Resources { gpu: partition.gpu, ..Resources::default() })?;
-        let rest = part(Money(self.price.amount.0 - of_gpus.0), Resources { gpu: Quantity::ZERO, ..*partition })?;
-        // Both parts are rounded up.
-        Some(Rate { amount: Money(gpus.checked_add(rest)?).min(undivided.amount), ..undivided })
-    }
 }
 
 /// The version of an offer. It never repeats, not even after a restart.

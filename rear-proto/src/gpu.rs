@@ -11,7 +11,6 @@ use kernel::Quantity;
 use serde::{Deserialize, Serialize};
 
 pub use self::filter::GpuFilter;
-pub(crate) use self::price::gpu_part;
 pub use self::price::{add_price, price_of_one};
 use crate::flavour::{Flavour, Kind, Properties};
 

@@ -8,13 +8,27 @@ use kernel::{Quantity, Resource, Resources};
 
 use crate::{
     flavour::Flavour,
-    price::{Money, Rate},
+    price::{Money, Price, Rate},
 };
 
 /// The property with the fraction, in parts of [`WHOLE`].
 const PART: &str = "gpu-price-part";
 /// Fine enough to keep prices below a million units exact to a millionth.
 const WHOLE: u128 = 1_000_000_000_000;
+
+impl Flavour {
+    /// Returns the price of a partition: as [`Price::of`] computes it, and separately for its GPUs if they have a price of their own.
+    pub fn price_of(&self, partition: &Resources) -> Option<Rate> {
+        let undivided = self.price.of(partition, &self.base)?;
+        let Some(of_gpus) = gpu_part(self) else { return Some(undivided) };
+        let part =
+            |amount, partition| Some(Price { amount, ..self.price.clone() }.of(&partition, &self.base)?.amount.0);
+        let gpus = part(of_gpus, Resources { gpu: partition.gpu, ..Resources::default() })?;
+        let rest = part(Money(self.price.amount.0 - of_gpus.0), Resources { gpu: Quantity::ZERO, ..*partition })?;
+        // Both parts are rounded up.
+        Some(Rate { amount: Money(gpus.checked_add(rest)?).min(undivided.amount), ..undivided })
+    }
+}
 
 /// Adds a price for each of its GPUs to a flavour whose price is for its other resources.
 pub fn add_price(flavour: &mut Flavour, each: Money) {
@@ -32,7 +46,7 @@ pub fn add_price(flavour: &mut Flavour, each: Money) {
 }
 
 /// Returns the amount that a flavour charges for all its GPUs, on top of the rest; `None` if it doesn't price them apart.
-pub(crate) fn gpu_part(flavour: &Flavour) -> Option<Money> {
+fn gpu_part(flavour: &Flavour) -> Option<Money> {
     if flavour.base.gpu.is_zero() || !flavour.price.priced.contains(&Resource::Gpu) {
         return None;
     }

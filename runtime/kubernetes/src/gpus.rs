@@ -14,7 +14,7 @@ use rear_proto::gpu::{Description, Vendor};
 
 use self::labels::Labels;
 pub use self::survey::GpuSurvey;
-use super::machine::quantity;
+use super::amount::quantity;
 
 /// The GPUs of one kind in a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

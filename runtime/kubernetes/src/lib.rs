@@ -25,6 +25,7 @@
 
 mod access;
 mod addresses;
+mod amount;
 mod calls;
 mod capacity;
 mod cluster;

@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
 use kernel::{Quantity, Resource, Resources};
 use kube::ResourceExt as _;
 
+use super::amount::quantity;
 use super::gpus::{self, GpuPool, UnusableGpus, is_gpu};
 
 /// A machine of the cluster that accepts pods of customers.
@@ -175,10 +176,6 @@ pub(super) fn resources(list: &BTreeMap<String, Amount>) -> Resources {
         storage: of("ephemeral-storage"),
         gpu: gpus.fold(Quantity::ZERO, Quantity::saturating_add),
     }
-}
-
-pub(super) fn quantity(amount: &Amount) -> Quantity {
-    amount.0.parse().unwrap_or(Quantity::ZERO)
 }
 
 #[cfg(test)]
