@@ -338,6 +338,7 @@ impl Agent {
                 | Output::ExposeUdp { .. }
                 | Output::Unexpose { .. }
                 | Output::Respond { .. }
+                | Output::Job(_)
                 | Output::Changed(_) => {}
             }
         }

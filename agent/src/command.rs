@@ -39,6 +39,8 @@ pub enum Command {
     DeleteData(IntentId),
     /// Start a deleted or failed intent again, with the data that its providers keep.
     Restore(IntentId),
+    /// Restart replicas of an intent, or act on its tasks.
+    Control(IntentId, orchestrator::messages::Control),
     /// Return lines of a replica's log.
     Logs {
         /// The intent.

@@ -241,6 +241,8 @@ pub enum Output {
     },
     /// Get the account at a service, and report it by [`Event::AccountOpened`] or [`Event::AccountFailed`].
     FetchAccount(orchestrator::messages::AccountRequest),
+    /// Carry out an order for the tasks of a job. News of workers returns by [`Command::Control`].
+    Job(Box<orchestrator::messages::JobOrder>),
     // -- to the library and the gateway -----------------------------------------------------------------
     /// Ask the partner of a subscription for the changes of its library, and report the end by [`Command::Library`].
     AskLibrary(library::SubscriptionId, Box<library::Subscription>),
@@ -370,6 +372,8 @@ impl Output {
                 | FabricResponse::Done
                 | FabricResponse::Refused(_) => false,
             },
+            // A task that must not run twice is stored before a worker gets it, and all orders keep their sequence.
+            Self::Job(_) => true,
             // A notification carries a statement.
             Self::Respond { .. } | Self::NotifyPartner(_) => true,
             Self::Runtime(command) => !matches!(command, RuntimeCommand::ReadLogs { .. }),

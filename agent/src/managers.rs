@@ -124,7 +124,7 @@ impl Managers {
     pub(crate) fn restore(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), RecordError> {
         match table {
             Table::Starts => Ok(()),
-            Table::Intents | Table::Ended => self.orchestrator.restore(table, key, value),
+            Table::Intents | Table::Ended | Table::Tasks => self.orchestrator.restore(table, key, value),
             Table::Flavours | Table::Allocations | Table::Ratings => self.rear.restore(table, key, value),
             Table::Candidates | Table::Subscriptions => self.discovery.restore(table, key, value),
             Table::Reservations | Table::Contracts | Table::Renewals | Table::Keys => {

@@ -100,6 +100,7 @@ pub(crate) fn orchestrator(effect: orchestrator::Effect, out: &mut Vec<Destinati
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Intent) })
         }
         E::FetchAccount(request) => Destination::Output(Output::FetchAccount(request)),
+        E::Job(order) => Destination::Output(Output::Job(Box::new(order))),
         E::Changed { intent } => Destination::Output(Output::Changed(Watch::Intent(intent))),
         E::Keep(row) => Destination::Row(row),
         E::StepDone(trace, action) => Destination::StepDone(trace, action),

@@ -9,7 +9,7 @@ use daemon_files::{
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
 use orchestrator::intent::{ALL_PORTS, UDP};
-use rear_proto::{Signer, gpu::Device, library};
+use rear_proto::{Signer, gpu::Device, library, tasks::WORKERS};
 use runtime::{
     ClusterError, Containers, ContainersConfig, Driver, Drivers, Event, Kubernetes, KubernetesConfig, Library, Network,
     RelayConfig,
@@ -32,12 +32,13 @@ pub(crate) struct Environment {
     pub(crate) library: Arc<dyn Library>,
 }
 
-/// Says in the configured offers which parts of customers' libraries, and which ports, workloads can use on this node.
+/// Says in the configured offers which parts of customers' libraries and which ports workloads can use on this node, and
+/// whether it starts workers.
 pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernetes>) {
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
     let words: &[&str] = match cluster {
         None if !has_containers => &[library::FILES],
-        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP],
+        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS],
         Some(cluster) if cluster.receives_files() && config.runtime.kube_image_port > 0 => {
             &[library::IMAGES, library::FILES]
         }

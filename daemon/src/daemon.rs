@@ -69,6 +69,7 @@ impl Daemon {
                     metrics: machine.metrics,
                     net: node.net.clone(),
                     tunnels: node.tunnels.clone(),
+                    jobs: node.jobs.clone(),
                     data: data.path().to_owned(),
                     program: std::env::current_exe().unwrap_or_default(),
                 }),
@@ -123,6 +124,7 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
     if let Some(gpus) = machine.gpus.clone() {
         node.spawn(containers::report_gpus(gpus, agent()));
     }
+    node.spawn(node.jobs.clone().clean());
     node.spawn(Arc::clone(&machine.bundles).clean_regularly(agent()));
     if let Some(library) = node.library.clone() {
         machine.workload_library.connect(library.clone(), node.tunnels.clone());

@@ -11,6 +11,7 @@ use daemon_channels::{
 };
 use daemon_host::host::{AgentHandle, Executor};
 use daemon_http::partners::tls::GatewayIdentity;
+use daemon_jobs::Jobs;
 use daemon_library::Library;
 use futures::future::BoxFuture;
 use orchestrator::intent::Protocol;
@@ -34,6 +35,8 @@ pub(crate) struct Executors {
     pub(crate) accounts: Arc<Accounts>,
     /// Local ports.
     pub(crate) expose: Expose,
+    /// Workers and results of jobs.
+    pub(crate) jobs: Jobs,
     /// The library, if the node has one.
     pub(crate) library: Option<Library>,
     /// The certificate for calls to partners that use HTTP.
@@ -73,6 +76,7 @@ impl Executor for Executors {
             Output::FetchAccount(request) => {
                 self.spawn(Arc::clone(&self.accounts).fetch(self.tunnels.clone(), request))
             }
+            Output::Job(order) => self.jobs.perform(*order),
             Output::AskLibrary(id, subscription) => {
                 if let Some(library) = self.library.clone() {
                     self.spawn(library.follow(id, *subscription));

@@ -96,6 +96,7 @@ pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<
         modules: Arc::new(Arc::clone(&machine.cache)),
         bundles: Arc::clone(&machine.bundles),
         accounts: data.accounts(),
+        results: data.results(),
         library: Some(library),
         network,
         port_binder: Arc::new(HostPorts(config.expose)),

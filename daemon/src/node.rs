@@ -23,6 +23,7 @@ use daemon_host::{
     host::{self, AgentHandle, Host, HostError, Observer},
 };
 use daemon_http::partners::tls::GatewayIdentity;
+use daemon_jobs::Jobs;
 use daemon_library::Library;
 use futures::future::BoxFuture;
 use kernel::{NodeId, Rng, Time};
@@ -69,6 +70,8 @@ pub struct Platform {
     pub bundles: Arc<Bundles>,
     /// Folder for the accounts at services that this node has sold.
     pub accounts: PathBuf,
+    /// Folder for the results of jobs.
+    pub results: PathBuf,
     /// Stores the blobs of the library, if the node has one.
     pub library: Option<blob_store::Store>,
     /// Connects workloads to each other; `driver` uses it.
@@ -99,6 +102,8 @@ pub struct RunningNode {
     pub net: Net,
     /// The certificate of its gateway, which starts later.
     pub(crate) gateway: GatewayIdentity,
+    /// The results of its jobs.
+    pub(crate) jobs: Jobs,
     /// Its library.
     pub library: Option<Library>,
     /// The addresses on which it accepts other nodes, each with its peer id.
@@ -185,6 +190,16 @@ impl RunningNode {
             let expose =
                 Expose::new(platform.port_binder, Arc::new(tunnels.clone()), agent_handle.clone(), tasks.clone());
 
+            let jobs = Jobs::new(daemon_jobs::Parts {
+                folder: platform.results,
+                floor: config.storage.floor_mib.saturating_mul(MIB),
+                agent: agent_handle.clone(),
+                opener: Arc::new(tunnels.clone()),
+                clock: Arc::clone(&run.clock),
+                tasks: tasks.clone(),
+                stop: stop.child_token(),
+            });
+
             let gateway = GatewayIdentity::default();
             let library = platform.library.map(|store| {
                 Library::new(store, agent_handle.clone(), handle.clone(), Arc::clone(&run.clock), gateway.clone())
@@ -196,6 +211,7 @@ impl RunningNode {
                 sold,
                 accounts,
                 expose: expose.clone(),
+                jobs: jobs.clone(),
                 library: library.clone(),
                 gateway: gateway.clone(),
                 agent: agent_handle.clone(),
@@ -240,6 +256,7 @@ impl RunningNode {
                 tunnels,
                 net,
                 gateway,
+                jobs,
                 library,
                 addresses,
                 tasks,

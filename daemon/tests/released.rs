@@ -134,6 +134,7 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
         modules: Arc::new(Arc::clone(&cache)),
         bundles: Arc::clone(&bundles),
         accounts: data.accounts(),
+        results: std::path::PathBuf::new(),
         network: WorkloadNetwork::default(),
         port_binder: Arc::new(HostPorts(config.expose)),
         decode_pool: DecodePool::default(),

@@ -134,6 +134,12 @@ bugs! {
     FetchOnce = "fetch-once",
     /// A subscription to a partner's library ends with its first failure.
     StopFollowing = "stop-following",
+    /// The tasks of a lost slot are not given to another one.
+    DropTasks = "drop-tasks",
+    /// A restarted node forgets which tasks have ended.
+    ForgetTasks = "forget-tasks",
+    /// An intent looks for a place although an earlier one with the same need still waits.
+    JumpLine = "jump-line",
 }
 
 /// Returns whether this bug is active: never, in shipped builds.

@@ -62,6 +62,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("wasm", &["driver"]),
     ("pod-streams", &["rear-proto"]),
     ("gpus", TYPES),
+    ("worker", TYPES),
     ("containers", &["kernel", "rear-proto", "driver", "pod-streams", "gpus"]),
     ("kubernetes", &["kernel", "rear-proto", "driver", "memory-cluster"]),
     ("memory-cluster", &["kernel"]),
@@ -87,6 +88,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "transport",
             "runtime",
             "driver",
+            "worker",
             "virtual-node",
             "manifests",
         ],
@@ -104,6 +106,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "simulations",
             "transport",
             "runtime",
+            "worker",
             "ledger",
             "daemon",
         ],
@@ -126,9 +129,10 @@ const DAEMON_PARTS: &[(&str, &[&str])] = &[
     ("library", &["schema", "files", "host", "views", "http"]),
     ("gateway", &["files", "host", "http", "library"]),
     ("channels", &["schema", "files", "host", "views", "library"]),
+    ("jobs", &["host", "channels"]),
     ("virtual-nodes", &["schema", "files", "host", "views", "library", "channels"]),
     ("metrics", &["schema", "host", "views", "channels", "virtual-nodes"]),
-    ("api", &["schema", "files", "host", "views", "http", "library", "channels", "virtual-nodes", "metrics"]),
+    ("api", &["schema", "files", "host", "views", "http", "library", "channels", "jobs", "virtual-nodes", "metrics"]),
 ];
 
 /// The only other crate whose name differs from its folder's; it has the program's name.
@@ -161,6 +165,7 @@ const IO_CRATES: &[&str] = &[
     "wasm",
     "pod-streams",
     "gpus",
+    "worker",
     "containers",
     "kubernetes",
     "memory-cluster",
@@ -206,6 +211,7 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
         &[
             "daemon/host/src/clock.rs",
             "runtime/driver/src/clock.rs",
+            "runtime/worker/src/clock.rs",
             "simulations/src/search/stopwatch.rs",
             "benchmarks/",
             "transport/src/bare.rs",

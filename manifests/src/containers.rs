@@ -72,6 +72,7 @@ pub(crate) fn read(container: &Written, inherited: Inherited, at: &At, scope: &m
         mounts: volumes::mounts(volume_mounts.as_deref().unwrap_or_default(), at, scope),
         // There is no terminal, but programs that wait for one don't end.
         stdin: *stdin == Some(true) || *tty == Some(true),
+        worker: false,
         sidecar: restart_policy.as_deref() == Some("Always"),
         ..Container::default()
     };

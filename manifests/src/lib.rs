@@ -214,6 +214,7 @@ fn convert_objects(
         gpu_ceiling: conditions.gpu_ceiling,
         term: DEFAULT_TERM,
         wait: None,
+        priority: Default::default(),
         away: conditions.away,
         services,
         namespace: (namespace != DEFAULT_NAMESPACE).then_some(namespace),

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use daemon::{
-    api::schema::{Amounts, FederationState, Intent, KeptData, Limits, OwnZone, Rate, Silent, ZoneUser},
+    api::schema::{Amounts, FederationState, Intent, KeptData, Limits, OwnZone, Position, Rate, Silent, ZoneUser},
     clock,
 };
 use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId};
@@ -181,6 +181,18 @@ pub(crate) fn silence(Silent { node, since, until }: &Silent) -> String {
     let lasts = now.since(*since).rounded();
     let until = until.map(|until| format!("; in {} the workload moves", now.until(until).rounded()));
     format!("silent: {node} has not answered for {lasts}{}", until.unwrap_or_default())
+}
+
+/// Says where an intent is in the line, and when it may start.
+pub(crate) fn position(Position { number, starts_at }: &Position) -> String {
+    let left = starts_at.map(|time| clock::wall().until(time).rounded()).filter(|left| left.as_secs() > 0);
+    format!("number {number} in line{}", left.map(|left| format!(", starts in about {left}")).unwrap_or_default())
+}
+
+/// Says where a waiting intent is in the line, and why it waits.
+pub(crate) fn waiting(intent: &Intent) -> Option<String> {
+    let reason = intent.reason.as_ref().map(|reason| format!(": {}", names::in_text(&reason.cell())));
+    Some(position(intent.position.as_ref()?) + &reason.unwrap_or_default())
 }
 
 /// Says where the data of an ended intent is.

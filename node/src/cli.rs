@@ -13,6 +13,7 @@ mod federation;
 mod global;
 mod gpus;
 mod intents;
+mod job;
 mod library;
 mod logs;
 mod maintenance;
@@ -91,6 +92,13 @@ enum Command {
     ServeSockets {
         /// The folder for the Unix socket
         folder: PathBuf,
+    },
+    /// Run the tasks of a job; the daemon starts this in the job's container
+    #[command(name = "run-tasks", hide = true)]
+    RunTasks {
+        /// The command of each task
+        #[arg(last = true)]
+        command: Vec<String>,
     },
     /// Connect a cluster's pods with a daemon elsewhere; the daemon starts this in a pod
     #[command(name = "serve-relay", hide = true)]
@@ -195,6 +203,9 @@ enum Command {
     },
     /// Submit intents or Kubernetes manifests, which describe workloads to run
     Submit(SubmitArgs),
+    /// Run programs on other machines, once or for each of many values, with files there and back
+    #[command(subcommand)]
+    Job(job::JobCommand),
     /// Write the manual pages to a folder; for packages
     #[command(hide = true)]
     Man {
@@ -256,7 +267,18 @@ enum Command {
 /// Runs the program `tombolo`.
 pub fn main() -> ExitCode {
     complete::answer();
-    let cli = Cli::parse();
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        // A program may end with the usual code for wrong arguments, too.
+        Err(error) if error.use_stderr() && runs_job() => {
+            let _ = error.print();
+            return ExitCode::from(exit::OWN_ERROR);
+        }
+        Err(error) => error.exit(),
+    };
+    if let Command::RunTasks { command } = cli.command {
+        return Exit::from_result(worker::run(command).context("the worker of the job has failed")).report();
+    }
     if let Command::ServeSockets { folder } = &cli.command {
         // This command needs no log and no threads.
         let served = runtime::serve_sockets(folder);
@@ -272,6 +294,11 @@ pub fn main() -> ExitCode {
     program::run(level, Box::pin(dispatch(cli)))
 }
 
+/// Returns whether the arguments are those of `job run`.
+fn runs_job() -> bool {
+    std::env::args_os().collect::<Vec<_>>().windows(2).any(|words| words == ["job", "run"])
+}
+
 async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     let Cli { global, command } = cli;
     match command {
@@ -279,7 +306,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Init(args) => node::init(&global, args).await,
         Command::Run(args) => node::run(&global, args, None).await,
         // `main` runs it.
-        Command::ServeSockets { .. } => Ok(()),
+        Command::ServeSockets { .. } | Command::RunTasks { .. } => Ok(()),
         Command::ServeRelay => Ok(runtime::serve_relay().await?),
         Command::ReceiveFiles { folder } => Ok(runtime::receive_files(std::io::stdin().lock(), &folder)?),
         Command::ServeImages { target } => Ok(runtime::serve_images(target).await?),
@@ -312,6 +339,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Renew { contract } => market::renew(&global, &contract).await,
         Command::Release { id, delete_data } => market::release(&global, id, delete_data).await,
         Command::Submit(args) => submit::submit(&global, &args).await,
+        Command::Job(command) => job::job(&global, command).await,
         Command::Ui(args) => ui::ui(&global, &args).await,
         Command::Intent(IntentCommand::New) => Ok(std::io::stdout().lock().write_all(EXAMPLE.as_bytes())?),
         Command::Intents(args) => intents::intents(&global, args).await,

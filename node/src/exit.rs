@@ -2,6 +2,9 @@
 
 use std::process::ExitCode;
 
+/// The exit code for errors of Tombolo itself, in commands that otherwise end with the code of a program.
+pub(crate) const OWN_ERROR: u8 = 125;
+
 /// How a command ended.
 #[derive(Debug)]
 pub enum Exit {
@@ -15,6 +18,8 @@ pub enum Exit {
     NoDaemon(String),
     /// A job has failed with this exit code, and the reason has been printed.
     Job(u8),
+    /// A command that runs a job has failed itself, with the reason.
+    Own(String),
     /// The reader of the output has closed it, which is no failure.
     Closed,
 }
@@ -39,19 +44,34 @@ pub(crate) struct AlreadyReported;
 #[error("the job has failed with code {0}")]
 pub(crate) struct JobFailed(pub(crate) u8);
 
+/// An error of a command that otherwise ends with the code of a program.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct OwnError(String);
+
+impl OwnError {
+    pub(crate) fn wrap(error: anyhow::Error) -> anyhow::Error {
+        if error.is::<JobFailed>() || is_closed(&error) { error } else { Self(one_line(&error)).into() }
+    }
+}
+
+/// Returns whether the reader of the output has closed it.
+pub(crate) fn is_closed(error: &anyhow::Error) -> bool {
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+    causes.any(|cause| cause.kind() == std::io::ErrorKind::BrokenPipe)
+}
+
 impl Exit {
     pub(crate) fn from_result(result: anyhow::Result<()>) -> Self {
         let Err(error) = result else { return Self::Done };
-        let broken_pipe = error
-            .chain()
-            .filter_map(|cause| cause.downcast_ref::<std::io::Error>())
-            .any(|cause| cause.kind() == std::io::ErrorKind::BrokenPipe);
-        if broken_pipe {
+        if is_closed(&error) {
             return Self::Closed;
         }
         let text = one_line(&error);
         if error.is::<NoDaemon>() {
             Self::NoDaemon(text)
+        } else if error.is::<OwnError>() {
+            Self::Own(text)
         } else if error.is::<WrongUsage>() {
             Self::Usage(text)
         } else if let Some(JobFailed(code)) = error.downcast_ref() {
@@ -70,6 +90,7 @@ impl Exit {
             Self::Failed(reason) => (1, reason),
             Self::Usage(reason) => (2, reason),
             Self::NoDaemon(reason) => (3, reason),
+            Self::Own(reason) => (OWN_ERROR, reason),
             Self::Job(code) => (code, String::new()),
         };
         if !reason.is_empty() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kernel::{IntentId, NodeId, RequestId, Span, Time, TimerKey, Timers};
 use rear_proto::{Action, Trace};
 
-use crate::{config::Config, messages::Effect};
+use crate::{config::Config, line::Line, messages::Effect};
 
 /// Context for handling one event.
 pub(crate) struct Context<'a> {
@@ -14,6 +14,7 @@ pub(crate) struct Context<'a> {
     pub(crate) config: &'a Config,
     pub(crate) requests: &'a mut Requests,
     pub(crate) timers: &'a mut Timers<Timer>,
+    pub(crate) line: &'a mut Line,
     pub(crate) out: &'a mut Vec<Effect>,
 }
 
@@ -33,6 +34,7 @@ impl TimerKey for Timer {
             TimerKind::EndOfData => "end of the kept data",
             TimerKind::Schedules => "next run of a schedule",
             TimerKind::Accounts => "next request for an account",
+            TimerKind::Job => "next check of a job",
         }
     }
 }
@@ -52,6 +54,8 @@ pub(crate) enum TimerKind {
     Schedules,
     /// Time to ask a seller for an account again.
     Accounts,
+    /// The workers of a job may need new plans, or its time is over.
+    Job,
 }
 
 /// Requests that may still receive messages.

@@ -16,6 +16,7 @@ mod networks;
 mod ports;
 mod schedule;
 mod services;
+mod tasks;
 mod uses;
 
 use std::collections::BTreeMap;
@@ -37,6 +38,7 @@ pub use networks::MAX_SHARED_PORTS;
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};
 pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
 pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
+pub use tasks::{DEFAULT_SLOTS, INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Out, Priority, Tasks, WORKER_STORAGE, Worker};
 pub use uses::UsedService;
 
 /// Maximum number of workloads of one intent.
@@ -56,6 +58,8 @@ pub const MAX_TERM: Span = Span::secs(30 * 86_400);
 pub const DEFAULT_TERM: Span = Span::secs(3600);
 /// How long an intent waits for capacity before its first start, unless it sets `wait`.
 pub const DEFAULT_WAIT: Span = Span::secs(60);
+/// The same for an intent that consists of jobs, or has tasks: these have to take turns.
+pub const JOB_WAIT: Span = Span::secs(86_400);
 /// Longest wait that an intent can set: the longest term.
 pub const MAX_WAIT: Span = MAX_TERM;
 
@@ -83,10 +87,13 @@ pub struct Intent {
     pub gpu_ceiling: Option<Rate>,
     /// Term of each contract; REAR renews contracts while the intent lives.
     pub term: Span,
-    /// How long to wait for capacity before the first start: [`DEFAULT_WAIT`] if `None`, a single try if zero. Once an
-    /// intent has run, the orchestrator looks for new places as long as the intent lives.
+    /// How long to wait for capacity before the first start: [`DEFAULT_WAIT`] or [`JOB_WAIT`] if `None`, a single try if
+    /// zero. Once an intent has run, the orchestrator looks for new places as long as the intent lives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait: Option<Span>,
+    /// Its priority among the waiting intents of this node.
+    #[serde(default, skip_serializing_if = "Priority::is_normal")]
+    pub priority: Priority,
     /// How long its replicas go on without contact to this node, such as `12h` while that sleeps. By default, a server
     /// goes on for 12 hours, and a job for 3 days; with `0s`, for one lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -120,8 +127,11 @@ pub struct Intent {
 pub struct Component {
     /// The workload, under its name in the intent.
     pub workload: Workload,
-    /// Number of replicas.
+    /// Number of replicas; with `tasks`, the most that run at once.
     pub replicas: u16,
+    /// Set if the workload runs once for each of many tasks, or has files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tasks: Option<Tasks>,
     /// Local ports of the consumer's machine, by the name of the workload's port. Ports without an entry get a free
     /// one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -215,6 +225,15 @@ impl Intent {
         workloads + usize::from(self.capacity.is_some()) + self.uses.len()
     }
 
+    /// Returns how long it waits for capacity before its first start.
+    pub fn wait_limit(&self) -> Span {
+        let is_job = |it: &Component| {
+            it.workload.ports.is_empty() && !it.workload.all_ports && it.workload.restart != Restart::Always
+        };
+        let are_jobs = !self.workloads.is_empty() && self.run.is_none() && self.workloads.iter().all(is_job);
+        self.wait.unwrap_or(if are_jobs || self.job().is_some() { JOB_WAIT } else { DEFAULT_WAIT })
+    }
+
     /// Returns the workload with a name.
     pub(crate) fn component(&self, name: &str) -> Option<&Component> {
         self.workloads.iter().find(|component| component.workload.name == name)
@@ -226,9 +245,13 @@ impl Intent {
     }
 
     /// Returns the workload of each replica, with the name of its component and its number. Used services come last.
-    pub(crate) fn replicas(&self) -> impl Iterator<Item = (message::Workload, String, u16)> {
-        let replicas = self.workloads.iter().flat_map(|component| {
-            let replica = |number| (component.replica(number), component.workload.name.clone(), number);
+    pub(crate) fn replicas(&self, id: IntentId) -> impl Iterator<Item = (message::Workload, String, u16)> {
+        let replicas = self.workloads.iter().flat_map(move |component| {
+            let replica = move |number| {
+                let workload =
+                    if component.tasks.is_some() { component.slot(id, number) } else { component.replica(number) };
+                (workload, component.workload.name.clone(), number)
+            };
             (1..=component.replicas).map(replica)
         });
         // Only containers can use bought capacity, so it needs a provider that runs them.
@@ -277,7 +300,7 @@ impl Workload {
     }
 
     /// Turns a single container into a pod, and returns the pod; `None` for a component.
-    pub(crate) fn make_pod(&mut self) -> Option<&mut Pod> {
+    pub fn make_pod(&mut self) -> Option<&mut Pod> {
         if let Image::Oci(image) = &mut self.image {
             let variable = |(name, value)| Variable { name, value: Value::Text(value) };
             let container = Container {
@@ -299,7 +322,7 @@ impl Workload {
 impl Component {
     /// Creates replicas of a workload, without chosen ports and networks.
     pub const fn new(workload: Workload, replicas: u16) -> Self {
-        Self { workload, replicas, local: BTreeMap::new(), networks: Vec::new(), shared: BTreeMap::new() }
+        Self { workload, replicas, tasks: None, local: BTreeMap::new(), networks: Vec::new(), shared: BTreeMap::new() }
     }
 
     /// Returns the name of replica `number`, counted from 1. A single replica has the workload's own name.

@@ -6,14 +6,18 @@ mod capacity_intents;
 mod data;
 mod exit;
 mod finished;
+mod in_line;
+mod job;
 mod local_ports;
 mod persistence;
 mod placing;
 mod replica;
 mod responses;
+mod restarting;
 mod scheduled;
 mod services;
 mod silence;
+mod slot;
 mod update;
 mod uses;
 mod waiting;
@@ -31,9 +35,13 @@ pub(crate) use self::capacity_intents::CapacityState;
 #[cfg(test)]
 pub(crate) use self::exit::ReplicaExit;
 pub(crate) use self::finished::{MAX_LOG_BYTES, SHORT_LOG, replica_of};
+pub(crate) use self::job::task_row_of;
 pub(crate) use self::replica::{Assignment, State};
 use self::{
+    in_line::InLine,
+    job::Job,
     replica::{PhaseTimes, Replica},
+    slot::Slot,
     update::Replaced,
     waiting::Search,
 };
@@ -51,6 +59,8 @@ pub(crate) struct IntentState {
     id: IntentId,
     intent: Intent,
     arrived: Time,
+    /// The number of its submission.
+    number: u64,
     /// Contract made by hand that the intent must run on.
     contract: Option<ContractId>,
     target: TargetState,
@@ -75,6 +85,12 @@ pub(crate) struct IntentState {
     /// Replicas whose exit status must still be written to disk.
     unsaved_exits: Vec<usize>,
     search: Search,
+    /// Set while it waits for capacity.
+    in_line: Option<InLine>,
+    /// Before this time, no job gives up slots for it: that has not helped.
+    pub(crate) next_turn: Time,
+    /// Set if a workload has tasks.
+    job: Option<Job>,
     /// For each schedule, the time of its latest run, or that from which on it applies.
     scheduled: BTreeMap<String, Time>,
     /// Why a run that is due can't start.
@@ -140,6 +156,7 @@ impl IntentState {
             workload,
             origin: Key::derive("origin", &[id.as_bytes(), component.as_bytes(), &number.to_le_bytes()]),
             is_pod: intent.component(&component).is_some_and(|it| matches!(it.workload.image, Image::Pod(_))),
+            slot: intent.component(&component).and_then(|it| it.tasks.as_ref()).map(|_| Slot::new(number)),
             component,
             attempt: 0,
             losses: 0,
@@ -152,13 +169,16 @@ impl IntentState {
             silence: None,
             data: None,
             result_retries: 0,
+            unprepared: 0,
         };
-        let replicas = intent.replicas().map(replica).collect();
+        let replicas = intent.replicas(id).map(replica).collect();
         let scheduled = intent.schedules.iter().map(|schedule| (schedule.name.clone(), arrived)).collect();
         Self {
             id,
+            job: Job::of(&intent),
             intent,
             arrived,
+            number: 0,
             contract,
             target: TargetState::Live,
             reason: None,
@@ -174,6 +194,8 @@ impl IntentState {
             steps: Steps::default(),
             unsaved_exits: Vec::new(),
             search: Search::default(),
+            in_line: None,
+            next_turn: Time::default(),
             scheduled,
             schedule_trouble: None,
             account_requests: BTreeMap::new(),
@@ -188,18 +210,17 @@ impl IntentState {
         Timer { intent: self.id, due }
     }
 
-    /// Accepts an intent, and requests capacity for each replica.
-    pub(crate) fn submit(
-        context: &mut Context<'_>,
-        id: IntentId,
-        intent: Intent,
-        contract: Option<ContractId>,
-    ) -> Self {
-        let mut state = Self::new(id, intent, context.now, contract);
-        for index in 0..state.replicas.len() {
-            state.request_capacity(context, index);
+    /// Requests capacity for each replica of a new intent; `number` counts the submissions.
+    pub(crate) fn submit(&mut self, context: &mut Context<'_>, number: u64) {
+        self.number = number;
+        for index in 0..self.replicas.len() {
+            if self.replicas[index].slot.is_none() {
+                self.request_capacity(context, index);
+            }
         }
-        state
+        if self.job.is_some() {
+            self.advance(context);
+        }
     }
 
     /// Adjusts all times to a change of the clock.
@@ -209,6 +230,9 @@ impl IntentState {
         self.is_dirty |= self.replicas.iter().any(|replica| replica.data.is_some_and(|data| data.until.is_some()));
         self.replicas.rebase(set);
         self.search.rebase(set);
+        self.in_line.rebase(set);
+        self.next_turn.rebase(set);
+        self.job.rebase(set);
         self.account_requests.rebase(set);
     }
 
@@ -219,6 +243,7 @@ impl IntentState {
     pub(crate) fn resume(&mut self, context: &mut Context<'_>) {
         let is_late = self.target == TargetState::Live && self.is_out_of_time(context.now);
         self.note_earlier_data(context);
+        self.resume_job(context);
         let keeps: Vec<_> = (0..self.replicas.len()).map(|index| self.keep(index)).collect();
         for release in &mut self.releases {
             let Some(on) = release.on else { continue };
@@ -243,6 +268,8 @@ impl IntentState {
                         context.emit(Effect::Rear(ToRear::Adopt { request, on, origin: replica.origin }));
                     }
                 }
+                // The job opens slots as it needs them.
+                _ if replica.slot.is_some() && !replica.awaits_data() => {}
                 _ if self.target == TargetState::Live && !is_late && replica.exit.is_none() => {
                     self.note_interruption(context.now);
                     self.start_attempt(context, index)
@@ -251,7 +278,7 @@ impl IntentState {
                 _ => {}
             }
         }
-        if is_late && self.replicas.iter().any(|replica| replica.on().is_none() && replica.exit.is_none()) {
+        if is_late && self.lacks_place() {
             self.fail_wait(context);
         }
         self.plan_data_end(context);
@@ -312,8 +339,14 @@ impl IntentState {
 
     /// Writes and reports the changes made while handling one event.
     pub(crate) fn close(&mut self, context: &mut Context<'_>) {
+        self.leave_line();
+        self.tend_job(context);
+        self.update_line(context);
         if self.phase() == Phase::Deleted {
             self.reason = None;
+        }
+        if !self.is_over() {
+            self.save_job(context);
         }
         if std::mem::take(&mut self.is_dirty) {
             if self.is_over() {
@@ -373,8 +406,12 @@ impl IntentState {
     pub(crate) fn phase(&self) -> Phase {
         match self.target {
             TargetState::Live => {
-                let phases = self.replicas.iter().map(|replica| replica.phase(self.was_placed || replica.attempt > 0));
-                let phase = phases.min().unwrap_or(Phase::Running);
+                let of = |replica: &Replica| replica.phase(self.was_placed || replica.attempt > 0);
+                let others = self.replicas.iter().filter(|replica| replica.slot.is_none()).map(of);
+                // One slot is enough, also between two tasks.
+                let slots = self.slots().map(|index| of(&self.replicas[index])).max();
+                let slots = slots.map(|phase| if self.has_working_job() { phase.max(Phase::Running) } else { phase });
+                let phase = others.chain(slots).min().unwrap_or(Phase::Running);
                 // An intent with schedules waits for their times.
                 if self.intent.schedules.is_empty() { phase } else { phase.min(Phase::Running) }
             }
@@ -398,6 +435,8 @@ impl IntentState {
             times: self.times(),
             steps,
             kept: self.kept_data(),
+            tasks: self.tasks(),
+            position: None,
         }
     }
 
@@ -410,7 +449,15 @@ impl IntentState {
             }
             view
         };
-        self.replicas.iter().enumerate().map(view).collect()
+        self.shown().map(view).collect()
+    }
+
+    /// Returns the replicas that views show: of the slots of a job, those that have a place, or else one.
+    fn shown(&self) -> impl Iterator<Item = (usize, &Replica)> {
+        let open = self.slots().find(|index| !self.replicas[*index].is_closed_slot());
+        let single = open.or_else(|| self.slots().next()).filter(|_| self.placed_slots() == 0);
+        let replicas = self.replicas.iter().enumerate();
+        replicas.filter(move |(index, it)| it.slot.is_none() || it.on().is_some() || single == Some(*index))
     }
 
     /// Returns the reason for the current phase, if it needs one.
@@ -441,7 +488,7 @@ impl IntentState {
 
     /// Returns whether a replica looks for a place.
     pub(crate) fn lacks_place(&self) -> bool {
-        self.target == TargetState::Live && self.replicas.iter().any(|it| it.on().is_none() && it.exit.is_none())
+        self.target == TargetState::Live && self.shown().any(|(_, it)| it.on().is_none() && it.exit.is_none())
     }
 
     /// Returns how many of its replicas have lost their provider since the start of this node.

@@ -17,6 +17,9 @@
 //! It doesn't replace replicas that ended by themselves: it releases their capacity and keeps their exit status with
 //! the intent (`intent_state/finished.rs`).
 //!
+//! Intents that find no place wait in one line (`line.rs`). The replicas of a workload with tasks are slots, which open
+//! one by one (`intent_state/job.rs`).
+//!
 //! The orchestrator never talks to other nodes, never counts capacity (REAR does), never starts or stops instances (the
 //! Virtual Fabric does), and reads no files: users upload a component's bytes before they submit the intent.
 
@@ -24,6 +27,7 @@ pub mod config;
 mod context;
 pub mod intent;
 mod intent_state;
+mod line;
 mod manager;
 pub mod messages;
 pub mod parse;
@@ -32,6 +36,7 @@ pub mod schedules;
 mod selector;
 pub mod services;
 pub mod story;
+mod tasks;
 pub mod view;
 pub mod yaml;
 

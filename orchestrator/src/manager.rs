@@ -3,6 +3,7 @@
 mod applications;
 mod queries;
 mod revisions;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,8 +17,9 @@ use crate::{
     config::Config,
     context::{Context, Requests, Timer, TimerKind},
     intent::Intent,
-    intent_state::{Assignment, CapacityState, IntentState, MAX_LOG_BYTES, SHORT_LOG, replica_of},
-    messages::{Effect, Input},
+    intent_state::{Assignment, CapacityState, IntentState, MAX_LOG_BYTES, SHORT_LOG, replica_of, task_row_of},
+    line::Line,
+    messages::{Control, Effect, Input},
     view::IntentView,
 };
 pub use applications::Destination;
@@ -36,6 +38,9 @@ pub struct Manager {
     requests: Requests,
     timers: Timers<Timer>,
     revisions: Revisions,
+    line: Line,
+    /// The number of the latest submission.
+    submissions: u64,
     /// The time of the start, or of the latest correction of the clock.
     pub(crate) clock_since: Time,
     pub(crate) run_refusal: Option<Refusal>,
@@ -52,6 +57,8 @@ impl Manager {
             requests: Requests::new(),
             timers: Timers::default(),
             revisions: Revisions::new(),
+            line: Line::default(),
+            submissions: 0,
             clock_since: Time::default(),
             run_refusal: None,
         }
@@ -67,6 +74,10 @@ impl Manager {
             // The intent's own row is read first. Without it, this row means nothing.
             return self.intents.get_mut(&id).map_or(Ok(()), |state| state.restore_exit(replica, value));
         }
+        if table == Table::Tasks {
+            let (id, number) = task_row_of(key)?;
+            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.restore_job(number, value));
+        }
         if table != Table::Intents {
             let why = "the orchestrator does not use this table".to_owned();
             return Err(RecordError { table: table.name(), why });
@@ -75,7 +86,9 @@ impl Manager {
             table: table.name(),
             why: format!("a key of {} bytes is not an intent id", key.len()),
         })?);
-        self.intents.insert(id, IntentState::restore(id, value)?);
+        let state = IntentState::restore(id, value)?;
+        self.submissions = self.submissions.max(state.number());
+        self.intents.insert(id, state);
         Ok(())
     }
 
@@ -83,14 +96,15 @@ impl Manager {
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
         self.clock_since = now;
         let cx = &mut kernel::Context::new(now, out);
-        for id in self.intents.keys().copied().collect::<Vec<_>>() {
-            self.with(cx, id, IntentState::resume);
+        for rank in self.intents.values().map(IntentState::rank).collect::<BTreeSet<_>>() {
+            self.with(cx, rank.intent, IntentState::resume);
         }
         let bought: BTreeSet<_> = self.intents.values().filter_map(|state| state.intent().within).collect();
         let gone: Vec<_> = bought.into_iter().filter(|capacity| !self.intents.contains_key(capacity)).collect();
         for capacity in gone {
             self.report_capacity(cx, capacity, &CapacityState::Gone);
         }
+        self.move_line(cx);
     }
 
     /// Runs `act` on one intent, then writes and reports its changes.
@@ -100,10 +114,10 @@ impl Manager {
         id: IntentId,
         act: impl FnOnce(&mut IntentState, &mut Context<'_>),
     ) {
-        let Self { config, me, intents, deleted, requests, timers, revisions, .. } = self;
+        let Self { config, me, intents, deleted, requests, timers, revisions, line, .. } = self;
         let Some(state) = intents.get_mut(&id) else { return };
         revisions.note(id);
-        let mut context = Context { now: cx.now, me: *me, config, requests, timers, out: cx.out };
+        let mut context = Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out };
         let before = state.buys_capacity().then(|| state.capacity());
         act(state, &mut context);
         state.close(&mut context);
@@ -145,12 +159,7 @@ impl Manager {
     /// Makes waiting intents retry earlier because capacity may have become available. Skips `but`, the intent that
     /// caused the event.
     fn retry_sooner(&mut self, cx: &mut kernel::Context<'_, Effect>, but: Option<IntentId>) {
-        // First come, first served.
-        let arrived = |id: IntentId| Some((self.intents.get(&id)?.arrived(), id));
-        let timers = self.timers.iter().filter(|(_, timer)| timer.due != TimerKind::Schedules);
-        let timers = timers.map(|(_, timer)| timer.intent);
-        let waiting: BTreeSet<_> = timers.filter(|id| Some(*id) != but).filter_map(arrived).collect();
-        for (_, id) in waiting {
+        for id in self.line.heads().into_iter().filter(|id| Some(*id) != but) {
             self.with(cx, id, IntentState::retry_sooner);
         }
     }
@@ -171,6 +180,12 @@ impl Manager {
         if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
             let text = "a contract made by hand doesn't promise UDP: submit the intent without the contract";
             return Err(Refusal::new(Code::Malformed, text));
+        }
+        if contract.is_some() && intent.job().is_some() {
+            return Err(Refusal::new(
+                Code::Malformed,
+                "a job with tasks buys its own contracts: submit it without one",
+            ));
         }
         if contract.is_some() && requests != 1 {
             let text = format!(
@@ -197,13 +212,10 @@ impl Manager {
         if let Some(run) = intent.run.clone() {
             self.with(cx, run.of, |state, _| state.note_run(&run.schedule, run.at));
         }
-        let Self { config, me, requests, timers, .. } = self;
-        let state = IntentState::submit(
-            &mut Context { now: cx.now, me: *me, config, requests, timers, out: cx.out },
-            id,
-            intent,
-            contract,
-        );
+        let Self { config, me, requests, timers, line, submissions, .. } = self;
+        *submissions += 1;
+        let mut state = IntentState::new(id, intent, cx.now, contract);
+        state.submit(&mut Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out }, *submissions);
         self.intents.insert(id, state);
         self.with(cx, id, |state, context| {
             capacity.iter().for_each(|(_, capacity)| state.follow_capacity(context, capacity));
@@ -258,9 +270,9 @@ impl Manager {
         let Some((_, id)) = ended.map(|(id, state)| (state.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
         cx.emit(Effect::Changed { intent: id });
-        let Self { config, me, requests, timers, revisions, .. } = self;
+        let Self { config, me, requests, timers, revisions, line, .. } = self;
         revisions.forget(&id);
-        state.drop_rows(&mut Context { now: cx.now, me: *me, config, requests, timers, out: cx.out });
+        state.drop_rows(&mut Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out });
         true
     }
 
@@ -273,6 +285,22 @@ impl Manager {
     ) -> Result<(), Refusal> {
         let mut result = Err(Refusal::new(Code::NotFound, format!("no provider keeps data of intent {id}")));
         self.with(cx, id, |state, context| result = change(state, context));
+        result
+    }
+
+    fn control(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, control: Control) -> Result<(), Refusal> {
+        let mut result = Err(Refusal::new(Code::NotFound, format!("there is no intent {id}")));
+        self.with(cx, id, |state, context| {
+            result = match control {
+                Control::Restart(workload) => state.restart_replicas(context, workload.as_deref()),
+                Control::StopTasks => state.stop_tasks(context),
+                Control::RetryTasks => state.retry_tasks(context),
+                Control::Report(news) => {
+                    news.into_iter().for_each(|(request, news)| state.slot_news(context, request, news));
+                    Ok(())
+                }
+            };
+        });
         result
     }
 
@@ -316,7 +344,9 @@ impl Manager {
                 });
             }
             ToOrchestrator::Failed { request, refusal } => {
+                let Some(owner) = self.requests.owner(request) else { return };
                 self.with_replica(cx, request, |state, context, index| state.failed(context, index, &refusal));
+                self.consider_turn(cx, owner.intent);
             }
             ToOrchestrator::Ended { request, reason, text } => {
                 let Some(owner) = self.requests.owner(request) else { return };
@@ -338,8 +368,10 @@ impl Manager {
             }
             ToOrchestrator::Released { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(cx, owner.intent, |state, context| state.released(context, request));
-                self.retry_sooner(cx, Some(owner.intent));
+                let mut was_used = false;
+                self.with(cx, owner.intent, |state, context| was_used = state.released(context, request));
+                // Intents that give back reservations would wake each other without a pause.
+                if was_used { self.line.nudge_all() } else { self.retry_sooner(cx, Some(owner.intent)) }
             }
             ToOrchestrator::Status { request, status } => {
                 self.with_replica(cx, request, |state, context, index| state.status(context, index, status));
@@ -387,6 +419,10 @@ impl kernel::Manager for Manager {
                 let result = self.change_data(cx, id, IntentState::restore_deleted);
                 respond(cx, ticket, id, result);
             }
+            Input::Control { ticket, id, control } => {
+                let result = self.control(cx, id, control);
+                respond(cx, ticket, id, result);
+            }
             Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
                 self.with_replica(cx, request, |state, _, index| state.not_exposed(index, &port, &why));
@@ -405,6 +441,7 @@ impl kernel::Manager for Manager {
             }
             Input::Recorded { trace: Trace::None | Trace::Served(_), step: _ } => {}
         }
+        self.move_line(cx);
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
@@ -412,6 +449,7 @@ impl kernel::Manager for Manager {
         // The wait may be longer than the clock's error, so its end is computed from the arrival again.
         self.timers.rebase_except(set, |timer| timer.due == TimerKind::EndOfWait);
         self.requests.rebase(set);
+        self.line.rebase(set);
         self.clock_since = set.after;
         self.deleted.iter_mut().for_each(|view| view.arrived.rebase(set));
         for id in self.intents.keys().copied().collect::<Vec<_>>() {
@@ -435,7 +473,11 @@ impl kernel::Manager for Manager {
         while let Some(Timer { intent, due }) = self.timers.due(now) {
             match due {
                 TimerKind::EndOfWait => self.with(cx, intent, IntentState::wait_expired),
-                TimerKind::Replica(replica) => self.with(cx, intent, |state, context| state.retry(context, replica)),
+                TimerKind::Replica(replica) => {
+                    self.search_ahead_of(cx, intent);
+                    self.with(cx, intent, |state, context| state.retry(context, replica));
+                }
+                TimerKind::Job => self.with(cx, intent, IntentState::job_due),
                 TimerKind::Stable(replica) => {
                     self.with(cx, intent, |state, context| state.clear_restart_reason(context, replica));
                 }
@@ -443,6 +485,7 @@ impl kernel::Manager for Manager {
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
                 TimerKind::Accounts => self.with(cx, intent, IntentState::request_accounts),
             }
+            self.move_line(cx);
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Inputs and effects of the orchestrator.
 
-use kernel::{ContractId, IntentId, RequestId, Span, Ticket};
+use kernel::{ContractId, IntentId, NodeId, RequestId, Span, Ticket};
 use rear_proto::{
     Refusal, Row, Step, Trace,
     local::{Placement, ToOrchestrator, ToRear, ToVfabric},
     story::Action,
+    tasks::{Brief, Plan, Progress, TaskEnd},
+    workload::LogLine,
 };
 
 use crate::intent::Intent;
@@ -58,6 +60,15 @@ pub enum Input {
         /// The intent.
         id: IntentId,
     },
+    /// A user gives a command for the replicas or the tasks of an intent.
+    Control {
+        /// Identifies the caller that waits for the response.
+        ticket: Ticket,
+        /// The intent.
+        id: IntentId,
+        /// The command.
+        control: Control,
+    },
     /// Capacity may have become available: a peer can be reached, or offers have arrived.
     CapacityMayBeAvailable,
     /// A replica's port can't be opened on this machine yet; the daemon retries until it succeeds.
@@ -99,6 +110,8 @@ pub enum Effect {
     Vfabric(ToVfabric),
     /// Gets the account at a used service from its seller.
     FetchAccount(AccountRequest),
+    /// Gives an order to the executor of jobs.
+    Job(JobOrder),
     /// Responds to the user.
     Respond {
         /// Identifies the caller that waits.
@@ -128,4 +141,94 @@ pub struct AccountRequest {
     pub workload: String,
     /// Timeout for the account.
     pub deadline: Span,
+}
+
+/// A command for the replicas or the tasks of an intent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Control {
+    /// Stop the running replicas, and start them again in their places: all, or those of the named workload or replica.
+    Restart(Option<String>),
+    /// Stop the job; its results stay.
+    StopTasks,
+    /// Run the failed tasks again, and those that a stopped job has left.
+    RetryTasks,
+    /// Take news of workers, from the executor of jobs. The response confirms that their results count.
+    Report(Vec<(RequestId, SlotNews)>),
+}
+
+/// News of the worker in a slot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SlotNews {
+    /// The daemon has connected to it.
+    Connected {
+        /// The number of the connection, for the plans that answer this report.
+        connection: u64,
+        /// Its tasks.
+        progress: Progress,
+    },
+    /// It has begun or finished tasks.
+    Progress(Progress),
+    /// The result of an attempt is on this node's disk.
+    Ended(TaskEnd),
+    /// A checkpoint of this task is on this node's disk.
+    Checkpoint(u32),
+    /// The connection has ended; the daemon tries again.
+    Disconnected,
+}
+
+/// An order for the executor of jobs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum JobOrder {
+    /// Stay connected to a worker, and store its results.
+    Serve {
+        /// The job.
+        intent: IntentId,
+        /// The request of the slot.
+        request: RequestId,
+        /// The worker.
+        worker: WorkerPlace,
+        /// The settings for it.
+        brief: Brief,
+    },
+    /// Send a plan to a worker, unless it has another connection by now.
+    Give {
+        /// The request of the slot.
+        request: RequestId,
+        /// The number of the connection.
+        connection: u64,
+        /// The plan.
+        plan: Plan,
+    },
+    /// Disconnect from a worker.
+    Leave {
+        /// The request of the slot.
+        request: RequestId,
+    },
+    /// Store an end that no worker has reported.
+    Record {
+        /// The job.
+        intent: IntentId,
+        /// The end.
+        end: TaskEnd,
+        /// The provider, if the task has one.
+        node: Option<NodeId>,
+        /// The output of the task.
+        lines: Vec<LogLine>,
+    },
+    /// Remove the results of a job.
+    Forget {
+        /// The job.
+        intent: IntentId,
+    },
+}
+
+/// The place of a worker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WorkerPlace {
+    /// Its allocation or contract.
+    pub on: Placement,
+    /// The name of its replica.
+    pub workload: String,
+    /// Its provider.
+    pub node: NodeId,
 }

@@ -5,6 +5,7 @@
 
 mod ports;
 mod reader;
+mod tasks;
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -16,9 +17,11 @@ use rear_proto::{
     workload::Restart,
 };
 
+pub use self::tasks::JobFiles;
 use self::{
     ports::{Ports, read_ports},
     reader::{MapReader, ValueReader},
+    tasks::read_tasks,
 };
 use crate::{
     intent::{Component, Constraints, DEFAULT_TERM, GpuFilters, Image, Intent, MAX_REPLICAS, UsedService, Workload},
@@ -72,6 +75,7 @@ pub struct Parsed {
     intent: Intent,
     /// Paths of components, by index of the workload.
     files: BTreeMap<usize, String>,
+    job_files: JobFiles,
 }
 
 /// Placeholder for a component that isn't uploaded yet; never leaves this module.
@@ -91,12 +95,17 @@ impl Parsed {
         paths.into_iter()
     }
 
+    /// Returns the input of its job, which the caller packs and uploads.
+    pub const fn job_files(&self) -> &JobFiles {
+        &self.job_files
+    }
+
     /// Replaces each path with the digest and size that `uploaded` returns for it.
     ///
     /// # Errors
     /// The first error of `uploaded`.
     pub fn resolve<E>(self, mut uploaded: impl FnMut(&str) -> Result<(Digest, u64), E>) -> Result<Intent, E> {
-        let Self { mut intent, files } = self;
+        let Self { mut intent, files, job_files: _ } = self;
         for (at, component) in intent.workloads.iter_mut().enumerate() {
             if let Some(path) = files.get(&at) {
                 let uploaded = uploaded(path)?;
@@ -147,11 +156,12 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
     check_kind(&root)?;
     let fields = root.map(&["apiVersion", "kind", "metadata", "spec"])?;
     let name = fields.required("metadata")?.map(&["name"])?.required("name")?.text()?.to_owned();
-    let spec = fields.required("spec")?.map(&["workloads", "where", "price", "term", "wait", "away", "uses"])?;
+    let spec =
+        fields.required("spec")?.map(&["workloads", "where", "price", "term", "wait", "priority", "away", "uses"])?;
     let mut files = BTreeMap::new();
-    let mut workloads = Vec::new();
+    let (mut workloads, mut job_files) = (Vec::new(), JobFiles::default());
     for (at, item) in spec.required("workloads")?.list()?.enumerate() {
-        let (component, file) = read_component(&item)?;
+        let (component, file) = read_component(&item, &mut job_files)?;
         workloads.push(component);
         files.extend(file.map(|path| (at, path)));
     }
@@ -167,6 +177,7 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
         gpu_ceiling,
         term,
         wait,
+        priority: spec.parsed("priority")?.unwrap_or_default(),
         away,
         services: Vec::new(),
         namespace: None,
@@ -177,7 +188,7 @@ fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
         uses: spec.each("uses", read_use)?,
     };
     intent.check().map_err(|invalid| root.fail_at(&invalid.path, invalid.why))?;
-    Ok(Parsed { intent, files })
+    Ok(Parsed { intent, files, job_files })
 }
 
 /// Rejects other kinds of documents first, so that the error doesn't complain about their unknown keys.
@@ -199,8 +210,8 @@ fn check_kind(root: &ValueReader<'_>) -> Result<(), ParseError> {
     Err(kind.fail(format!("unsupported kind '{is_kind}' of {is_version}: {only}")))
 }
 
-fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>), ParseError> {
-    const KEYS: [&str; 14] = [
+fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(Component, Option<String>), ParseError> {
+    const KEYS: [&str; 19] = [
         "name",
         "wasm",
         "image",
@@ -208,6 +219,7 @@ fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>),
         "resources",
         "ports",
         "env",
+        "command",
         "args",
         "replicas",
         "restart",
@@ -215,6 +227,10 @@ fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>),
         "wall",
         "reach",
         "networks",
+        "tasks",
+        "in",
+        "out",
+        "setup",
     ];
     let fields = item.map(&KEYS)?;
     let name = fields.required("name")?.text()?.to_owned();
@@ -248,13 +264,20 @@ fn read_component(item: &ValueReader<'_>) -> Result<(Component, Option<String>),
     if let Some(mounts) = fields.optional("mounts") {
         workload.mount(read_mounts(&mounts)?);
     }
+    if let Some(at) = fields.optional("command") {
+        let command = fields.each("command", |at| at.text().map(str::to_owned))?;
+        let pod = workload.make_pod().ok_or_else(|| at.fail("a component has no command: use 'args'"))?;
+        pod.containers.iter_mut().for_each(|container| container.command.clone_from(&command));
+    }
     let replicas = match fields.optional("replicas") {
         Some(at) => at.whole(0, u64::from(MAX_REPLICAS))?,
         None => 1,
     };
     let replicas = u16::try_from(replicas).unwrap_or(MAX_REPLICAS);
     let networks = fields.each("networks", |at| at.text().map(str::to_owned))?;
-    Ok((Component { workload, replicas, local, networks, shared }, file))
+    let mut component = Component { workload, replicas, tasks: None, local, networks, shared };
+    read_tasks(&fields, &mut component, job_files)?;
+    Ok((component, file))
 }
 
 /// Reads the folders at which a program sees files of the library.

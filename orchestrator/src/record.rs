@@ -41,6 +41,7 @@ pub(crate) struct IntentRecord {
     pub(crate) protocols: Protocols,
     pub(crate) networks: Networks,
     pub(crate) gpus: Gpus,
+    pub(crate) jobs: Jobs,
 }
 
 /// Fields added in version 2.
@@ -162,6 +163,25 @@ pub(crate) struct Gpus {
     pub(crate) ceiling: Option<stored::Rate>,
 }
 
+/// Fields added in version 12.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Jobs {
+    pub(crate) priority: StoredPriority,
+    /// The number of the intent's submission.
+    pub(crate) number: u64,
+    /// The workload that has tasks, and these as JSON.
+    pub(crate) tasks: Option<(String, String)>,
+}
+
+/// The priority of an intent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) enum StoredPriority {
+    #[default]
+    Normal,
+    Low,
+    High,
+}
+
 /// The data of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredData {
@@ -220,7 +240,7 @@ pub(crate) struct StoredService {
 }
 
 impl Record for IntentRecord {
-    const VERSION: u16 = 11;
+    const VERSION: u16 = 12;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // The fields that each version added.
@@ -235,6 +255,7 @@ impl Record for IntentRecord {
             (9, codec::encode(&Protocols::default())),
             (10, codec::encode(&Networks::default())),
             (11, codec::encode(&Gpus::default())),
+            (12, codec::encode(&Jobs::default())),
         ];
         if version == 0 {
             return Err(format!("unknown version {version}"));

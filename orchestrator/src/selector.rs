@@ -4,6 +4,7 @@ use kernel::{Quantity, Resource};
 use rear_proto::{
     Selector,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
+    tasks::WORKERS,
     workload::{Image, Workload},
 };
 
@@ -22,7 +23,8 @@ pub(crate) fn selector(workload: &Workload, place: &Constraints, port_words: &[&
         Filter::Word(Field::Runtime, WordTest::Is(workload.image.runtime().to_owned())),
     ];
     let is_container = matches!(workload.image, Image::Oci(_) | Image::Pod(_));
-    let library_words: Vec<&str> = workload.image.library_words();
+    let mut library_words: Vec<&str> = workload.image.library_words();
+    library_words.extend(workload.image.has_worker().then_some(WORKERS));
     let words = library_words.into_iter().chain(port_words.iter().copied().filter(|_| is_container));
     filters.extend(words.map(|word| Filter::Word(Field::Runtime, WordTest::Is(word.to_owned()))));
     let mut need = workload.resources;

@@ -10,6 +10,8 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::intent::Out;
+
 /// Progress of an intent: that of its slowest replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Phase {
@@ -100,6 +102,63 @@ pub struct IntentView {
     /// The data that providers keep after the intent was deleted, or has failed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+    /// The counts of its tasks, if it has some.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tasks: Option<TasksView>,
+    /// Its position in the line. It changes with other intents, so the reader of [`Changes`](crate::Changes) sets it.
+    #[serde(skip)]
+    pub position: Option<Position>,
+}
+
+/// The position of a waiting intent in the line of its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Position {
+    /// Its number, from 1.
+    pub number: u32,
+    /// When it will start if the intents ahead of it go on at their pace; `None` before two of them have started.
+    pub starts: Option<Time>,
+}
+
+/// The counts of a job's tasks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TasksView {
+    /// All tasks.
+    pub count: u32,
+    /// Those that have succeeded.
+    pub succeeded: u32,
+    /// Those that have failed for good.
+    pub failed: u32,
+    /// Those that run.
+    pub running: Vec<RunningTask>,
+    /// The first of those that have failed.
+    pub failures: Vec<FailedTask>,
+    /// The time until the end, at the present pace.
+    pub remaining: Option<Span>,
+    /// Whether no task runs or will run, without a retry.
+    pub has_ended: bool,
+    /// The parts of the working folder that come back.
+    pub out: Vec<Out>,
+}
+
+/// A task that runs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunningTask {
+    /// Its number.
+    pub task: u32,
+    /// The replica that runs it.
+    pub workload: String,
+    /// Its provider.
+    pub node: NodeId,
+}
+
+/// A task that has failed for good.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedTask {
+    /// Its number.
+    pub task: u32,
+    /// The cause of its last failure.
+    pub cause: Cause,
 }
 
 impl IntentView {

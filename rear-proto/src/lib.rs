@@ -39,6 +39,7 @@ mod schema;
 pub mod selector;
 pub mod signed;
 pub mod story;
+pub mod tasks;
 pub mod tunnel;
 pub mod wire;
 pub mod workload;

@@ -91,6 +91,8 @@ pub const REGISTRY: &str = "library.internal";
 pub const IMAGES: &str = "library-images";
 /// The word for nodes whose containers can mount files from there.
 pub const FILES: &str = "library-files";
+/// The item in references to the input of a job. The library doesn't list it, and keeps its files while a job needs them.
+pub const JOB_INPUT: &str = "tombolo.job-input";
 
 /// A reference to a revision, as workloads use it: by its name (`library.internal/heart:3`), or by the digest of its manifest
 /// (`library.internal/heart@sha256:…`), which stays the same.

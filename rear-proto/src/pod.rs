@@ -137,6 +137,9 @@ pub struct Container {
     /// Whether its standard input stays open, without data: a shell, and some servers, end when theirs does.
     #[serde(skip_serializing_if = "is_default")]
     pub stdin: bool,
+    /// Whether the provider starts its [worker](crate::tasks) instead of the command, which the worker runs once for each task.
+    #[serde(skip_serializing_if = "is_default")]
+    pub worker: bool,
     /// For an init container: whether it keeps running beside the others, which start when it is ready.
     #[serde(skip_serializing_if = "is_default")]
     pub sidecar: bool,
@@ -342,6 +345,11 @@ impl Pod {
         });
         let containers = self.init_containers.iter_mut().chain(&mut self.containers);
         containers.map(|container| &mut container.image).chain(volumes)
+    }
+
+    /// Returns whether one of its containers runs a worker.
+    pub fn has_worker(&self) -> bool {
+        self.containers.iter().any(|container| container.worker)
     }
 
     /// Returns whether a volume survives restarts of the pod.

@@ -64,11 +64,13 @@ pub enum Table {
     Ended = 19,
     /// Library: revisions, shares, and subscriptions to partners.
     Library = 20,
+    /// Orchestrator: the tasks of jobs that have ended, and those that their slots run.
+    Tasks = 21,
 }
 
 impl Table {
     /// All tables.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::Starts,
         Self::Intents,
         Self::Flavours,
@@ -90,6 +92,7 @@ impl Table {
         Self::Subscriptions,
         Self::Ended,
         Self::Library,
+        Self::Tasks,
     ];
 
     /// Returns the table's number in the ledger.
@@ -126,6 +129,7 @@ impl Table {
             Self::Subscriptions => "subscriptions",
             Self::Ended => "ended",
             Self::Library => "library",
+            Self::Tasks => "tasks",
         }
     }
 }

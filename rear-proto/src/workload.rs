@@ -116,6 +116,11 @@ impl Image {
         has_image.then_some(library::IMAGES).into_iter().chain(has_files.then_some(library::FILES)).collect()
     }
 
+    /// Returns whether it is a pod with a [worker](crate::tasks).
+    pub fn has_worker(&self) -> bool {
+        matches!(self, Self::Pod(text) if Pod::from_json(text).is_ok_and(|pod| pod.has_worker()))
+    }
+
     /// Returns whether a workload has data that survives its restarts, but not its contract.
     pub fn keeps_data(&self) -> bool {
         match self {

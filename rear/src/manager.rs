@@ -309,6 +309,7 @@ impl Manager {
             ToRear::Silent { allocation, lasts } => self.silent(cx, allocation, lasts),
             ToRear::Heard { allocation } => self.heard(cx, allocation),
             ToRear::Cleared { allocation, left } => self.cleared(cx, allocation, left),
+            ToRear::Idle { allocation } => self.end_idle(cx, allocation),
             ToRear::MemberGone { node, removed } => self.member_gone(node, removed),
         }
     }

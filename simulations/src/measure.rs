@@ -342,7 +342,8 @@ impl Meter {
                 | Table::Governance
                 | Table::Subscriptions
                 | Table::Ended
-                | Table::Library => {}
+                | Table::Library
+                | Table::Tasks => {}
             }
         }
         if accounts {

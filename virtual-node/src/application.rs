@@ -127,6 +127,7 @@ pub(crate) async fn application(context: &Context, pod: &Pod, claim: IntentId) -
         ceiling: None,
         gpu_ceiling: None,
         wait: Some(MAX_WAIT),
+        priority: Default::default(),
         services: Vec::new(),
         namespace: Some(namespace),
         within: Some(claim),

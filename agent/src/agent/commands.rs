@@ -43,6 +43,7 @@ impl Agent {
             Command::DeleteWithData(id) => intents(orchestrator::Input::Delete { ticket, id, deletes_data: true }),
             Command::DeleteData(id) => intents(orchestrator::Input::DeleteData { ticket, id }),
             Command::Restore(id) => intents(orchestrator::Input::Restore { ticket, id }),
+            Command::Control(id, control) => intents(orchestrator::Input::Control { ticket, id, control }),
             Command::Logs { intent, workload, from, wait } => {
                 let request = self.managers.orchestrator.request_of(&intent, workload.as_deref()).ok_or_else(|| {
                     let which = workload.map_or_else(String::new, |name| format!(" with a workload '{name}'"));

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    applications, doctor, events, explain, federations, gpus, interconnect, library, manifests, openapi, operators,
-    overview, partners, reachability, routes,
+    applications, doctor, events, explain, federations, gpus, interconnect, jobs, library, manifests, openapi,
+    operators, overview, partners, reachability, routes,
     schema::Scope,
     subscriptions, tokens, zones,
 };
@@ -87,6 +87,18 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "The use of an intent's GPUs, as their providers measure it",
         )
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
+        .group("Jobs")
+        .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")
+        .get(Operate, "/v1/intents/{id}/results", jobs::results, "The ended attempts of a job's tasks")
+        .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "The bytes of a large result")
+        .get(
+            Operate,
+            "/v1/intents/{id}/output",
+            jobs::output,
+            "New output of a running task; waits up to a second for some",
+        )
+        .post(Operate, "/v1/intents/{id}/stop", jobs::stop, "Stops a job; its results stay")
+        .post(Operate, "/v1/intents/{id}/retry", jobs::retry, "Runs the tasks of a job again that have not succeeded")
         .group("Offers and contracts")
         .list(Read, "/v1/flavours", routes::flavours, "This node's offers")
         .post(Operate, "/v1/flavours", routes::offer, "Offers capacity")

@@ -3,7 +3,10 @@
 use anyhow::{Context as _, bail};
 use kernel::Digest;
 use manifests::{Application, Note};
-use orchestrator::{intent::Intent, parse};
+use orchestrator::{
+    intent::Intent,
+    parse::{self, JobFiles},
+};
 
 /// An intent with comments, which runs as it is.
 pub const EXAMPLE: &str = include_str!("../ui/example.yaml");
@@ -28,6 +31,13 @@ pub struct Described {
 pub enum Origin {
     /// An intent.
     Intent,
+    /// An intent whose job needs files, which the caller has yet to upload.
+    Job {
+        /// The number of its text.
+        source: usize,
+        /// The files, relative to that text.
+        files: JobFiles,
+    },
     /// Kubernetes manifests.
     Application {
         /// The names that it may have, unless the user has chosen one.
@@ -69,8 +79,10 @@ pub fn read(
             );
         }
         for parsed in parse::parse_many(&text).with_context(|| format!("{name} is not a valid intent"))? {
+            let files = parsed.job_files().clone();
+            let origin = if files.is_empty() { Origin::Intent } else { Origin::Job { source: number, files } };
             let intent = parsed.resolve(|path| component(number, path))?;
-            described.push(Described { intent, bundles: Vec::new(), notes: Vec::new(), origin: Origin::Intent });
+            described.push(Described { intent, bundles: Vec::new(), notes: Vec::new(), origin });
         }
     }
     if objects.is_empty() {

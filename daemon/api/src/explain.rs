@@ -78,6 +78,7 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         let paths = paths::of(state, contracts).await?;
         workloads.push(ExplainedWorkload { paths, ..workload(state, selector, replicas, nodes, &view).await? });
     }
+    let position = state.0.agent.read(move |managers, _| managers.orchestrator.positions().remove(&id)).await?;
     Ok(axum::Json(Explanation {
         id,
         phase: view.phase.name().into(),
@@ -86,6 +87,7 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         reason: view.reason,
         waited_s: wait.map(|(waited, _)| waited.as_secs()),
         remaining_s: wait.and_then(|(_, remaining)| remaining).map(|remaining| remaining.as_secs()),
+        position: position.map(daemon_views::jobs::position),
         workloads,
     }))
 }

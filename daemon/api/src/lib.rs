@@ -15,6 +15,7 @@ mod federations;
 mod gpus;
 mod interconnect;
 mod invitations;
+mod jobs;
 mod library;
 mod list;
 mod logs;
@@ -72,6 +73,8 @@ pub struct Surroundings {
     pub net: Net,
     /// Its streams to other nodes.
     pub tunnels: daemon_channels::tunnel::Tunnels,
+    /// The results of its jobs.
+    pub jobs: daemon_jobs::Jobs,
     /// Its data directory.
     pub data: PathBuf,
     /// The path of its program, where a later version may be by now.

@@ -47,6 +47,9 @@ pub(super) async fn submit(
     })?;
     let mut checked = Vec::new();
     for Described { mut intent, bundles, notes, origin } in all {
+        if matches!(origin, Origin::Job { .. }) {
+            return Err(posted_intent::unreadable_input());
+        }
         posted_intent::pin(&state, &mut intent).await?;
         check_runtimes(&state, &intent).await?;
         checked.push((intent, bundles, notes, origin));
@@ -64,7 +67,7 @@ pub(super) async fn submit(
             check_images(&state, &intent).await?;
             let Applied { id, name, outcome } = match origin {
                 Origin::Application { names } => applications::run(&state, intent, names).await?,
-                Origin::Intent => {
+                Origin::Intent | Origin::Job { .. } => {
                     let name = intent.name.clone();
                     Applied { id: submit_intent(&state, intent, None).await?, name, outcome: "created".into() }
                 }

@@ -9,7 +9,7 @@ use orchestrator::{
     intent::{Image, Intent},
     parse,
 };
-use rear_proto::library::Reference;
+use rear_proto::{library::Reference, tasks::WORKERS};
 use runtime::CacheError;
 use serde_json::Value;
 
@@ -31,11 +31,14 @@ pub(crate) async fn read(state: &State, posted: Value) -> Result<Intent, Problem
 }
 
 /// Finds the images and files of an intent in the library, and notes which images its other references mean on this machine.
-/// Refuses networks that this domain does not belong to.
+/// A job without files does without workers if no offer has them. Refuses networks that this domain does not belong to.
 pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     super::networks::check(state, intent).await?;
     if let Some(library) = &state.0.library {
         library.pin(intent, &state.0.cache).await?;
+    }
+    if intent.can_do_without_worker() && !super::routes::is_offered(state, WORKERS).await? {
+        intent.drop_worker();
     }
     if !state.0.agent.read(|managers, _| managers.vfabric.runs(RUNTIME)).await? {
         return Ok(());
@@ -67,10 +70,21 @@ async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
         return serde_json::from_value(posted).map_err(|error| Problem::malformed(format!("invalid body: {error}")));
     }
     let parsed = parse::parse(&posted.to_string()).map_err(|error| Problem::malformed(error.to_string()))?;
+    if !parsed.job_files().is_empty() {
+        return Err(unreadable_input());
+    }
     let uploaded = components(state);
     // Reading megabytes would block the serving tasks.
     let resolved = tokio::task::spawn_blocking(move || parsed.resolve(uploaded));
     resolved.await?
+}
+
+/// Returns the problem of a document whose job names files.
+pub(super) fn unreadable_input() -> Problem {
+    Problem::malformed(
+        "the node can't read the files of 'in' and 'each': `tombolo submit` uploads them; programs write the reference that \
+         POST /v1/inputs returns",
+    )
 }
 
 /// Returns a function that finds an uploaded component by its digest, or one of this program, and returns its digest and size.

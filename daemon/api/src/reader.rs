@@ -119,10 +119,13 @@ impl Intents {
 
     /// Returns the snapshot after these changes.
     fn after(&self, changes: Changes) -> Self {
-        let Changes { all: order, changed, latest } = changes;
+        let Changes { all: order, changed, positions, latest } = changes;
         let mut rows: BTreeMap<_, _> =
             order.iter().filter_map(|id| Some((*id, Arc::clone(self.rows.get(id)?)))).collect();
-        for view in changed {
+        let moved = rows.values().filter(|row| row.view.position != positions.get(&row.view.id).copied());
+        let moved: Vec<_> = moved.map(|row| row.view.clone()).collect();
+        for view in moved.into_iter().chain(changed) {
+            let view = IntentView { position: positions.get(&view.id).copied(), ..view };
             let listed = Page::of(&view::listed(&view));
             rows.insert(view.id, Arc::new(Row { view, listed }));
         }

@@ -45,7 +45,7 @@ use super::{
 };
 
 /// The longest delay of a response that waits for a change.
-const MAX_WAIT: Duration = Duration::from_secs(30);
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
 
 // -- tables ---------------------------------------------------------------------------------------------------
 
@@ -211,21 +211,7 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
     let mut workloads = intent.workloads.iter().map(|component| &component.workload);
     let container = workloads.find(|workload| matches!(workload.image, Image::Oci(_) | Image::Pod(_)));
     let Some(container) = container else { return Ok(()) };
-    let runs = |flavour: &Flavour| match &flavour.kind {
-        Kind::K8Slice(slice) => slice.runtimes.iter().any(|runtime| runtime == RUNTIME),
-        Kind::Vm(_) | Kind::Service(_) | Kind::Sensor(_) => false,
-    };
-    let query = move |managers: &Managers, now: Time| {
-        managers.rear.flavours().any(|flavour| runs(&flavour))
-            || managers.discovery.candidates(now).any(|view| runs(view.flavour))
-    };
-    if state.0.agent.read(query).await? {
-        return Ok(());
-    }
-    let filters = vec![Filter::Word(Field::Runtime, WordTest::Is(RUNTIME.to_owned()))];
-    let command = Command::Discover { selector: Selector { filters }, k: 1, explain: false };
-    if matches!(state.0.agent.command(command).await?, CommandResponse::Discovered(found) if !found.candidates.is_empty())
-    {
+    if is_offered(state, RUNTIME).await? {
         return Ok(());
     }
     let name = &container.name;
@@ -233,6 +219,26 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
         "workload '{name}' has an 'image', but no known node can run containers: run `tombolo init --runtime \
          docker` at a node and restart it, or build a WebAssembly component and set 'wasm' to its file"
     )))
+}
+
+/// Returns whether a known offer, or that of a queried node, has a word among its runtimes.
+pub(super) async fn is_offered(state: &State, word: &'static str) -> Result<bool, Problem> {
+    let runs = move |flavour: &Flavour| match &flavour.kind {
+        Kind::K8Slice(slice) => slice.runtimes.iter().any(|runtime| runtime == word),
+        Kind::Vm(_) | Kind::Service(_) | Kind::Sensor(_) => false,
+    };
+    let query = move |managers: &Managers, now: Time| {
+        managers.rear.flavours().any(|flavour| runs(&flavour))
+            || managers.discovery.candidates(now).any(|view| runs(view.flavour))
+    };
+    if state.0.agent.read(query).await? {
+        return Ok(true);
+    }
+    let filters = vec![Filter::Word(Field::Runtime, WordTest::Is(word.to_owned()))];
+    let command = Command::Discover { selector: Selector { filters }, k: 1, explain: false };
+    Ok(
+        matches!(state.0.agent.command(command).await?, CommandResponse::Discovered(found) if !found.candidates.is_empty()),
+    )
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -344,7 +350,13 @@ pub(crate) async fn offer(
     if let (Some(access), Some(around)) = (&offer.access, state.0.surroundings.as_ref()) {
         accounts::check(&access.account, &around.data).map_err(Problem::malformed)?;
     }
-    let words = [library::IMAGES, library::FILES, orchestrator::intent::ALL_PORTS, orchestrator::intent::UDP];
+    let words = [
+        library::IMAGES,
+        library::FILES,
+        orchestrator::intent::ALL_PORTS,
+        orchestrator::intent::UDP,
+        rear_proto::tasks::WORKERS,
+    ];
     let known = state.0.agent.read(move |managers, _| words.map(|word| managers.vfabric.runs(word).then_some(word)));
     add_runtimes(&mut offer, &known.await?.into_iter().flatten().collect::<Vec<_>>());
     let mut answer = deal(state.0.agent.command(Command::Offer(Box::new(offer))).await?)?;

@@ -166,6 +166,7 @@ mod tests {
             gpu_ceiling: None,
             term: Span::secs(60),
             wait: None,
+            priority: Default::default(),
             away: None,
             services: Vec::new(),
             namespace: None,

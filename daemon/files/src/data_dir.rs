@@ -165,6 +165,11 @@ impl DataDir {
         self.0.join("accounts")
     }
 
+    /// Returns the folder with the results of jobs.
+    pub fn results(&self) -> PathBuf {
+        self.path().join("results")
+    }
+
     /// Returns the directory for the workloads' scratch directories.
     pub fn scratch(&self) -> PathBuf {
         self.0.join("scratch")

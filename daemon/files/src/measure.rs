@@ -75,7 +75,8 @@ pub fn machine(data_dir: &Path) -> Result<Machine, MeasureError> {
     let storage = free_space(data_dir).map_err(|source| MeasureError { what: "storage", source: source.into() })?;
     let less = |amount: u64| amount - amount / RESERVE_PARTS;
     let free = Resources {
-        cpu: Quantity::millis(less(cpu)),
+        // Programs ask for whole cores, and the system still gets its share of the time.
+        cpu: Quantity::millis(cpu),
         memory: Quantity::bytes(less(memory)),
         pods: Quantity::units(cores * PODS_PER_CORE),
         storage: Quantity::bytes(less(storage)),

@@ -10,7 +10,7 @@ use library::State;
 use orchestrator::intent::{Image, Intent, Workload};
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, Reference, Target},
+    library::{Blob, ItemName, JOB_INPUT, Reference, Target},
     pod::{Container, Mount, Pod, Value, Variable, VolumeSource},
 };
 use runtime::Cache;
@@ -37,7 +37,18 @@ impl Library {
         for component in intent.workloads.iter_mut().chain(scheduled) {
             self.pin_workload(&mut component.workload, components).await?;
         }
-        Ok(())
+        intent.worker_mut().and_then(|worker| worker.input.as_deref()).map_or(Ok(()), |input| self.check_input(input))
+    }
+
+    /// Checks that a reference leads to the input of a job.
+    fn check_input(&self, reference: &str) -> Result<(), Refusal> {
+        let parsed: Reference = reference.parse()?;
+        if parsed.item.as_ref() == JOB_INPUT && parsed.manifest().and_then(|manifest| self.touch(manifest)).is_some() {
+            return Ok(());
+        }
+        let text =
+            format!("{reference} is no input that this node has: name a folder with 'in', and revisions with 'mounts'");
+        Err(Refusal::new(Code::NotFound, text))
     }
 
     async fn pin_workload(&self, workload: &mut Workload, components: &Arc<Cache>) -> Result<(), Refusal> {

@@ -13,7 +13,7 @@ use kernel::{Digest, Time};
 use library::Command;
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, RevisionName},
+    library::{Blob, ItemName, JOB_INPUT, Reference, RevisionName, Target},
 };
 use tokio::sync::mpsc;
 use tokio_util::bytes::{Buf as _, Bytes};
@@ -68,6 +68,22 @@ impl Library {
     /// # Errors
     /// If a file is missing or has an invalid name, or the revision is released.
     pub async fn publish(&self, NewRevision { item, revision, files }: NewRevision) -> Result<(), Refusal> {
+        let blobs = self.store_manifest(files).await?;
+        self.store_draft(Command::Store { item, revision, blobs }).await
+    }
+
+    /// Stores the input of a job, whose files are blobs already, and returns its reference. It stays for an hour, and while a job
+    /// needs it.
+    ///
+    /// # Errors
+    /// If a file is missing or has an invalid name.
+    pub async fn publish_input(&self, files: Vec<PublishedFile>) -> Result<Reference, Refusal> {
+        let manifest = self.store_manifest(files).await?.first().ok_or(Code::Unavailable)?.digest;
+        Ok(Reference { item: JOB_INPUT.parse()?, target: Target::Manifest(manifest) })
+    }
+
+    /// Stores the manifest of these files. Returns it and all blobs that it names.
+    async fn store_manifest(&self, files: Vec<PublishedFile>) -> Result<Vec<Blob>, Refusal> {
         let find = |PublishedFile { name, digest }| match self.touch(digest) {
             Some(size) => Ok((name, blob_store::Blob { digest, size })),
             None => Err(Refusal::new(Code::NotFound, format!("the file '{name}' is not uploaded"))),
@@ -82,7 +98,7 @@ impl Library {
         // Two files may have the same content.
         let mut seen = std::collections::BTreeSet::new();
         blobs.retain(|blob| seen.insert(blob.digest));
-        self.store_draft(Command::Store { item, revision, blobs }).await
+        Ok(blobs)
     }
 
     /// Returns the size of a blob, and keeps it for the revision that is about to name it; `None` if it isn't here.

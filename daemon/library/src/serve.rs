@@ -13,7 +13,7 @@ use federation::LibraryReader;
 use kernel::{ContractId, Digest, NodeId, Time};
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, LibraryAnswer, LibraryRequest, MAX_PIECE, proof_start},
+    library::{Blob, ItemName, JOB_INPUT, LibraryAnswer, LibraryRequest, MAX_PIECE, proof_start},
     local::Placement,
     workload::Image,
 };
@@ -260,7 +260,7 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
             let image = managers.vfabric.image_at(Placement::Remote(*contract), workload);
             let references = image.into_iter().flat_map(Image::library_references);
             let manifests = references.filter(|it| it.item == *item).filter_map(|it| it.manifest()).collect();
-            let is_own = managers.library.item(item).is_some();
+            let is_own = managers.library.item(item).is_some() || item.as_ref() == JOB_INPUT;
             return Decision::Needed { item: item.clone(), digest, manifests, is_own };
         }
     };

@@ -25,6 +25,9 @@ pub struct Explanation {
     pub waited_s: Option<u64>,
     /// Seconds until it stops waiting; `null` if it has run.
     pub remaining_s: Option<u64>,
+    /// Its position while it waits for capacity, and left out otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<super::Position>,
     /// Its workloads; replicas with the same needs together.
     pub workloads: Vec<ExplainedWorkload>,
 }

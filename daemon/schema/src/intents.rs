@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Amounts, EnumValue, Rate};
+use super::{Amounts, EnumValue, Position, Rate, Tasks};
 
 /// An intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -29,6 +29,12 @@ pub struct Intent {
     /// The data of its replicas that providers keep after its end; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
+    /// Its tasks; left out if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tasks: Option<Tasks>,
+    /// Its position while it waits for capacity, and left out otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<Position>,
     /// The duration of each phase.
     pub phases_ms: Phases,
     /// The steps taken for it, in order of time; left out in the list of intents.

@@ -15,6 +15,7 @@
 //! | `flavours.rs`, `discover.rs` | own and foreign offers, and search results |
 //! | `deals.rs`, `reservations.rs`, `contracts.rs`, `allocations.rs`, `routers.rs`, `ratings.rs` | agreements and their resources |
 //! | `intents.rs`, `explain.rs`, `logs.rs` | users' workloads, the reasons for their state, and their output |
+//! | `jobs.rs` | tasks and their results |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
 //! | `gpus.rs` | GPUs, with their use and their faults |
 //! | `library.rs` | models, images and other files |
@@ -36,6 +37,7 @@ mod federator;
 mod flavours;
 mod gpus;
 mod intents;
+mod jobs;
 mod library;
 mod logs;
 mod members;
@@ -78,6 +80,10 @@ pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
     ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, KeptData, Phases, PlannedWorkload, Silent, Step,
     SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
+};
+pub use jobs::{
+    FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RunningTask, TaskOutput, TaskResult,
+    Tasks,
 };
 pub use library::{
     CheckRevisionBody, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody,

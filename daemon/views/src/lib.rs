@@ -3,6 +3,7 @@
 pub mod connections;
 pub mod federations;
 pub mod gpus;
+pub mod jobs;
 pub mod page;
 pub mod tables;
 pub mod warnings;

@@ -18,7 +18,7 @@ use rear_proto::{
     Selector,
     local::{Candidate, Realm},
     membership::Role,
-    workload::{Cause, LogLine},
+    workload::LogLine,
 };
 
 use super::{
@@ -390,10 +390,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         status: workload.status.clone(),
         reason: workload.reason.clone(),
         cause: workload.cause.map(|cause| cause.name().into()),
-        exit_code: workload.cause.and_then(|cause| match cause {
-            Cause::Exited(code) => Some(code),
-            _ => None,
-        }),
+        exit_code: workload.cause.and_then(crate::jobs::exit_code),
         contract: workload.contract,
         price: workload.price.as_ref().map(Rate::from),
         endpoints: workload
@@ -421,6 +418,8 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         created_at: Some(view.arrived),
         workloads: workloads.collect(),
         kept: kept.collect(),
+        tasks: view.tasks.as_ref().map(crate::jobs::tasks),
+        position: view.position.map(crate::jobs::position),
         phases_ms: schema::Phases {
             discover: duration("discover"),
             reserve: duration("reserve"),

@@ -69,7 +69,8 @@ impl Manager {
             | Table::Workloads
             | Table::Subscriptions
             | Table::Ended
-            | Table::Library => Err(record::damaged(table, "the Federation Manager does not use this table")),
+            | Table::Library
+            | Table::Tasks => Err(record::damaged(table, "the Federation Manager does not use this table")),
         }
     }
 

@@ -1,13 +1,20 @@
 //! HTTP client of the local daemon's API.
 
-use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt as _, path::Path, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{Cursor, Read},
+    os::unix::fs::PermissionsExt as _,
+    path::Path,
+    time::Duration,
+};
 
 use anyhow::Context as _;
 use daemon::{
     api::schema::{ApiError, Partner},
     system,
 };
-use futures::stream;
+use futures::{Stream, StreamExt as _, stream};
 use reqwest::{Body, Method, RequestBuilder, StatusCode, Url};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -30,6 +37,27 @@ pub(crate) struct Client {
     token: String,
     /// Whether this user only belongs to the group of the system's node.
     is_shared: bool,
+}
+
+/// The body of a response, for a thread that may block.
+pub(crate) struct BlockingBody {
+    response: reqwest::Response,
+    piece: Cursor<Vec<u8>>,
+}
+
+impl Read for BlockingBody {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        loop {
+            let count = Read::read(&mut self.piece, buffer)?;
+            if count > 0 || buffer.is_empty() {
+                return Ok(count);
+            }
+            match tokio::runtime::Handle::current().block_on(self.response.chunk()).map_err(std::io::Error::other)? {
+                Some(piece) => self.piece = Cursor::new(piece.into()),
+                None => return Ok(0),
+            }
+        }
+    }
 }
 
 impl Client {
@@ -145,6 +173,30 @@ impl Client {
         response
     }
 
+    /// Sends a POST request with bytes that are still being made.
+    pub(crate) async fn upload_pieces(
+        &self,
+        path: impl Into<ApiPath>,
+        pieces: impl Stream<Item = Vec<u8>> + Send + 'static,
+    ) -> anyhow::Result<Value> {
+        self.send(self.request(Method::POST, path).body(Body::wrap_stream(pieces.map(Ok::<_, std::io::Error>)))).await
+    }
+
+    /// Sends a GET request whose response is bytes.
+    async fn open(&self, path: impl Into<ApiPath>) -> anyhow::Result<reqwest::Response> {
+        let response = self.request(Method::GET, path).send().await.context("the daemon did not answer")?;
+        if !response.status().is_success() {
+            let (status, bytes) = (response.status(), response.bytes().await?);
+            return Err(ApiError::read(status, &serde_json::from_slice(&bytes).unwrap_or_default()).into());
+        }
+        Ok(response)
+    }
+
+    /// Returns the response to a GET request, for a thread that may block.
+    pub(crate) async fn reader(&self, path: impl Into<ApiPath>) -> anyhow::Result<BlockingBody> {
+        Ok(BlockingBody { response: self.open(path).await?, piece: Cursor::default() })
+    }
+
     /// Sends a GET request whose response is text.
     pub(crate) async fn text(&self, path: impl Into<ApiPath>) -> anyhow::Result<String> {
         let response = self.request(Method::GET, path).send().await.context("the daemon did not answer")?;
@@ -153,11 +205,7 @@ impl Client {
 
     /// Writes the response to a GET request to a file.
     pub(crate) async fn download(&self, path: impl Into<ApiPath>, file: &Path) -> anyhow::Result<()> {
-        let mut response = self.request(Method::GET, path).send().await.context("the daemon did not answer")?;
-        if !response.status().is_success() {
-            let (status, bytes) = (response.status(), response.bytes().await?);
-            return Err(ApiError::read(status, &serde_json::from_slice(&bytes).unwrap_or_default()).into());
-        }
+        let mut response = self.open(path).await?;
         let cannot = || format!("cannot write {}", file.display());
         // An older file stays until the new one is whole.
         let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));

@@ -27,7 +27,7 @@ pub(crate) async fn explain(global: &Global, id: &str) -> anyhow::Result<()> {
 }
 
 fn lines(explanation: &Explanation) -> Vec<String> {
-    let Explanation { name, phase, reason, waited_s, remaining_s, workloads, .. } = explanation;
+    let Explanation { name, phase, reason, waited_s, remaining_s, position, workloads, .. } = explanation;
     let mut lines = vec![format!("{HEADING}{}{HEADING:#} is {}", name.cell(), phase.cell())];
     if let Some(waited) = waited_s.map(Span::secs) {
         lines.push(match remaining_s.map(Span::secs) {
@@ -35,6 +35,7 @@ fn lines(explanation: &Explanation) -> Vec<String> {
             None => format!("It has waited for {waited}, and goes on trying."),
         });
     }
+    lines.extend(position.as_ref().map(|it| format!("It is {}.", super::cells::position(it))));
     lines.extend(reason.as_ref().map(|reason| format!("Reason: {}", names::in_text(&reason.cell()))));
     let has_ended = matches!(&**phase, "Succeeded" | "Failed" | "Deleted");
     for workload in workloads {

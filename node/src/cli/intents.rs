@@ -185,6 +185,13 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     if let Some(reason) = &intent.reason {
         terminal::print_line(&format!("reason: {}", names::in_text(&reason.cell())))?;
     }
+    intent
+        .position
+        .iter()
+        .try_for_each(|it| terminal::print_line(&format!("position: {}", super::cells::position(it))))?;
+    if intent.tasks.is_some() {
+        terminal::print_line(&format!("tasks: {}", super::job::state(&intent)))?;
+    }
     for workload in &intent.workloads {
         let reason = workload.reason.as_ref().map_or_else(String::new, |reason| format!(": {}", reason.cell()));
         let (name, status, node) = (workload.name.cell(), workload.status.cell(), node_name(workload));

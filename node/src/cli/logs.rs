@@ -12,7 +12,8 @@ use daemon::{
 use serde_json::Value;
 
 use super::{
-    Global, api_path::ApiPath, cells::Cell, complete, intents::path, patient::PatientClient, response::read, terminal,
+    Global, api_path::ApiPath, cells::Cell, complete, intents::path, job, patient::PatientClient, response::read,
+    terminal,
 };
 
 /// Maximum time for which the daemon delays a response to wait for a line.
@@ -40,6 +41,12 @@ pub(crate) struct LogsArgs {
 pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()> {
     let mut client = PatientClient::find(global)?;
     let intent: Intent = read(&client.get(path(&args.id)?).await?)?;
+    let is_job = |tasks: &daemon::api::schema::Tasks| {
+        tasks.ended && intent.workloads.len() == 1 || tasks.running.len() == intent.workloads.len()
+    };
+    if args.workload.is_none() && intent.tasks.as_ref().is_some_and(is_job) {
+        return job::logs(global, job::Selection::all(intent.id.to_string()), args.follow).await;
+    }
     let replicas = intent.workloads.len();
     let mut has_noted = global.json() || replicas < 2;
     let mut source = Source { client, args, intent, has_answered: false };

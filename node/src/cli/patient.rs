@@ -45,11 +45,24 @@ impl<'a> PatientClient<'a> {
                     return answer;
                 }
             }
-            tokio::time::sleep(PAUSE).await;
-            // It may have another port now.
-            if let Ok(client) = Client::find(self.global) {
-                self.client = client;
-            }
+            self.pause().await;
+        }
+    }
+
+    /// Waits a moment if a single request has failed because the daemon is away; returns whether it has.
+    pub(crate) async fn waits_after(&mut self, error: &anyhow::Error) -> bool {
+        let is_restarting = is_restarting(error);
+        if is_restarting {
+            self.pause().await;
+        }
+        is_restarting
+    }
+
+    async fn pause(&mut self) {
+        tokio::time::sleep(PAUSE).await;
+        // It may have another port now.
+        if let Ok(client) = Client::find(self.global) {
+            self.client = client;
         }
     }
 }
@@ -57,6 +70,8 @@ impl<'a> PatientClient<'a> {
 /// Returns whether a request has failed because the daemon has stopped or is stopping.
 fn is_restarting(error: &anyhow::Error) -> bool {
     let is_stopping = || error.downcast_ref::<ApiError>().is_some_and(|error| &*error.reason == STOPPING);
-    let is_broken = || error.chain().any(|cause| cause.is::<reqwest::Error>());
+    let is_of_response = |cause: &std::io::Error| cause.get_ref().is_some_and(|inner| inner.is::<reqwest::Error>());
+    let is_broken =
+        || error.chain().any(|cause| cause.is::<reqwest::Error>() || cause.downcast_ref().is_some_and(is_of_response));
     error.is::<NoDaemon>() || is_broken() || is_stopping()
 }

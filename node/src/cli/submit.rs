@@ -25,7 +25,7 @@ use super::{
     client::Client,
     exit::AlreadyReported,
     intents::{self, wait_until_running},
-    paths,
+    job, paths,
     response::read,
     terminal::{self, DIM, HEADING},
 };
@@ -75,13 +75,20 @@ type Components = BTreeMap<Digest, Vec<u8>>;
 /// Reads intents, uploads their components, submits them, and waits for them if `--wait` is set.
 pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result<()> {
     // Read all files before sending anything: a mistake in the last file must not leave the others submitted.
-    let (intents, components) = read_all(args)?;
+    let files = files(&args.files)?;
+    let (mut intents, components) = read_all(args, &files)?;
     if args.dry_run {
         return intents.iter().try_for_each(|described| show(global, described));
     }
     let client = Client::find(global)?;
     for bytes in components.into_values() {
         client.upload("/v1/modules", bytes).await?;
+    }
+    for Described { intent, origin, .. } in &mut intents {
+        if let Origin::Job { source, files: named } = origin {
+            let base = files.get(*source).and_then(|file| file.parent()).unwrap_or(Path::new("."));
+            job::upload_for_document(&client, intent, base, named).await?;
+        }
     }
     for Described { bundles, notes, .. } in &intents {
         for note in notes {
@@ -102,8 +109,10 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
                 terminal::eprint_line(&format!("application {} {}", name.cell(), outcome.cell()));
                 response
             }
-            (Origin::Intent, None) if args.replace || args.delete_data => replace(&client, &intent.name, value).await?,
-            (Origin::Intent | Origin::Application { .. }, contract) => {
+            (Origin::Intent | Origin::Job { .. }, None) if args.replace || args.delete_data => {
+                replace(&client, &intent.name, value).await?
+            }
+            (Origin::Intent | Origin::Job { .. } | Origin::Application { .. }, contract) => {
                 client.post("/v1/intents", &SubmitBody { intent: value, contract: contract.clone() }).await?
             }
         };
@@ -168,7 +177,7 @@ async fn note_kept(client: &Client, submitted: &[Described]) -> anyhow::Result<(
 /// Prints a note for each submitted intent whose name another live one has.
 async fn note_others(client: &Client, submitted: &[Described]) -> anyhow::Result<()> {
     let all: Vec<Intent> = client.read("/v1/intents").await?;
-    for Described { intent, .. } in submitted.iter().filter(|it| matches!(it.origin, Origin::Intent)) {
+    for Described { intent, .. } in submitted.iter().filter(|it| !matches!(it.origin, Origin::Application { .. })) {
         if live(&all, &intent.name).nth(1).is_some() {
             let name = intent.name.cell();
             terminal::eprint_line(&format!(
@@ -185,8 +194,7 @@ fn live<'a>(all: &'a [Intent], name: &'a str) -> impl Iterator<Item = &'a Intent
 }
 
 /// Reads all files, and the components that their intents name.
-fn read_all(args: &SubmitArgs) -> anyhow::Result<(Vec<Described>, Components)> {
-    let files = files(&args.files)?;
+fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Described>, Components)> {
     let read = |file: &PathBuf| {
         let name = text::shown(file).into_owned();
         let text = text::read_or_stdin(file, MAX_FILE).with_context(|| format!("cannot read {name}"))?;

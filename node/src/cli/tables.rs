@@ -17,11 +17,11 @@ use super::{
     api_path::ApiPath,
     cells::{
         Cell, connected_count, count, federation_names, limits, places_of_kept, shared_with, short_id, short_node_id,
-        silence, size,
+        silence, size, waiting,
     },
     client::Client,
     empty::{EmptyTable, EntriesAt},
-    gpus, names,
+    gpus, job, names,
     patient::PatientClient,
     response,
     terminal::{self, ShrinkableColumn},
@@ -436,6 +436,19 @@ pub(crate) const INTENTS: Table<Intent> = Table {
     ..Table::PLAIN
 };
 
+pub(crate) const JOBS: Table<Intent> = Table {
+    path: "/v1/intents",
+    empty: EmptyTable { text: "there are no jobs with tasks", ..NOTHING },
+    columns: &[
+        ("NAME", |it| it.name.cell()),
+        ("PHASE", |it| it.phase.cell()),
+        ("TASKS", |it| it.tasks.as_ref().map(|tasks| tasks.count).cell()),
+        ("STATE", job::state),
+    ],
+    elastic: &[ShrinkableColumn { column: 3, min_width: 12 }],
+    ..Table::PLAIN
+};
+
 /// Describes the data that a node keeps on an allocation.
 fn kept_data(KeptAllocation { customer, workloads, bytes, left_s, .. }: &KeptAllocation) -> String {
     let size = bytes.map_or_else(String::new, |bytes| format!("{} ", size(bytes)));
@@ -446,7 +459,11 @@ fn kept_data(KeptAllocation { customer, workloads, bytes, left_s, .. }: &KeptAll
 /// Returns the reason for the phase of an intent, or names a provider that is silent, or keeps its data.
 fn intent_reason(intent: &Intent) -> String {
     let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref());
+    if let Some(waiting) = waiting(intent) {
+        return waiting;
+    }
     match (&intent.reason, silent()) {
+        (None, _) if intent.tasks.is_some() => job::state(intent),
         (None, Some(silent)) => silence(silent),
         (None, None) if !intent.kept.is_empty() => places_of_kept(intent).join("; "),
         (reason, _) => names::in_text(&reason.cell()),
@@ -457,7 +474,17 @@ fn intent_reason(intent: &Intent) -> String {
 pub(crate) async fn show<T: DeserializeOwned + 'static>(
     global: &Global,
     table: &Table<T>,
+    args: &TableArgs,
+) -> anyhow::Result<()> {
+    show_some(global, table, args, |_| true).await
+}
+
+/// Prints the rows of a table that it `keeps`.
+pub(crate) async fn show_some<T: DeserializeOwned + 'static>(
+    global: &Global,
+    table: &Table<T>,
     TableArgs { watch, state, limit }: &TableArgs,
+    keeps: fn(&Value) -> bool,
 ) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     let mut path = ApiPath::from(table.path);
@@ -472,7 +499,7 @@ pub(crate) async fn show<T: DeserializeOwned + 'static>(
         [] => Ok(terminal::print_line(&table.empty.message(global, &client).await?)?),
         rows => print(table, rows),
     };
-    follow(global, path, *watch, print_rows).await
+    follow_rows(global, path, *watch, keeps, print_rows).await
 }
 
 /// Reads from the API and prints the response, once or repeatedly until interrupted. `print` prints it for people.
@@ -482,10 +509,21 @@ pub(crate) async fn follow(
     watch: bool,
     print: impl AsyncFn(&Value) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
+    follow_rows(global, path, watch, |_| true, print).await
+}
+
+async fn follow_rows(
+    global: &Global,
+    path: ApiPath,
+    watch: bool,
+    keeps: fn(&Value) -> bool,
+    print: impl AsyncFn(&Value) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
     let mut closed = pin!(terminal::closed());
     let mut client = PatientClient::find(global)?;
     loop {
-        let value = client.get(path.clone()).await?;
+        let mut value = client.get(path.clone()).await?;
+        value.as_array_mut().into_iter().for_each(|rows| rows.retain(keeps));
         if !global.json() {
             client.now().learn_names().await;
         }

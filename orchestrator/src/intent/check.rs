@@ -42,6 +42,7 @@ impl Intent {
             component.check(&format!("spec.workloads[{at}]"))?;
         }
         most("spec.workloads", "replicas in total", self.requests(), MAX_REQUESTS)?;
+        self.check_tasks()?;
         self.check_names()?;
         self.check_capacity()?;
         self.check_services()?;
@@ -135,7 +136,7 @@ impl Component {
     fn check(&self, path: &str) -> Checked {
         let Self { workload, replicas, .. } = self;
         label(&format!("{path}.name"), &workload.name)?;
-        if *replicas > MAX_REPLICAS {
+        if *replicas > MAX_REPLICAS && self.tasks.is_none() {
             let why = format!("invalid number of replicas {replicas}: it must be from 0 to {MAX_REPLICAS}");
             return wrong(format!("{path}.replicas"), why);
         }

@@ -12,17 +12,18 @@ use kernel::{IntentId, Span};
 use rear_proto::{record::stored, workload as message};
 
 use super::{
-    CAPACITY, Component, Constraints, Image, Intent, Overlap, Port, Protocol, Run, Schedule, Service, ServicePort,
-    UsedService, Workload,
+    CAPACITY, Component, Constraints, Image, Intent, Overlap, Port, Priority, Protocol, Run, Schedule, Service,
+    ServicePort, UsedService, Workload,
 };
 use crate::record::{
-    Added, Gpus, Names, Networks, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent,
-    StoredOverlap, StoredPlace, StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
+    Added, Gpus, Jobs, Names, Networks, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent,
+    StoredOverlap, StoredPlace, StoredPriority, StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready,
+    Uses, WorkloadPorts,
 };
 
 impl Intent {
     /// Converts the intent to its row: the fields of version 1, and those added since, except for `within`, `away`,
-    /// [`Programs`], [`Protocols`], [`Networks`] and [`Gpus`].
+    /// [`Programs`], [`Protocols`], [`Networks`], [`Gpus`] and [`Jobs`].
     pub(crate) fn to_stored(&self) -> (StoredIntent, Added, Names, Unready, Scheduled, Uses) {
         let Self {
             name,
@@ -32,6 +33,7 @@ impl Intent {
             gpu_ceiling: _,
             term,
             wait,
+            priority: _,
             away: _,
             services,
             namespace,
@@ -42,7 +44,7 @@ impl Intent {
             uses,
         } = self.clone();
         let mut added = Added { wait, ..Added::default() };
-        let component = |Component { workload, replicas, local, networks: _, shared: _ }| {
+        let component = |Component { workload, replicas, tasks: _, local, networks: _, shared: _ }| {
             added.chosen_ports.push(local);
             StoredComponent { workload: workload.into(), replicas }
         };
@@ -96,6 +98,7 @@ impl Intent {
             gpu_ceiling: None,
             term,
             wait: added.wait,
+            priority: Priority::default(),
             away,
             services: names.services.into_iter().map(|service| restored_service(service, unready)).collect(),
             namespace: names.namespace,
@@ -197,6 +200,39 @@ impl Gpus {
     }
 }
 
+impl Jobs {
+    /// Returns the priority and the tasks of the intent with this number.
+    pub(crate) fn of(intent: &Intent, number: u64) -> Self {
+        let priority = match intent.priority {
+            Priority::Low => StoredPriority::Low,
+            Priority::Normal => StoredPriority::Normal,
+            Priority::High => StoredPriority::High,
+        };
+        let tasks = intent
+            .job()
+            .map(|(it, tasks)| (it.workload.name.clone(), serde_json::to_string(tasks).unwrap_or_default()));
+        Self { priority, number, tasks }
+    }
+
+    /// Adds them to the intent.
+    ///
+    /// # Errors
+    /// If the tasks are unreadable.
+    pub(crate) fn add_to(&self, intent: &mut Intent) -> Result<(), String> {
+        intent.priority = match self.priority {
+            StoredPriority::Low => Priority::Low,
+            StoredPriority::Normal => Priority::Normal,
+            StoredPriority::High => Priority::High,
+        };
+        let Some((name, text)) = &self.tasks else { return Ok(()) };
+        let tasks =
+            serde_json::from_str(text).map_err(|error| format!("the tasks of '{name}' are unreadable: {error}"))?;
+        let component = intent.workloads.iter_mut().find(|component| component.workload.name == *name);
+        component.ok_or_else(|| format!("there is no workload '{name}' for the tasks"))?.tasks = Some(tasks);
+        Ok(())
+    }
+}
+
 impl From<Protocol> for StoredProtocol {
     fn from(it: Protocol) -> Self {
         match it {
@@ -248,9 +284,8 @@ impl From<Schedule> for StoredSchedule {
             Overlap::Replace => StoredOverlap::Replace,
         };
         // Runs have no chosen ports and no networks.
-        let component = |Component { workload, replicas, local: _, networks: _, shared: _ }| StoredComponent {
-            workload: workload.into(),
-            replicas,
+        let component = |Component { workload, replicas, tasks: _, local: _, networks: _, shared: _ }| {
+            StoredComponent { workload: workload.into(), replicas }
         };
         let workloads = workloads.into_iter().map(component).collect();
         Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended }

@@ -98,6 +98,7 @@ impl Intent {
             gpu_ceiling: self.gpu_ceiling,
             term: self.term,
             wait: self.wait,
+            priority: self.priority,
             away: self.away,
             services: Vec::new(),
             namespace: self.namespace.clone(),

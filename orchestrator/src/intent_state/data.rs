@@ -37,6 +37,8 @@ use crate::{
 const SEARCH_PAUSE: Span = Span::secs(600);
 /// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
 pub(super) const RESULT_RETRIES: u8 = 8;
+/// The same for a slot whose provider has ended the contract: the later ones ask for less.
+pub(super) const SLOT_RETRIES: u8 = 3;
 /// Tells how to give up the data of a replica that waits.
 const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
 
@@ -63,12 +65,18 @@ impl Replica {
 
     /// Returns whether it would lose something in another place: data, or the result of a job that has ended meanwhile.
     fn holds_data(&self, data: &ReplicaData) -> bool {
-        self.has_own_data(data) || data.kept_for > Span::ZERO && (self.runs_once() || is_job(&self.workload))
+        // Only a slot with a worker has a volume.
+        let has_results = if self.slot.is_some() {
+            self.workload.image.keeps_data()
+        } else {
+            self.runs_once() || is_job(&self.workload)
+        };
+        self.has_own_data(data) || data.kept_for > Span::ZERO && has_results
     }
 
     /// Returns whether it has volumes, or an account of its own. The seller of a shared account keeps none.
     fn has_own_data(&self, data: &ReplicaData) -> bool {
-        self.workload.image.keeps_data() || self.is_service() && data.kept_for > Span::ZERO
+        self.slot.is_none() && self.workload.image.keeps_data() || self.is_service() && data.kept_for > Span::ZERO
     }
 
     /// Returns the data that stays after a deletion.
@@ -78,7 +86,7 @@ impl Replica {
 
     /// Returns whether it may run only once, so that its result is all that it can still get.
     fn runs_once(&self) -> bool {
-        self.workload.restart == Restart::Never
+        self.workload.restart == Restart::Never && self.slot.is_none()
     }
 }
 
@@ -107,7 +115,9 @@ impl IntentState {
             return;
         }
         for (index, replica) in self.replicas.iter_mut().enumerate() {
-            let Some(on) = replica.on().filter(|_| replica.data.is_none() && replica.workload.image.keeps_data())
+            let Some(on) = replica
+                .on()
+                .filter(|_| replica.data.is_none() && replica.slot.is_none() && replica.workload.image.keeps_data())
             else {
                 continue;
             };
@@ -190,6 +200,10 @@ impl IntentState {
         if self.target != TargetState::Live {
             return self.forget_data(context, index);
         }
+        if self.replicas[index].slot.is_some() {
+            // Other slots run its tasks again.
+            return self.forget_data(context, index);
+        }
         if self.replicas[index].runs_once() {
             let text = format!("node {node} no longer has its result, and 'restart: never' allows no second run");
             let reason = Reason::new(Cause::Lost, text);
@@ -217,6 +231,7 @@ impl IntentState {
                 return false;
             };
             replica.result_retries = left;
+            self.only_collect(index);
         }
         if let Some(request) = self.replicas[index].request() {
             context.requests.close(request);
@@ -406,7 +421,7 @@ impl IntentState {
             if !replica.data.is_some_and(|data| replica.has_own_data(&data)) {
                 replica.data = None;
             }
-            if replica.exit.is_none() {
+            if replica.exit.is_none() && replica.slot.is_none() {
                 self.start_attempt(context, index);
             }
         }
@@ -418,8 +433,13 @@ impl IntentState {
     pub(super) fn keep(&self, index: usize) -> Keep {
         let replica = &self.replicas[index];
         let has_succeeded = replica.exit.as_ref().is_some_and(|exit| exit.status == Status::Succeeded);
+        let is_done = replica.slot.is_some() && (self.target != TargetState::Live || replica.needed_data().is_none());
         // A cluster decides about the data of its pods.
-        if self.deletes_data || has_succeeded || self.intent.within.is_some() { Keep::Nothing } else { Keep::Data }
+        if self.deletes_data || has_succeeded || is_done || self.intent.within.is_some() {
+            Keep::Nothing
+        } else {
+            Keep::Data
+        }
     }
 
     /// Returns whether a replica still looks for a place: to run, or to delete its data.

@@ -60,6 +60,9 @@ impl IntentState {
         if self.buys_capacity() && self.was_placed {
             return self.lose_capacity(index, why);
         }
+        if self.replicas[index].slot.is_some() {
+            return self.replace(context, index, why);
+        }
         let replica = &self.replicas[index];
         // A replica that claims a place after a restart had used it before, if all replicas had one.
         let may_have_run = match &replica.state {
@@ -93,6 +96,9 @@ impl IntentState {
 
     /// Finishes a replica that has ended for good.
     pub(super) fn finish(&mut self, context: &mut Context<'_>, index: usize, status: Status, lines: Vec<LogLine>) {
+        if self.replicas[index].slot.is_some() {
+            return self.slot_finished(context, index, &status, lines);
+        }
         if let Status::Failed { reason } = &status
             && self.is_trial(index)
         {
@@ -140,7 +146,7 @@ impl IntentState {
     }
 
     /// Returns whether something of the intent goes on after a replica has failed for good: other pods, or schedules.
-    fn goes_on_without(&self, index: usize) -> bool {
+    pub(super) fn goes_on_without(&self, index: usize) -> bool {
         let goes_on = |replica: &Replica| replica.is_pod && replica.exit.is_none();
         let is_any = self.replicas.iter().any(goes_on) || !self.intent.schedules.is_empty();
         let is_run = self.intent.run.is_some();
@@ -207,7 +213,8 @@ impl IntentState {
     /// Writes the exit statuses that are new or changed.
     pub(super) fn save_exits(&mut self, context: &mut Context<'_>) {
         for index in std::mem::take(&mut self.unsaved_exits) {
-            if let Some(exit) = &self.replicas[index].exit {
+            // The row of a job has the end of its slots.
+            if let (Some(exit), None) = (&self.replicas[index].exit, &self.replicas[index].slot) {
                 context.emit(Effect::Keep(Row::put(
                     Table::Ended,
                     key(&self.id, index),
@@ -219,7 +226,7 @@ impl IntentState {
 
     /// Forgets how replicas have failed, so that they can run again.
     pub(super) fn drop_exits(&mut self, context: &mut Context<'_>) {
-        for (index, replica) in self.replicas.iter_mut().enumerate() {
+        for (index, replica) in self.replicas.iter_mut().enumerate().filter(|(_, replica)| replica.slot.is_none()) {
             if replica.exit.take_if(|exit| exit.status != Status::Succeeded).is_some() {
                 context.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
             }
@@ -228,9 +235,10 @@ impl IntentState {
 
     /// Deletes all rows of a forgotten intent.
     pub(crate) fn drop_rows(&self, context: &mut Context<'_>) {
-        for index in (0..self.replicas.len()).filter(|index| self.replicas[*index].exit.is_some()) {
+        for (index, _) in self.replicas.iter().enumerate().filter(|(_, it)| it.exit.is_some() && it.slot.is_none()) {
             context.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
         }
+        self.drop_job(context);
         context.emit(Effect::Keep(Row::drop(Table::Intents, self.id.as_bytes())));
     }
 
@@ -256,7 +264,10 @@ impl Replica {
     /// Returns why it has failed for good, if it has.
     pub(super) fn failure(&self) -> Option<String> {
         match &self.exit.as_ref()?.status {
-            Status::Failed { reason } => Some(format!("workload '{}' failed: {reason}", self.workload.name)),
+            Status::Failed { reason } => {
+                let name = if self.slot.is_some() { &self.component } else { &self.workload.name };
+                Some(format!("workload '{name}' failed: {reason}"))
+            }
             Status::Succeeded | Status::Starting | Status::Running | Status::BackingOff { .. } | Status::Stopped => {
                 None
             }

@@ -18,9 +18,9 @@ use super::{
 use crate::{
     intent::Intent,
     record::{
-        Added, CapacityUse, Contact, ExitRecord, Gpus, IntentRecord, Networks, Programs, Protocols, ReleaseRecord,
-        ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement, StoredStep,
-        StoredTargetState, StoredTimes, Uses,
+        Added, CapacityUse, Contact, ExitRecord, Gpus, IntentRecord, Jobs, Networks, Programs, Protocols,
+        ReleaseRecord, ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement,
+        StoredStep, StoredTargetState, StoredTimes, Uses,
     },
     story::{RecordedStep, Steps},
     view::{Phase, Times},
@@ -51,7 +51,8 @@ impl IntentState {
         kept.protocols.add_to(&mut intent);
         kept.networks.add_to(&mut intent);
         kept.gpus.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
-        let mut state = Self::new(id, intent, kept.arrived, kept.contract);
+        kept.jobs.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
+        let mut state = Self { number: kept.jobs.number, ..Self::new(id, intent, kept.arrived, kept.contract) };
         if state.replicas.len() != kept.replicas.len() {
             let why = format!("intent {id} has {} replicas, not {}", state.replicas.len(), kept.replicas.len());
             return Err(RecordError { table: Table::Intents.name(), why });
@@ -141,6 +142,7 @@ impl IntentState {
             protocols: Protocols::of(&self.intent),
             networks: Networks::of(&self.intent),
             gpus: Gpus::of(&self.intent),
+            jobs: Jobs::of(&self.intent, self.number),
             uses: Uses { accounts: self.stored_accounts().into_iter().map(Into::into).collect(), ..uses },
         }
     }

@@ -29,6 +29,9 @@ use crate::{
 impl IntentState {
     /// Requests capacity for a replica: on this node first, or on the contract that the user named.
     pub(super) fn request_capacity(&mut self, context: &mut Context<'_>, index: usize) {
+        if self.wait_in_line(context, index) {
+            return;
+        }
         let buys_capacity = self.buys_capacity();
         let data = self.replicas[index].needed_data().map(|data| data.place);
         let replica = &mut self.replicas[index];
@@ -83,7 +86,8 @@ impl IntentState {
     /// Requests capacity on other nodes.
     pub(super) fn request_remote(&mut self, context: &mut Context<'_>, index: usize, request: RequestId) {
         // A single replica buys directly; several first hold capacity until all have some.
-        let mode = if self.was_placed || self.replicas.len() == 1 { Mode::Direct } else { Mode::Hold };
+        let mode =
+            if self.was_placed || self.replicas.len() - self.slots().count() == 1 { Mode::Direct } else { Mode::Hold };
         let (ceiling, away) = (self.ceiling(index), self.away(index));
         let data = match self.replicas[index].needed_data().map(|data| data.place) {
             Some(DataPlace::Remote(data)) => Some(data),
@@ -109,7 +113,7 @@ impl IntentState {
     }
 
     /// Returns the highest price that a replica may have.
-    fn ceiling(&self, index: usize) -> Option<Rate> {
+    pub(super) fn ceiling(&self, index: usize) -> Option<Rate> {
         let component = &self.replicas[index].component;
         let service = self.intent.uses.iter().find(|service| service.name == *component);
         service
@@ -119,7 +123,7 @@ impl IntentState {
 
     /// Returns the needs of each replica.
     pub(crate) fn needs(&self) -> impl Iterator<Item = Need> {
-        self.replicas.iter().enumerate().map(|(index, replica)| Need {
+        self.shown().map(|(index, replica)| Need {
             replica: replica.workload.name.clone(),
             selector: selector(&replica.workload, &self.intent.place, &self.intent.port_words()),
             ceiling: self.ceiling(index),
@@ -139,13 +143,17 @@ impl IntentState {
         replica.mark_placed(context.now.since(self.arrived));
         (replica.state, replica.silence) = (State::Placed { request, place, fresh }, None);
         (self.is_dirty, self.changed) = (true, true);
+        if fresh {
+            context.line.note_start(self.id, context.now);
+            self.slot_placed(index);
+        }
         self.advance(context);
         self.begin_next_portion(context);
     }
 
     /// Requests capacity for the queued replicas once all others have their places.
     fn begin_next_portion(&mut self, context: &mut Context<'_>) {
-        let is_settled = |replica: &Replica| replica.is_queued || replica.on().is_some();
+        let is_settled = |replica: &Replica| replica.is_queued || replica.on().is_some() || replica.slot.is_some();
         if self.was_placed || self.target != TargetState::Live || !self.replicas.iter().all(is_settled) {
             return;
         }
@@ -175,7 +183,8 @@ impl IntentState {
                 State::Waiting { .. } => replica.is_queued,
                 State::Empty | State::LookingUp { .. } | State::Acquiring { .. } | State::Reclaiming { .. } => false,
             };
-            if !self.replicas.iter().all(has_or_may_get_capacity) {
+            // Slots open afterwards.
+            if !self.replicas.iter().filter(|replica| replica.slot.is_none()).all(has_or_may_get_capacity) {
                 return;
             }
             for replica in &mut self.replicas {
@@ -185,7 +194,7 @@ impl IntentState {
                     self.changed = true;
                 }
             }
-            if !self.replicas.iter().all(|replica| replica.on().is_some()) {
+            if !self.replicas.iter().all(|replica| replica.on().is_some() || replica.slot.is_some()) {
                 return;
             }
             self.was_placed = true;
@@ -194,44 +203,47 @@ impl IntentState {
             self.is_dirty = true;
             self.cancel_wait_timer(context);
         }
-        let buys_capacity = self.buys_capacity();
-        let first_run = self.times.running.map(|after| self.arrived + after);
         let accounts = self.accounts();
         if let Some(accounts) = &accounts {
             self.renew_accounts(context, accounts);
         }
-        for replica in &mut self.replicas {
-            if let State::Placed { request, place, fresh } = &replica.state {
-                if accounts.is_none() && !replica.is_service() {
-                    continue;
-                }
-                let (request, place) = (*request, place.clone());
-                if buys_capacity {
-                    let run = Run { status: Status::Running, since: Some(context.now), ..Run::starting() };
-                    replica.state = State::Deployed { request, place, run };
-                    self.changed = true;
-                    continue;
-                }
-                if *fresh {
-                    context.record_step(request, Action::WorkloadDeployed);
-                }
-                context.emit(Effect::Vfabric(ToVfabric::Deploy {
-                    request,
-                    on: place.on,
-                    workload: Box::new(replica.workload.clone()),
-                }));
-                // A job from before a restart has run since then at most, which decides how long it waits for its provider.
-                let since = first_run.filter(|_| !*fresh && is_job(&replica.workload));
-                replica.state = State::Deployed { request, place, run: Run { since, ..Run::starting() } };
-                self.changed = true;
+        for index in 0..self.replicas.len() {
+            let replica = &self.replicas[index];
+            if replica.slot.is_none() && (accounts.is_some() || replica.is_service()) {
+                self.deploy(context, index);
             }
         }
         self.note_running(context);
     }
 
+    /// Deploys a replica that has a place.
+    pub(super) fn deploy(&mut self, context: &mut Context<'_>, index: usize) {
+        let buys_capacity = self.buys_capacity();
+        let first_run = self.times.running.map(|after| self.arrived + after);
+        let replica = &mut self.replicas[index];
+        let State::Placed { request, place, fresh } = &replica.state else { return };
+        let (request, place, fresh) = (*request, place.clone(), *fresh);
+        self.changed = true;
+        if buys_capacity {
+            let run = Run { status: Status::Running, since: Some(context.now), ..Run::starting() };
+            replica.state = State::Deployed { request, place, run };
+            return;
+        }
+        if fresh {
+            context.record_step(request, Action::WorkloadDeployed);
+        }
+        let workload = Box::new(replica.workload.clone());
+        context.emit(Effect::Vfabric(ToVfabric::Deploy { request, on: place.on, workload }));
+        // A job from before a restart has run since then at most, which decides how long it waits for its provider.
+        let since = first_run.filter(|_| !fresh && is_job(&replica.workload));
+        // It may have run before that restart.
+        let preparations = (fresh || replica.slot.is_some()).then_some(0);
+        replica.state = State::Deployed { request, place, run: Run { since, preparations, ..Run::starting() } };
+    }
+
     /// Handles the loss of a replica's place or reservation: releases the rest of it, and looks for a new place.
     pub(super) fn replace(&mut self, context: &mut Context<'_>, index: usize, why: String) {
-        let is_late = self.is_out_of_time(context.now);
+        let is_late = self.is_out_of_time(context.now) && self.replicas[index].slot.is_none();
         let replica = &mut self.replicas[index];
         let was_adopted = matches!(replica.state, State::Reclaiming { .. });
         if let State::Deployed { run, .. } = &replica.state
@@ -293,13 +305,19 @@ impl IntentState {
         if let Some(request) = replica.request() {
             // REAR has released everything already.
             context.requests.close(request);
-            replica.state = State::Empty;
+            replica.state = State::Waiting { until: context.now };
+        }
+        self.enter_line(context, index, refusal);
+        if self.refused_further_slot(context, index, refusal) {
+            return;
         }
         if !self.has_run {
             return self.refused_before_first_run(context, index, refusal, why);
         }
+        let replica = &mut self.replicas[index];
         replica.losses = replica.losses.saturating_add(1);
         let delay = backoff(context.config, replica.losses, replica.origin.0[0]);
+        self.search.note_pause(context.now, delay);
         self.make_room(context, index);
         let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(context.config.longest_retry);
         self.reason = Some(why);
@@ -320,7 +338,7 @@ impl IntentState {
         if !self.replicas.get(index).is_some_and(is_due) || !self.seeks_place(index) {
             return;
         }
-        if self.is_done_waiting(context.now) {
+        if self.is_done_waiting(context.now) && self.placed_slots() == 0 {
             self.fail_wait(context);
         } else {
             self.start_attempt(context, index);

@@ -9,7 +9,7 @@ use rear_proto::{
 };
 use std::collections::BTreeMap;
 
-use super::exit::ReplicaExit;
+use super::{exit::ReplicaExit, slot::Slot};
 use crate::view::{Endpoint, Phase, Silence, WorkloadView};
 
 #[derive(Debug)]
@@ -44,9 +44,13 @@ pub(crate) struct Replica {
     pub(crate) data: Option<ReplicaData>,
     /// How often it still asks its provider in vain for the result of a job, before it runs again elsewhere.
     pub(crate) result_retries: u8,
+    /// Number of providers in a row that could not prepare it.
+    pub(crate) unprepared: u32,
+    /// Set if it runs the tasks of a job.
+    pub(crate) slot: Option<Slot>,
 }
 
-kernel::rebase!(Replica: state, silence, data);
+kernel::rebase!(Replica: state, silence, data, slot);
 
 /// The data of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -149,6 +153,8 @@ pub(crate) struct Run {
     pub(crate) restart_reason: Option<String>,
     /// How often it has failed.
     pub(crate) failures: u32,
+    /// How often its provider has failed to prepare it; `None` once it has run.
+    pub(crate) preparations: Option<u32>,
     /// Since when it has run without a restart.
     pub(crate) since: Option<Time>,
     pub(crate) endpoints: Vec<Endpoint>,
@@ -162,6 +168,7 @@ impl Run {
             status: Status::Starting,
             restart_reason: None,
             failures: 0,
+            preparations: Some(0),
             since: None,
             endpoints: Vec::new(),
             ports: None,
@@ -310,7 +317,7 @@ impl Replica {
             status: self.status().to_owned(),
             reason: status.and_then(|status| match status {
                 Status::Failed { reason } | Status::BackingOff { reason, .. } => Some(reason.to_string()),
-                Status::Succeeded if self.exit.is_some() && self.workload.image.keeps_data() => {
+                Status::Succeeded if self.exit.is_some() && self.slot.is_none() && self.workload.image.keeps_data() => {
                     Some("the data of its volumes went with it".to_owned())
                 }
                 Status::Starting | Status::Running | Status::Succeeded | Status::Stopped => None,

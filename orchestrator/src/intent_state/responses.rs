@@ -10,15 +10,19 @@ use rear_proto::{
 
 use super::{
     IntentState, TargetState,
-    data::RESULT_RETRIES,
+    data::{RESULT_RETRIES, SLOT_RETRIES},
     here,
-    replica::{Assignment, State},
+    replica::{Assignment, Run, State},
 };
 use crate::{
     context::{Context, TimerKind},
     messages::Effect,
     view::{Endpoint, Times},
 };
+
+/// A replica leaves a provider that has failed this often to prepare it; each further provider gets one more try, since the
+/// cause may be the same everywhere.
+const PREPARATIONS: u32 = 3;
 
 impl IntentState {
     /// Returns whether a replica waits for or depends on this request.
@@ -108,7 +112,8 @@ impl IntentState {
 
     pub(crate) fn ended(&mut self, context: &mut Context<'_>, index: usize, reason: EndReason, text: String) {
         // A provider that has ended the contract on purpose won't sell another one soon.
-        self.replicas[index].result_retries = if reason == EndReason::Released { 0 } else { RESULT_RETRIES };
+        let least = if self.replicas[index].slot.is_some() { SLOT_RETRIES } else { 0 };
+        self.replicas[index].result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
         self.handle_loss(context, index, text);
     }
 
@@ -121,6 +126,11 @@ impl IntentState {
         let reason = match &status {
             Status::Failed { reason } if is_service => Some(reason),
             Status::BackingOff { reason, .. } if is_elsewhere && reason.cause == Some(Cause::TooLarge) => Some(reason),
+            Status::BackingOff { reason, .. }
+                if reason.cause == Some(Cause::NotStarted) && self.gives_up_preparing(index) =>
+            {
+                Some(reason)
+            }
             _ => None,
         };
         // Another provider may be able to run it.
@@ -136,6 +146,9 @@ impl IntentState {
             Status::Starting | Status::Stopped => false,
         };
         let State::Deployed { run, .. } = &mut self.replicas[index].state else { return };
+        run.preparations = run.preparations.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
+        // Nothing of it has run there, so it has written nothing.
+        let has_run = has_run && run.preparations.is_none();
         run.status = status;
         self.changed = true;
         match &run.status {
@@ -149,13 +162,18 @@ impl IntentState {
                 run.failures +=
                     u32::from(!matches!(run.status.cause(), Some(Cause::NotStarted | Cause::Lost | Cause::Exited(0))));
                 (run.since, run.restart_reason) = (None, Some(reason.to_string()));
-                self.limit_retries(context, index);
+                if self.replicas[index].slot.is_some() {
+                    self.task_backs_off(context, index);
+                } else {
+                    self.limit_retries(context, index);
+                }
             }
             Status::Starting | Status::Stopped => run.since = None,
             // The replica finishes when the last lines of its log arrive.
             Status::Succeeded | Status::Failed { .. } => run.restart_reason = None,
         }
         if has_run {
+            self.replicas[index].unprepared = 0;
             self.note_written(index);
         }
         self.restart_reason = self.replicas.iter().find_map(super::Replica::restart_reason);
@@ -166,10 +184,29 @@ impl IntentState {
         self.note_running(context);
     }
 
+    /// Counts a failed preparation of a replica, such as of its image; returns whether it should try another provider.
+    fn gives_up_preparing(&mut self, index: usize) -> bool {
+        let is_bound = self.intent.within.is_some() || self.contract.is_some();
+        let replica = &mut self.replicas[index];
+        let is_free = !is_bound && replica.needed_data().is_none();
+        let State::Deployed { run: Run { preparations: Some(failed), .. }, .. } = &mut replica.state else {
+            return false;
+        };
+        *failed += 1;
+        let gives_up = is_free && *failed >= PREPARATIONS + replica.unprepared;
+        if gives_up {
+            // The provider's pauses take the place of this node's, and the intent doesn't fail for it.
+            (replica.unprepared, replica.losses) = (replica.unprepared + 1, 0);
+        }
+        gives_up
+    }
+
     /// If all replicas run or have ended, records that and clears the reason.
     pub(super) fn note_running(&mut self, context: &Context<'_>) {
         let is_settled = |replica: &super::Replica| replica.is_running() || replica.is_ended_pod();
-        if self.target == TargetState::Live && self.replicas.iter().all(is_settled) {
+        let has_slots = self.job.is_none() || self.slots().any(|index| is_settled(&self.replicas[index]));
+        let mut others = self.replicas.iter().filter(|replica| replica.slot.is_none());
+        if self.target == TargetState::Live && has_slots && others.all(is_settled) {
             // Only failed pods still need an explanation.
             let failure = self.failure().map(Into::into);
             self.is_dirty |= self.reason != failure || !self.has_run;
@@ -203,7 +240,7 @@ impl IntentState {
     /// Releases a request's allocation, now that its workload has stopped or its place has ended. A workload that was stopped
     /// for other accounts is deployed again instead.
     pub(crate) fn stopped(&mut self, context: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
-        if self.restart(context, request) {
+        if self.restart(context, request, is_confirmed) {
             return;
         }
         let release = self.releases.iter_mut().find(|release| release.request == request && release.stopping);
@@ -215,16 +252,17 @@ impl IntentState {
         }
     }
 
-    /// Forgets a request whose allocation REAR has released.
-    pub(crate) fn released(&mut self, context: &mut Context<'_>, request: RequestId) {
+    /// Forgets a request whose allocation REAR has released; returns whether its workload has stopped there.
+    pub(crate) fn released(&mut self, context: &mut Context<'_>, request: RequestId) -> bool {
         let Some(index) = self.releases.iter().position(|release| release.request == request && !release.stopping)
         else {
-            return;
+            return false;
         };
         let release = self.releases.remove(index);
         context.requests.close(request);
         self.data_released(context, release.replica, release.is_confirmed);
         self.is_dirty |= release.on.is_some() || self.is_over();
         self.changed |= self.is_over();
+        release.is_confirmed
     }
 }

@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | server | one lease | anywhere |
 //! | job | as long as it has run, and at least one lease | anywhere, from the beginning |
+//! | slot | as long as its task has run since its start or checkpoint, and at least one lease | anywhere, as do its tasks |
 //! | with data | five leases | where its data is, by another path |
 //! | `restart: never`, or on a contract made by hand | until its contract ends | |
 //! | capacity for other intents | five leases | the intents that use it fail |
@@ -18,12 +19,12 @@ use kernel::{
     planted::{self, Bug},
 };
 use rear_proto::{
-    local::ToVfabric,
+    local::{Placement, ToRear, ToVfabric},
     workload::{Restart, Workload},
 };
 
 use super::{
-    IntentState, TargetState,
+    IntentState, PendingRelease, TargetState,
     replica::{Replica, State},
     update::{Replaced, SilentPlace},
 };
@@ -58,7 +59,9 @@ impl IntentState {
         if self.buys_capacity() {
             return CAPACITY_AWAY;
         }
-        let usual = |replica: &Replica| if is_job(&replica.workload) { JOB_AWAY } else { SERVER_AWAY };
+        let usual = |replica: &Replica| {
+            if replica.slot.is_some() || is_job(&replica.workload) { JOB_AWAY } else { SERVER_AWAY }
+        };
         if !self.replicas[index].is_service() {
             return usual(&self.replicas[index]);
         }
@@ -74,6 +77,9 @@ impl IntentState {
             self.contract.is_some() || replica.needed_data().is_some_and(|data| data.kept_for == Span::ZERO);
         if self.buys_capacity() {
             Patience::Moves(lease.times(CAPACITY_LEASES))
+        } else if replica.slot.is_some() {
+            self.work_at_risk(context, index)
+                .map_or(Patience::Stays, |ran| Patience::Moves(ran.minus(lasts).max(lease)))
         } else if workload.restart == Restart::Never && !planted::is(Bug::RunAgain) || needs_contract {
             Patience::Stays
         } else {
@@ -117,6 +123,9 @@ impl IntentState {
             return self.lose_capacity(index, why);
         }
         let replica = &mut self.replicas[index];
+        if replica.slot.is_some() && matches!(replica.state, State::Restarting { .. }) {
+            return self.replace(context, index, why);
+        }
         match std::mem::replace(&mut replica.state, State::Empty) {
             State::Deployed { request, place, run } if !run.status.is_final() => {
                 self.replaced.push(Replaced::silent(request, place, run, replica, index));
@@ -126,7 +135,7 @@ impl IntentState {
                 return;
             }
         }
-        if is_job(&replica.workload) && !replica.workload.image.keeps_data() {
+        if is_job(&replica.workload) && !replica.workload.image.keeps_data() || replica.slot.is_some() {
             // It begins again, so the result of this run no longer matters.
             replica.data = None;
         }
@@ -149,6 +158,10 @@ impl IntentState {
         };
         let Replaced { by, workload, left, .. } = self.replaced.remove(at);
         let Some(SilentPlace { place, run, data }) = left else { return };
+        // Its task has gone to another slot, and a pod can't report whether that is still needed.
+        if self.replicas[by].slot.is_some() && !self.replicas[by].workload.image.has_worker() {
+            return self.drop_silent_place(context, request, by, place.on);
+        }
         self.stop_and_release(context, by);
         self.stop_replaced(context, |replaced| replaced.by == by);
         let replica = &mut self.replicas[by];
@@ -162,6 +175,21 @@ impl IntentState {
         self.reason = None;
         (self.is_dirty, self.changed) = (true, true);
         self.note_running(context);
+    }
+
+    /// Releases a place that a replica has left while its provider was silent.
+    fn drop_silent_place(&mut self, context: &mut Context<'_>, request: RequestId, replica: usize, on: Placement) {
+        context.emit(Effect::Rear(ToRear::Release { request }));
+        let origin = self.replicas[replica].origin;
+        self.releases.push(PendingRelease {
+            request,
+            replica,
+            origin,
+            on: Some(on),
+            stopping: false,
+            is_confirmed: false,
+        });
+        self.is_dirty = true;
     }
 }
 

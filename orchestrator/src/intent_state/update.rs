@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{Key, RequestId, Resources, Span};
+use kernel::{Key, RequestId, Resources, Span, Time};
 use rear_proto::{
     Code, Refusal, Row, Table,
     local::{Keep, Placement, ToRear, ToVfabric},
@@ -38,6 +38,7 @@ pub(super) struct Replaced {
     pub(super) origin: Key,
     /// Index of the replacement.
     pub(super) by: usize,
+    pub(super) is_slot: bool,
     /// Its ports, by service and port of the service.
     targets: BTreeMap<(String, (Protocol, u16)), u16>,
     endpoints: Vec<Endpoint>,
@@ -62,6 +63,7 @@ impl Replaced {
             workload: replica.workload.name.clone(),
             origin: replica.origin,
             by: index,
+            is_slot: replica.slot.is_some(),
             targets: BTreeMap::new(),
             endpoints: run.endpoints.clone(),
             left: Some(SilentPlace { place, run, data: replica.data }),
@@ -90,6 +92,9 @@ impl IntentState {
         }
         let mut new = Self::new(self.id, intent, self.arrived, None);
         self.check_data(&new)?;
+        // A job goes on only if nothing of it has changed. Otherwise all its tasks run again.
+        let has_failed = self.slots().any(|index| self.replicas[index].failure().is_some());
+        let same_job = self.intent.job() == new.intent.job() && self.intent.place == new.intent.place && !has_failed;
         // A workload that had no names to follow doesn't learn the first ones.
         let follows = |intent: &Intent, workload: &str| intent.has_names() || !intent.networks_of(workload).is_empty();
         // The providers of its containers may lack an ability that they need now.
@@ -110,6 +115,10 @@ impl IntentState {
         let mut kept = Vec::new();
         for (&before, &index) in &successors {
             let (old, replacement) = (&self.replicas[before], &mut new.replicas[index]);
+            if old.slot.is_some() || replacement.slot.is_some() {
+                kept.extend(same_job.then_some((before, index)));
+                continue;
+            }
             let is_container = matches!(old.workload.image, message::Image::Oci(_) | message::Image::Pod(_));
             let learns_names = !follows(&self.intent, &old.component) && follows(&new.intent, &old.component);
             let learns_names = (learns_names || needs_more && is_container) && !old.workload.image.keeps_data();
@@ -140,8 +149,12 @@ impl IntentState {
         for index in (0..self.replicas.len()).filter(|index| !kept.iter().any(|(before, _)| before == index)) {
             self.stop_and_release(context, index);
         }
+        if !same_job {
+            self.replace_job(context, new.job.take());
+        }
         self.releases.iter_mut().for_each(|release| release.replica = successor(release.replica));
-        new.replicas.iter_mut().for_each(|replica| replica.is_trial = self.has_run);
+        new.replicas.iter_mut().for_each(|replica| replica.is_trial = self.has_run && replica.slot.is_none());
+        let mut was_held = Vec::new();
         let mut old: Vec<Option<Replica>> = std::mem::take(&mut self.replicas).into_iter().map(Some).collect();
         for (before, index) in kept {
             let Some(replica) = old.get_mut(before).and_then(Option::take) else { continue };
@@ -149,6 +162,7 @@ impl IntentState {
                 context.requests.move_to(request, index);
             }
             match &replica.state {
+                State::Waiting { until: Time::MAX } if replica.needed_data().is_none() => was_held.push(index),
                 State::Waiting { until } => context.timers.set(self.timer(TimerKind::Replica(index)), *until),
                 State::Deployed { run: Run { since: Some(since), restart_reason: Some(_), .. }, .. } => {
                     context.timers.set(self.timer(TimerKind::Stable(index)), *since + context.config.steady_after);
@@ -159,6 +173,10 @@ impl IntentState {
             new.replicas[index] = Replica { component: component.clone(), is_pod: *is_pod, ..replica };
         }
         self.replicas = new.replicas;
+        // Its need may have changed.
+        was_held.into_iter().for_each(|index| self.replicas[index].state = State::Empty);
+        self.in_line = None;
+        self.renumber_slots();
         // A new schedule, or one with other times, applies from now on.
         let is_same = |name: &str| {
             let times = |intent: &Intent| {
@@ -184,7 +202,8 @@ impl IntentState {
         (self.is_dirty, self.changed) = (true, true);
         self.move_ports(context);
         for index in 0..self.replicas.len() {
-            if matches!(self.replicas[index].state, State::Empty) && self.replicas[index].exit.is_none() {
+            let replica = &self.replicas[index];
+            if matches!(replica.state, State::Empty) && replica.exit.is_none() && replica.slot.is_none() {
                 self.request_capacity(context, index);
             }
         }
@@ -271,6 +290,7 @@ impl IntentState {
                 workload: replica.workload.name.clone(),
                 origin: replica.origin,
                 by,
+                is_slot: false,
                 targets: ports.collect(),
                 endpoints: run.endpoints.clone(),
                 left: None,

@@ -12,7 +12,7 @@ use kernel::{
     planted::{self, Bug},
 };
 use rear_proto::{
-    local::{Keep, Placement, ToVfabric},
+    local::{Keep, Placement},
     workload::{Image, Restart, Status},
 };
 
@@ -136,40 +136,25 @@ impl IntentState {
         }
         self.known_accounts = places;
         (self.is_dirty, self.changed) = (true, true);
-        for replica in &mut self.replicas {
-            let (request, place) = match &replica.state {
-                State::Deployed { request, place, run } if !run.status.is_final() => (*request, place.clone()),
-                State::Placed { request, place, fresh: false } => (*request, place.clone()),
-                _ => continue,
+        for index in 0..self.replicas.len() {
+            let replica = &self.replicas[index];
+            let may_run = match &replica.state {
+                State::Deployed { run, .. } => !run.status.is_final(),
+                State::Placed { fresh, .. } => !fresh,
+                _ => false,
             };
             // A workload that may run only once continues without the service.
-            if replica.is_service() || replica.workload.restart == Restart::Never {
-                continue;
+            if may_run && !replica.is_service() && replica.workload.restart != Restart::Never {
+                self.redeploy(context, index, Keep::Data);
             }
-            let workload = replica.workload.name.clone();
-            let keep = Keep::Data;
-            context.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on: place.on, workload, keep }));
-            replica.state = State::Restarting { request, place };
         }
-    }
-
-    /// Deploys a workload again that has stopped for its new accounts; returns whether it was one.
-    pub(super) fn restart(&mut self, context: &mut Context<'_>, request: RequestId) -> bool {
-        let stopped = self.replicas.iter_mut().find_map(|replica| match &replica.state {
-            State::Restarting { request: of, place } if *of == request => Some((place.clone(), replica)),
-            _ => None,
-        });
-        let Some((place, replica)) = stopped else { return false };
-        replica.state = State::Placed { request, place, fresh: true };
-        (self.is_dirty, self.changed) = (true, true);
-        self.advance(context);
-        true
     }
 
     /// Returns the places of the services whose accounts all running workloads have.
     pub(super) fn stored_accounts(&self) -> Vec<Placement> {
         // After a restart of this node, workloads that may not have stopped yet are stopped again.
-        let is_restarting = |replica: &Replica| matches!(replica.state, State::Restarting { .. });
+        let is_restarting =
+            |replica: &Replica| matches!(replica.state, State::Restarting { .. }) && replica.slot.is_none();
         if self.replicas.iter().any(is_restarting) { Vec::new() } else { self.known_accounts.clone() }
     }
 

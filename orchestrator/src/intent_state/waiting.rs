@@ -15,7 +15,6 @@ use super::{
 use crate::{
     config::Config,
     context::{Context, TimerKind},
-    intent::DEFAULT_WAIT,
 };
 
 /// Minimum number of searches in the time that an intent waits; this bounds the pauses.
@@ -39,16 +38,21 @@ impl Search {
     pub(super) const fn refusals(&self) -> u32 {
         self.refusals
     }
+
+    /// Notes a pause, of which an event may cut off most.
+    pub(super) fn note_pause(&mut self, now: Time, pause: Span) {
+        self.soonest = now + pause.divided(SHORTER_PAUSE_DIVISOR);
+    }
+
+    /// Starts the pauses from the shortest again: news of freed capacity may still be on its way.
+    pub(super) fn hurry(&mut self) {
+        self.refusals = self.refusals.min(1);
+    }
 }
 
 impl IntentState {
-    /// Returns how long the intent waits for capacity.
-    fn wait_limit(&self) -> Span {
-        self.intent.wait.unwrap_or(DEFAULT_WAIT)
-    }
-
     fn end_of_wait(&self) -> Time {
-        self.arrived + self.wait_limit()
+        self.arrived + self.intent.wait_limit()
     }
 
     /// Returns the time until the intent gives up, if it looks for its first place.
@@ -106,14 +110,18 @@ impl IntentState {
         // The row must not name released places.
         self.is_dirty |= self.replicas.iter().any(|replica| replica.on().is_some());
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(context, index));
-        (0..self.replicas.len()).for_each(|index| self.wait(context, index, pause));
+        for index in 0..self.replicas.len() {
+            if self.replicas[index].slot.is_none() {
+                self.wait(context, index, pause);
+            }
+        }
     }
 
     /// Returns the pause after a refusal.
     fn pause(&mut self, context: &Context<'_>, refusal: &Refusal) -> Span {
         let spread = self.replicas.first().map_or(0, |replica| replica.origin.0[0]);
         let pause = backoff(context.config, self.search.refusals, spread).min(self.longest_pause(context.config));
-        self.search.soonest = context.now + pause.divided(SHORTER_PAUSE_DIVISOR);
+        self.search.note_pause(context.now, pause);
         let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(context.config.longest_retry);
         // If the provider asks for more time than is left, retry once more before the end.
         if context.now + requested < self.end_of_wait() { pause.max(requested) } else { pause }
@@ -121,7 +129,7 @@ impl IntentState {
 
     /// Returns the longest pause between two searches before the intent has run.
     pub(super) fn longest_pause(&self, config: &Config) -> Span {
-        self.wait_limit().divided(MIN_SEARCHES).max(config.first_retry).min(config.longest_retry)
+        self.intent.wait_limit().divided(MIN_SEARCHES).max(config.first_retry).min(config.longest_retry)
     }
 
     /// Returns whether waiting can't help against a refusal: no other contract can replace the one that the user named.
@@ -132,22 +140,30 @@ impl IntentState {
 
     /// Retries earlier than planned, because an event may have brought capacity.
     pub(crate) fn retry_sooner(&mut self, context: &mut Context<'_>) {
-        if self.has_run || self.search.refusals == 0 {
+        if self.job.is_none() && (self.has_run || self.search.refusals == 0) {
             return;
         }
         let soonest = self.search.soonest.max(context.now);
         for index in 0..self.replicas.len() {
             if let State::Waiting { until } = self.replicas[index].state
                 && until > soonest
+                && until != Time::MAX
             {
                 self.wait(context, index, context.now.until(soonest));
             }
         }
     }
 
+    /// Retries now, unless the latest search has only just ended.
+    pub(crate) fn retry_if_rested(&mut self, context: &mut Context<'_>) {
+        self.retry_sooner(context);
+        (0..self.replicas.len()).for_each(|index| self.retry(context, index));
+    }
+
     /// Handles the end of the time to wait for capacity.
     pub(crate) fn wait_expired(&mut self, context: &mut Context<'_>) {
-        if !self.was_placed {
+        let is_held = !self.has_run && self.is_in_line() && !self.replicas.iter().any(Replica::may_get_capacity);
+        if !self.was_placed || is_held {
             self.fail_wait(context);
         }
     }
@@ -156,7 +172,7 @@ impl IntentState {
     pub(super) fn fail_wait(&mut self, context: &mut Context<'_>) {
         let mut why =
             self.reason.take().unwrap_or_else(|| "the node stopped before it found capacity".to_owned().into());
-        let limit = self.wait_limit();
+        let limit = self.intent.wait_limit();
         if limit > Span::ZERO {
             why.text = format!("{}; gave up after {limit}", why.text);
         }

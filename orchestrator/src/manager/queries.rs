@@ -13,7 +13,7 @@ use crate::{
     intent::{Intent, MAX_SHARED_PORTS, Protocol},
     intent_state::IntentState,
     services::{Backend, PortView, Services, SharedName},
-    view::{IntentView, Log, LogPlace, Phase, Times, WorkloadView},
+    view::{IntentView, Log, LogPlace, Phase, Position, TasksView, Times, WorkloadView},
 };
 
 impl Manager {
@@ -70,6 +70,21 @@ impl Manager {
             let silences = state.replicas().iter().filter_map(|replica| replica.silence.as_ref());
             Some((&*state.intent().name, silences.map(|silence| silence.lasts(now)).max()?))
         })
+    }
+
+    /// Returns the positions of the intents that wait in the line.
+    pub fn positions(&self) -> BTreeMap<IntentId, Position> {
+        self.line.positions()
+    }
+
+    /// Returns the counts of an intent's tasks; cheaper than [`intent`](Self::intent).
+    pub fn tasks(&self, id: &IntentId) -> Option<TasksView> {
+        self.intents.get(id)?.tasks()
+    }
+
+    /// Returns the intents that have tasks.
+    pub fn jobs(&self) -> impl Iterator<Item = IntentId> {
+        self.intents.iter().filter(|(_, state)| state.intent().job().is_some()).map(|(id, _)| *id)
     }
 
     /// Returns the name of an intent.
@@ -201,7 +216,9 @@ impl Manager {
 
     /// Returns the references of all intents to the library.
     pub fn library_references(&self) -> impl Iterator<Item = Reference> {
-        self.intents.values().flat_map(|state| state.intent().library_references())
+        let inputs =
+            self.intents.values().filter(|state| !state.has_used_input()).filter_map(|state| state.intent().input());
+        self.intents.values().flat_map(|state| state.intent().library_references()).chain(inputs)
     }
 
     /// Returns the digests of the bundles that the pods of all intents use.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kernel::IntentId;
 
 use super::Manager;
-use crate::view::IntentView;
+use crate::view::{IntentView, Position};
 
 /// Number of each intent's latest change.
 #[derive(Debug)]
@@ -38,6 +38,8 @@ pub struct Changes {
     pub all: Vec<IntentId>,
     /// Intents that an event has reached since.
     pub changed: Vec<IntentView>,
+    /// The positions of all waiting intents.
+    pub positions: BTreeMap<IntentId, Position>,
     /// Number of the latest change; pass it to the next call.
     pub latest: u64,
 }
@@ -53,6 +55,6 @@ impl Manager {
         let all: Vec<_> = self.intents.keys().copied().chain(self.deleted.iter().map(|view| view.id)).collect();
         let is_new = |id: &&IntentId| since == 0 || self.revisions.of.get(id).is_some_and(|number| *number > since);
         let changed = all.iter().filter(is_new).filter_map(|id| self.intent(id)).collect();
-        Changes { all, changed, latest: self.revisions.latest }
+        Changes { all, changed, positions: self.positions(), latest: self.revisions.latest }
     }
 }

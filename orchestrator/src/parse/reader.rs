@@ -128,9 +128,6 @@ impl<'a> ValueReader<'a> {
         for (key, at) in map.entries() {
             if !known.contains(&key) {
                 let hint = match nearest(key, known) {
-                    _ if key == "command" && known.contains(&"args") => {
-                        "`args` come after the image's entry point, which only Kubernetes manifests replace".to_owned()
-                    }
                     Some(nearest) => format!("did you mean '{nearest}'?"),
                     None => format!("expected one of {}", known.join(", ")),
                 };

@@ -35,6 +35,8 @@ const VERSION_9: &str = include_str!("whole.v9.hex");
 const VERSION_10: &str = include_str!("whole.v10.hex");
 /// The same intent with a condition on GPUs, written by version 11.
 const VERSION_11: &str = include_str!("whole.v11.hex");
+/// The same intent with a priority and tasks, written by version 12.
+const VERSION_12: &str = include_str!("whole.v12.hex");
 /// A replica that succeeded and one that failed, written by version 1.
 const ENDED: &str = include_str!("ended.v1.hex");
 
@@ -132,7 +134,7 @@ fn a_record_of_version_9_is_read_whole() {
 
 #[test]
 fn intent_record_encoding_is_stable() {
-    let whole = bytes(VERSION_11);
+    let whole = bytes(VERSION_12);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
     assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
     let mut intent = with_protocols();
@@ -140,6 +142,10 @@ fn intent_record_encoding_is_stable() {
     intent.workloads[0].shared = [("http".to_owned(), "ward".to_owned())].into();
     assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_10)).unwrap().intent(), &intent);
     intent.place.gpu = "gpu-model=L4".parse().unwrap();
+    assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_11)).unwrap().intent(), &intent);
+    let worker = crate::intent::Worker { out: vec!["a:b".parse().unwrap()], ..Default::default() };
+    intent.workloads[0].tasks = Some(crate::intent::Tasks { count: 9, worker: Some(worker), ..Default::default() });
+    intent.priority = crate::intent::Priority::High;
     assert_eq!(state.intent(), &intent);
 }
 

@@ -250,6 +250,12 @@ pub enum ToRear {
         /// The bytes of data that stay; `None` if nothing of its workloads is left.
         left: Option<u64>,
     },
+    /// As a provider: the worker on an allocation has no tasks left, and its customer is away. End the contract, so that only
+    /// the results take capacity.
+    Idle {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     // -- from Federation -----------------------------------------------------------------------------
     /// A node is no longer a member of the domain or of a partner; place no more orders with it.
     MemberGone {

@@ -50,6 +50,20 @@ pub enum PodAction {
     },
     /// Returns a [`PodUsage`](super::PodUsage).
     Usage,
+    /// Returns a file or a folder of a container, as a tar archive.
+    Read {
+        /// The container.
+        container: String,
+        /// The absolute path.
+        path: String,
+    },
+    /// Unpacks the tar archive that follows into a folder of a container.
+    Write {
+        /// The container.
+        container: String,
+        /// The absolute path of the folder.
+        path: String,
+    },
 }
 
 /// The streams of a command.

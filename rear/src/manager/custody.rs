@@ -10,7 +10,10 @@
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Ticket, Time};
-use rear_proto::{Code, Refusal, Selector, Trace, local::Keep};
+use rear_proto::{
+    Code, Refusal, Selector, Trace,
+    local::{Keep, ToContract},
+};
 
 use super::Manager;
 use crate::{
@@ -88,6 +91,13 @@ impl Manager {
             Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } => self.report_freed(cx, id),
         }
         self.limit_kept(cx);
+    }
+
+    /// Ends the contract of an idle worker, if its results then stay for the customer.
+    pub(crate) fn end_idle(&self, cx: &mut Context<'_>, id: AllocationId) {
+        if self.kept_for(&id) > Span::ZERO && self.keeps_after_drain(&id) {
+            cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
+        }
     }
 
     /// Notes that the user of kept data is back.

@@ -46,6 +46,7 @@ impl Workload {
     /// Carries out a call. `clock` returns the time in milliseconds.
     pub(super) async fn call(&self, PodCall { action, upgrade }: PodCall, clock: Option<&Clock>) -> Answer {
         match action {
+            PodAction::Read { .. } | PodAction::Write { .. } => Err(CallError::Unsupported),
             PodAction::Usage => self.usage().await,
             PodAction::Logs { container, lines } => self.output(&self.container(&container)?, &lines, clock).await,
             PodAction::Exec { container, command, streams } => {

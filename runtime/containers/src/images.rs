@@ -54,6 +54,19 @@ pub(super) struct Image {
     pub(super) is_root: bool,
     /// Paths at which it wants volumes.
     pub(super) volumes: Vec<String>,
+    entry_point: Vec<String>,
+    args: Vec<String>,
+}
+
+impl Image {
+    /// Returns the program and the arguments that the engine would run for a container with these.
+    pub(super) fn command_line(&self, command: Vec<String>, args: Vec<String>) -> Vec<String> {
+        match (command.is_empty(), args.is_empty()) {
+            (false, _) => [command, args].concat(),
+            (true, false) => [self.entry_point.clone(), args].concat(),
+            (true, true) => [self.entry_point.clone(), self.args.clone()].concat(),
+        }
+    }
 }
 
 impl Images {
@@ -219,7 +232,13 @@ impl From<ImageInspect> for Image {
         let config = found.config.unwrap_or_default();
         let user = config.user.unwrap_or_default();
         let is_root = matches!(user.split(':').next(), None | Some("" | "0" | "root"));
-        Self { id: found.id.unwrap_or_default(), is_root, volumes: config.volumes.unwrap_or_default() }
+        Self {
+            id: found.id.unwrap_or_default(),
+            is_root,
+            volumes: config.volumes.unwrap_or_default(),
+            entry_point: config.entrypoint.unwrap_or_default(),
+            args: config.cmd.unwrap_or_default(),
+        }
     }
 }
 

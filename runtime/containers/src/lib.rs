@@ -251,6 +251,7 @@ impl Driver for Containers {
             logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone())),
             folder: self.config.folder.join(self.engine.name(&id)),
             engine: Arc::clone(&self.engine),
+            program: Arc::clone(&self.program),
             spec: Arc::new(pod),
             claims: Arc::clone(&self.claims),
             gpus: self.gpus.clone(),
@@ -263,7 +264,6 @@ impl Driver for Containers {
         self.workloads.insert(&id, &workload)?;
         let task = PodTask {
             workload: Arc::clone(&workload),
-            program: Arc::clone(&self.program),
             serve_args: self.config.serve_args.clone(),
             network: Arc::clone(&self.config.network),
             library: Arc::clone(&self.library),

@@ -17,7 +17,7 @@ use super::engine::Engine;
 use super::images::Image;
 use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
-use super::program::Program;
+use super::program::{BESIDE_IMAGE, Program, WORKER_ARGS};
 use super::volumes::{PlannedMount, Source};
 
 /// The image of the containers that hold a namespace: an empty file system. No registry can have this name, so that no
@@ -53,6 +53,8 @@ pub(super) struct ContainerPlan<'a> {
     pub(super) variables: Vec<String>,
     pub(super) command: Vec<String>,
     pub(super) args: Vec<String>,
+    /// This program, for a container with a worker.
+    pub(super) program: &'a Program,
 }
 
 impl Engine {
@@ -117,7 +119,8 @@ impl Engine {
         plan: ContainerPlan<'_>,
         volumes: &[String],
     ) -> Result<Option<String>, Error> {
-        let ContainerPlan { spec, container, image, limits, gpus, mounts, names, variables, command, args } = plan;
+        let ContainerPlan { spec, container, image, limits, gpus, mounts, names, variables, command, args, program } =
+            plan;
         // Those of the engine are writable files on this machine's disk, which no limit includes.
         let mut files: Vec<_> = NAME_FILES.iter().map(|file| (names.join(file), format!("/etc/{file}"))).collect();
         let mut mounted = Vec::new();
@@ -127,6 +130,13 @@ impl Engine {
                 Source::Here(path) => files.push((path.clone(), mount.path.clone())),
             }
         }
+        let (command, args) = if container.worker {
+            let program = program.below(BESIDE_IMAGE);
+            mounted.extend(program.files().map(|(source, target)| bound(&source.to_string_lossy(), target, true)));
+            (program.command(&WORKER_ARGS.map(str::to_owned)), image.command_line(command, args))
+        } else {
+            (command, args)
+        };
         let mut binds = Vec::new();
         for (source, target) in files {
             let source = source.to_string_lossy();

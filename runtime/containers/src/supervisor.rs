@@ -156,6 +156,7 @@ impl Supervisor<'_> {
                 variables: variables.to_engine(),
                 command: expand(&member.container.command).map_err(Ended::Final)?,
                 args: expand(&member.container.args).map_err(Ended::Final)?,
+                program: &workload.program,
             };
             let started = workload.engine.start_container(&member.name, plan, &volumes).await;
             started.map_err(|error| {

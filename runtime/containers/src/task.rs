@@ -24,7 +24,6 @@ use super::devices::{self, Claim};
 use super::errors::{PullFailure, lost, public_message};
 use super::images::Image;
 use super::names::PodNames;
-use super::program::Program;
 use super::sockets::{self, Command};
 use super::supervisor::{Member, Supervisor};
 use super::volumes::{Storage, Volumes};
@@ -47,8 +46,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The task of one pod.
 pub(super) struct PodTask {
     pub(super) workload: Arc<Workload>,
-    pub(super) program: Arc<Program>,
-    /// Arguments with which `program` serves sockets in the folder that follows.
+    /// Arguments with which this program serves sockets in the folder that follows.
     pub(super) serve_args: Vec<String>,
     pub(super) network: Arc<dyn Network>,
     pub(super) library: Arc<dyn Library>,
@@ -323,7 +321,6 @@ impl PodTask {
     /// the caller is dropped, as the engine does.
     async fn start_namespace(&self, members: &Members, is_adopted: bool) -> Result<Vec<String>, Ended> {
         let workload = Arc::clone(&self.workload);
-        let program = Arc::clone(&self.program);
         let args: Vec<_> = self.serve_args.iter().cloned().chain([SHARED.to_owned()]).collect();
         if !is_adopted {
             for member in members.init.iter().chain(&members.containers) {
@@ -354,7 +351,8 @@ impl PodTask {
             };
             created.await.map_err(|error| broken(&spec.id, &error))?;
             let gpus = workload.claims.of(&spec.id).await;
-            let started_at = engine.start_namespace(spec, &program, &args, (folder, SHARED), &volumes, &gpus).await;
+            let started_at =
+                engine.start_namespace(spec, &workload.program, &args, (folder, SHARED), &volumes, &gpus).await;
             let started_at = started_at.map_err(lost)?.unwrap_or_default();
             let mut tries = 0;
             while let Err(error) = sockets::send(folder, Command::Prepare(preparations.clone())).await {

@@ -13,6 +13,7 @@ use tokio_util::task::TaskTracker;
 
 use super::devices::Claims;
 use super::engine::Engine;
+use super::program::Program;
 
 /// State shared between the driver and a pod's task.
 pub(super) struct Workload {
@@ -20,6 +21,7 @@ pub(super) struct Workload {
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
     pub(super) engine: Arc<Engine>,
+    pub(super) program: Arc<Program>,
     /// The GPUs of all pods.
     pub(super) claims: Arc<Claims>,
     /// The GPUs of this machine, with their latest readings.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use kernel::Resources;
 use rear_proto::pod::{Bundle, CAPABILITIES, Container, Pod, Value};
+use rear_proto::tasks::WORKER_PORT;
 use sha2::{Digest as _, Sha256};
 
 pub use self::division::{limits, memory_of};
@@ -26,7 +27,8 @@ const DEFAULT_GRACE: Duration = Duration::from_secs(30);
 const LEAST_DISK: u64 = 256 << 20;
 
 /// Fields of later versions with their defaults. The digest leaves them out, so that pods run on when their node is upgraded.
-const LATER_FIELDS: [&str; 4] = ["share_processes: false, ", "stdin: false, ", "gpus: 0, ", "gpu_kind: None, "];
+const LATER_FIELDS: [&str; 5] =
+    ["share_processes: false, ", "stdin: false, ", "worker: false, ", "gpus: 0, ", "gpu_kind: None, "];
 
 /// One replica of a workload that consists of containers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,7 +87,7 @@ impl PodSpec {
 
     /// Returns whether the customer may connect to a port.
     pub fn accepts(&self, port: u16) -> bool {
-        self.pod.all_ports || self.ports.contains(&port)
+        self.pod.all_ports || self.ports.contains(&port) || port == WORKER_PORT && self.pod.has_worker()
     }
 
     /// Returns the time that containers get to stop.

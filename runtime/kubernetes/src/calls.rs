@@ -104,7 +104,7 @@ fn part_and_query(action: &PodAction) -> Option<(&'static str, String)> {
             since_time.iter().for_each(|time| add("sinceTime", time));
             "log"
         }
-        PodAction::Usage => return None,
+        PodAction::Usage | PodAction::Read { .. } | PodAction::Write { .. } => return None,
     };
     Some((part, query.finish()))
 }

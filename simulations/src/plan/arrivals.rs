@@ -215,6 +215,7 @@ impl Arrival {
             gpu_ceiling: None,
             term: self.term,
             wait: None,
+            priority: Default::default(),
             away: Some(self.away),
             services: Vec::new(),
             namespace: None,

@@ -61,6 +61,7 @@ impl World {
                 let within = self.controls.ship_within.unwrap_or(TRANSFER_TIMEOUT);
                 self.send_in_channel(node, id, contract, ChannelRequest::Component(digest), within);
             }
+            Output::Job(_) => {}
             Output::Install(route) => {
                 self.node_mut(node).running.routes.insert(route.contract, route);
             }

@@ -135,6 +135,7 @@ impl Machine {
             modules: Arc::new(StoreAccess(Arc::clone(&self.components))),
             bundles: Arc::new(Bundles::new(std::path::PathBuf::new())),
             accounts: std::path::PathBuf::new(),
+            results: std::path::PathBuf::new(),
             network: WorkloadNetwork::default(),
             port_binder: Arc::new(Loopback),
             decode_pool: DecodePool::without_threads(),

@@ -7,7 +7,7 @@ use kernel::{
 use rear_proto::{
     Code, Refusal, Row, Table,
     fabric::FabricResponse,
-    local::{Keep, Placement},
+    local::{Keep, Placement, ToRear},
     workload::{CONTAINERS, Cause, Image, Reason, Status, Workload},
 };
 
@@ -121,6 +121,8 @@ impl Manager {
         }
         hosted.status = Some(status.clone());
         let has_ended = status.is_final();
+        // A worker ends by itself only when it has no tasks, and its customer is away.
+        let is_idle = status == Status::Succeeded && hosted.request.is_none() && hosted.workload.image.has_worker();
         if has_ended {
             // A consumer elsewhere reads the log itself.
             let part = if hosted.request.is_some() { Part::ALL } else { Part::END };
@@ -139,6 +141,9 @@ impl Manager {
         if has_ended {
             self.store_instance(cx, instance);
             self.read_last_lines_here(cx, instance);
+        }
+        if is_idle {
+            cx.emit(Effect::Rear(ToRear::Idle { allocation: instance.allocation }));
         }
     }
 

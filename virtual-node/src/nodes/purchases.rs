@@ -242,6 +242,7 @@ fn intent(id: &IntentId, purchase: Purchase, limits: &Limits) -> Intent {
         gpu_ceiling: lower(max_gpu_price, limits.max_gpu_price).filter(|_| !resources.gpu.is_zero()),
         term: DEFAULT_TERM,
         wait: Some(wait),
+        priority: Default::default(),
         away: None,
         services: Vec::new(),
         namespace: None,

@@ -42,6 +42,7 @@ fn intent(id: PodId, claim: IntentId) -> Intent {
         gpu_ceiling: None,
         term: DEFAULT_TERM,
         wait: Some(Span::ZERO),
+        priority: Default::default(),
         away: None,
         services: Vec::new(),
         namespace: None,

@@ -8,7 +8,7 @@ pub(super) fn later() -> Refusal {
 }
 
 /// Refuses capacity for all these requests, and returns the requests to other managers that follow.
-fn refuse(harness: &mut Harness, requests: &[RequestId]) -> Vec<String> {
+pub(super) fn refuse(harness: &mut Harness, requests: &[RequestId]) -> Vec<String> {
     let mut out = Vec::new();
     for &request in requests {
         out.extend(harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None })));
@@ -17,10 +17,21 @@ fn refuse(harness: &mut Harness, requests: &[RequestId]) -> Vec<String> {
     requests_in(&out)
 }
 
-fn looked_up(out: &[Effect]) -> Vec<RequestId> {
+pub(super) fn looked_up(out: &[Effect]) -> Vec<RequestId> {
     out.iter()
         .filter_map(|e| if let Effect::Rear(ToRear::LookUp { request, .. }) = e { Some(*request) } else { None })
         .collect()
+}
+
+fn server() -> Intent {
+    let mut intent = intent(&[("web", 1)]);
+    intent.workloads[0].workload.ports = vec![Port::tcp("http", 80)];
+    intent
+}
+
+#[test]
+fn jobs_wait_for_a_day() {
+    assert_eq!((intent(&[("batch", 1)]).wait_limit(), server().wait_limit()), (Span::secs(86_400), Span::secs(60)));
 }
 
 #[test]
@@ -57,7 +68,7 @@ fn an_intent_fails_when_its_wait_is_over_and_is_not_started_any_more() {
     for (wait, waited) in [(None, "1m"), (Some(Span::secs(5)), "5s")] {
         let mut harness = Harness::new();
         let arrived = harness.now;
-        let mut requests = harness.submit_intent(Intent { wait, ..intent(&[("web", 1)]) });
+        let mut requests = harness.submit_intent(Intent { wait, ..server() });
         let mut searches = 0;
         while harness.view().phase != Phase::Failed {
             refuse(&mut harness, &requests);
@@ -82,7 +93,7 @@ fn a_wait_that_ends_while_the_node_is_stopped_fails_the_intent() {
     for refused in [false, true] {
         for (stopped, phase) in [(Span::secs(30), Phase::Discovering), (Span::secs(60), Phase::Failed)] {
             let mut harness = Harness::new();
-            let requests = harness.submit(&[("web", 1)]);
+            let requests = harness.submit_intent(server());
             if refused {
                 refuse(&mut harness, &requests);
             }

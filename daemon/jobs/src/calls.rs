@@ -1,0 +1,139 @@
+//! Single requests to a worker: archives in both directions, and the output of a running task.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+use daemon_channels::expose::Opener;
+use kernel::Key;
+use rear_proto::tasks::WORKER_PORT;
+use runtime::Stream;
+use serde::de::DeserializeOwned;
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufWriter},
+    task::spawn_blocking,
+    time::{sleep, timeout},
+};
+use vfabric::messages::Target;
+use worker::{
+    archive::Hashing,
+    messages::{Call, MAX_MESSAGE, MAX_OUTPUT, Opening, OutputPart, Packed, encode},
+};
+
+/// How long a connection may take, such as to a worker that is starting.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest pause within a response.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause before a broken transfer goes on.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The worker no longer has an archive when so many requests in a row bring no byte of it.
+const EMPTY_RESPONSES: u32 = 3;
+/// The bytes that are copied at once.
+const PIECE: usize = 1 << 20;
+
+/// A worker.
+#[derive(Clone)]
+pub(crate) struct Worker {
+    pub(crate) opener: Arc<dyn Opener>,
+    pub(crate) target: Target,
+    pub(crate) key: Key,
+}
+
+/// New output of a running task.
+#[derive(Debug)]
+pub struct LiveOutput {
+    /// The id of the run.
+    pub run: u64,
+    /// Bytes of its standard output, and of its standard error.
+    pub streams: [Vec<u8>; 2],
+}
+
+/// Reads a message.
+pub(crate) async fn read<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+    let length = from.read_u32().await?;
+    Ok(serde_json::from_slice(&read_bytes(from, length.into(), MAX_MESSAGE.into()).await?)?)
+}
+
+/// Reads the bytes that a worker has announced, if they are within a limit.
+pub(crate) async fn read_bytes(from: &mut (impl AsyncRead + Unpin), count: u64, limit: u64) -> io::Result<Vec<u8>> {
+    let count = usize::try_from(count).ok().filter(|_| count <= limit).ok_or(io::ErrorKind::InvalidData)?;
+    let mut bytes = vec![0; count];
+    from.read_exact(&mut bytes).await.map(|_| bytes)
+}
+
+impl Worker {
+    pub(crate) async fn call(&self, call: Call) -> io::Result<Box<dyn Stream>> {
+        let mut stream = self.opener.open(&self.target, WORKER_PORT, OPEN_TIMEOUT).await?;
+        stream.write_all(&encode(&Opening { key: self.key, call })).await?;
+        stream.flush().await.map(|()| stream)
+    }
+
+    pub(crate) async fn output(&self, task: u32, run: Option<u64>, from: [u64; 2]) -> io::Result<Option<LiveOutput>> {
+        let reading = async {
+            let mut stream = self.call(Call::Output { task, run, from }).await?;
+            let Some(OutputPart { run, sizes }) = read(&mut stream).await? else { return Ok(None) };
+            let stdout = read_bytes(&mut stream, sizes[0], MAX_OUTPUT).await?;
+            Ok(Some(LiveOutput { run, streams: [stdout, read_bytes(&mut stream, sizes[1], MAX_OUTPUT).await?] }))
+        };
+        timeout(OPEN_TIMEOUT * 2, reading).await?
+    }
+
+    /// Copies an archive to `part`, going on where an earlier copy has ended, and then moves it to `whole`. Returns `false` if the
+    /// worker no longer has it, or has sent other bytes.
+    ///
+    /// # Errors
+    /// If this node's disk fails.
+    pub(crate) async fn fetch(&self, id: u64, archive: Packed, part: &Path, whole: &Path) -> io::Result<bool> {
+        let file = tokio::fs::OpenOptions::new().create(true).append(true).open(part).await?;
+        let (mut from, mut empty_responses) = (file.metadata().await?.len(), 0);
+        let (mut file, mut piece) = (BufWriter::with_capacity(PIECE, file), vec![0; PIECE]);
+        while from < archive.size && empty_responses < EMPTY_RESPONSES {
+            if let Ok(stream) = self.call(Call::Fetch { id, from }).await {
+                let (mut stream, before) = (stream.take(archive.size - from), from);
+                while let Ok(Ok(count)) = timeout(PAUSE_TIMEOUT, stream.read(&mut piece)).await {
+                    if count == 0 {
+                        empty_responses = if from == before { empty_responses + 1 } else { 0 };
+                        break;
+                    }
+                    file.write_all(&piece[..count]).await?;
+                    from += count as u64;
+                }
+            }
+            if from < archive.size {
+                sleep(RETRY_PAUSE).await;
+            }
+        }
+        file.flush().await?;
+        let (part, whole) = (part.to_owned(), whole.to_owned());
+        spawn_blocking(move || keep(&part, &whole, archive)).await?
+    }
+
+    /// Sends the checkpoint of a task.
+    pub(crate) async fn restore(&self, task: u32, checkpoint: &Path) -> io::Result<()> {
+        let mut file = tokio::fs::File::open(checkpoint).await?;
+        let mut stream = self.call(Call::Restore { task, size: file.metadata().await?.len() }).await?;
+        let mut piece = vec![0; PIECE];
+        while let count @ 1.. = file.read(&mut piece).await? {
+            timeout(PAUSE_TIMEOUT, stream.write_all(&piece[..count])).await??;
+        }
+        timeout(PAUSE_TIMEOUT, stream.flush()).await??;
+        let is_whole: bool = timeout(PAUSE_TIMEOUT, read(&mut stream)).await??;
+        if is_whole { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+    }
+}
+
+/// Moves a complete copy to its place on the disk, or removes a damaged one.
+fn keep(part: &Path, whole: &Path, archive: Packed) -> io::Result<bool> {
+    let (file, mut hashing) = (File::open(part)?, Hashing::new(io::sink()));
+    io::copy(&mut io::BufReader::with_capacity(PIECE, &file), &mut hashing)?;
+    if hashing.finish()? != archive {
+        return fs::remove_file(part).map(|()| false);
+    }
+    file.sync_all()?;
+    fs::rename(part, whole)?;
+    whole.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all()).map(|()| true)
+}

@@ -1,0 +1,213 @@
+//! The executor of jobs at their customer: stays connected to workers, stores their results, and reports them to the agent.
+//!
+//! ```text
+//!  worker ── result ──► slot ──► journal of the job ── on the disk ──► agent ── in the ledger ──► worker removes it
+//! ```
+//! It decides nothing: the agent says which workers exist, and which tasks they get.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `slot.rs`, `calls.rs` | the connection to one worker; single requests to it |
+//! | `job.rs` | stores the results of all slots in batches, and reports them |
+//! | `store.rs` | the folder of a job, with its journal |
+
+mod calls;
+mod job;
+mod slot;
+mod store;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use daemon_channels::expose::Opener;
+use daemon_host::{clock::Clock, host::AgentHandle};
+use futures::future::BoxFuture;
+use kernel::{Digest, IntentId, NodeId, RequestId, Time};
+use orchestrator::messages::{JobOrder, WorkerPlace};
+use rear_proto::{
+    local::Placement,
+    tasks::{Brief, Plan, TaskEnd},
+    workload::LogLine,
+};
+use tokio::sync::watch;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use vfabric::messages::{Instance, Target};
+use worker::messages::{Outcome, Packed, new_id};
+
+pub use self::{
+    calls::LiveOutput,
+    store::{Entry, Page},
+};
+use self::{calls::Worker, job::Job, slot::Slot, store::Folder};
+
+/// The parts of a node that the executor uses.
+pub struct Parts {
+    /// The folder for all results.
+    pub folder: PathBuf,
+    /// Transfers pause while the disk has fewer free bytes.
+    pub floor: u64,
+    pub agent: AgentHandle,
+    pub opener: Arc<dyn Opener>,
+    pub clock: Arc<Clock>,
+    pub tasks: TaskTracker,
+    pub stop: CancellationToken,
+}
+
+/// The executor; cheap to clone.
+#[derive(Clone)]
+pub struct Jobs(Arc<Inner>);
+
+struct Inner {
+    parts: Parts,
+    jobs: Mutex<BTreeMap<IntentId, Arc<Job>>>,
+    slots: Mutex<BTreeMap<RequestId, Served>>,
+}
+
+/// A slot whose worker this node follows.
+struct Served {
+    intent: IntentId,
+    workload: String,
+    worker: Worker,
+    /// The latest plan, with the number of its connection.
+    plans: watch::Sender<Option<(u64, Plan)>>,
+    _task: tokio_util::sync::DropGuard,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Jobs {
+    pub fn new(parts: Parts) -> Self {
+        Self(Arc::new(Inner { parts, jobs: Mutex::default(), slots: Mutex::default() }))
+    }
+
+    /// Carries out an order of the agent, without waiting.
+    pub fn perform(&self, order: JobOrder) {
+        match order {
+            JobOrder::Serve { intent, request, worker, brief } => self.serve(intent, request, worker, brief),
+            JobOrder::Give { request, connection, plan } => {
+                lock(&self.0.slots).get(&request).map(|slot| slot.plans.send_replace(Some((connection, plan))));
+            }
+            JobOrder::Leave { request } => drop(lock(&self.0.slots).remove(&request)),
+            JobOrder::Record { intent, end, node, lines } => self.record(intent, end, node, &lines),
+            JobOrder::Forget { intent } => self.job(intent).forget(),
+        }
+    }
+
+    fn folder(&self, intent: IntentId) -> Folder {
+        Folder(self.0.parts.folder.join(intent.to_string()))
+    }
+
+    fn job(&self, intent: IntentId) -> Arc<Job> {
+        let mut jobs = lock(&self.0.jobs);
+        jobs.retain(|_, job| !job.is_unused());
+        let Parts { agent, tasks, stop, floor, .. } = &self.0.parts;
+        let start = || {
+            let (job, writing) = Job::new(intent, self.folder(intent), *floor, agent.clone());
+            tasks.spawn(stop.clone().run_until_cancelled_owned(writing));
+            job
+        };
+        Arc::clone(jobs.entry(intent).or_insert_with(start))
+    }
+
+    fn serve(
+        &self,
+        intent: IntentId,
+        request: RequestId,
+        WorkerPlace { on, workload, node }: WorkerPlace,
+        brief: Brief,
+    ) {
+        let target = match on {
+            Placement::Local(allocation) => Target::Here(Instance { allocation, workload: workload.clone() }),
+            Placement::Remote(contract) => Target::There { contract, workload: workload.clone() },
+        };
+        let worker = Worker { opener: Arc::clone(&self.0.parts.opener), target, key: brief.key };
+        let (plans, stop) = (watch::Sender::new(None), self.0.parts.stop.child_token());
+        let slot = Slot::new(self.job(intent), request, node, worker.clone(), brief, plans.subscribe());
+        self.0.parts.tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(slot.follow())));
+        lock(&self.0.slots).insert(request, Served { intent, workload, worker, plans, _task: stop.drop_guard() });
+    }
+
+    fn record(&self, intent: IntentId, end: TaskEnd, node: Option<NodeId>, lines: &[LogLine]) {
+        let stream =
+            |stderr| lines.iter().filter(|line| line.stderr == stderr).map(|line| line.text.clone() + "\n").collect();
+        let streams: [String; 2] = [false, true].map(stream);
+        let bytes =
+            worker::archive::of_output(streams.each_ref().map(String::as_bytes)).ok().filter(|_| !lines.is_empty());
+        let archive = bytes.as_ref().map(|bytes| Packed { size: bytes.len() as u64, digest: Digest::of(bytes) });
+        let started: Time = self.0.parts.clock.read() - end.duration;
+        let outcome = Outcome { run: new_id(), end, started, value: String::new(), archive };
+        self.job(intent).record(Entry { outcome, node, inline: bytes.unwrap_or_default() });
+    }
+
+    /// Removes the results of jobs that a crash has left.
+    pub fn clean(self) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            // Listed first, so that a new job's folder is not among them.
+            let folders = fs::read_dir(&self.0.parts.folder).into_iter().flatten().flatten();
+            let found: Vec<IntentId> = folders.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+            let known =
+                self.0.parts.agent.read(|managers, _| managers.orchestrator.jobs().collect::<BTreeSet<_>>()).await;
+            let Ok(known) = known else { return };
+            found.into_iter().filter(|intent| !known.contains(intent)).for_each(|intent| self.job(intent).forget());
+        })
+    }
+
+    /// Returns stored results in the order of their arrival, from a cursor on; only those of `task`, if it names one. Waits up to
+    /// `wait` for the first one.
+    ///
+    /// # Errors
+    /// If the journal can't be read, or has no result at the cursor.
+    pub fn results(
+        &self,
+        intent: IntentId,
+        after: u64,
+        task: Option<u32>,
+        wait: Duration,
+    ) -> BoxFuture<'static, io::Result<Page>> {
+        let (job, folder) = (self.job(intent), self.folder(intent));
+        Box::pin(async move {
+            let end = job.stored_beyond(after, wait).await;
+            tokio::task::spawn_blocking(move || folder.read(after..end, task)).await?
+        })
+    }
+
+    /// Waits until the journal of an ended job has all results that have arrived.
+    pub async fn settled(&self, intent: IntentId) {
+        self.job(intent).settled().await;
+    }
+
+    /// Returns the path of a result that is too large for the journal.
+    pub fn archive(&self, intent: IntentId, digest: Digest) -> PathBuf {
+        self.folder(intent).archive(digest)
+    }
+
+    /// Returns new output of a task from the worker of a replica; `None` if the task doesn't run there.
+    ///
+    /// # Errors
+    /// If the worker can't be reached.
+    pub fn output(
+        &self,
+        intent: IntentId,
+        workload: &str,
+        task: u32,
+        run: Option<u64>,
+        from: [u64; 2],
+    ) -> BoxFuture<'static, io::Result<Option<LiveOutput>>> {
+        let slots = lock(&self.0.slots);
+        let worker = slots
+            .values()
+            .find(|slot| slot.intent == intent && slot.workload == workload)
+            .map(|slot| slot.worker.clone());
+        Box::pin(async move {
+            let Some(worker) = worker else { return Ok(None) };
+            worker.output(task, run, from).await
+        })
+    }
+}

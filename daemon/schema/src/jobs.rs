@@ -1,0 +1,146 @@
+//! The tasks of jobs: their counts, results and output, and the input that they need.
+
+use kernel::{Digest, NodeId, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{EnumValue, LibraryFile};
+
+/// The tasks of a job.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Tasks {
+    /// The number of all tasks.
+    pub count: u32,
+    /// Those that have succeeded.
+    pub succeeded: u32,
+    /// Those that have failed for good.
+    pub failed: u32,
+    /// Those that run.
+    pub running: Vec<RunningTask>,
+    /// The first 20 of those that have failed.
+    pub failures: Vec<FailedTask>,
+    /// The milliseconds until the end, at the present pace; `null` if there is none yet.
+    pub remaining_ms: Option<u64>,
+    /// Whether no task runs or will run, without a retry.
+    pub ended: bool,
+    /// The parts of the working folder that come back, each as `PATH` or `PATH:DIR`.
+    pub out: Vec<String>,
+}
+
+/// A task that runs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RunningTask {
+    /// Its number.
+    pub task: u32,
+    /// The replica that runs it.
+    pub workload: String,
+    /// Its provider.
+    pub node: NodeId,
+}
+
+/// A task that has failed for good.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct FailedTask {
+    /// Its number.
+    pub task: u32,
+    /// Its last failure.
+    pub failure: Failure,
+}
+
+/// The failure of an attempt.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Failure {
+    /// Its cause, as for workloads.
+    pub cause: EnumValue,
+    /// The code with which its program has `Exited`.
+    pub exit_code: Option<i32>,
+    /// The cause as a sentence.
+    pub reason: String,
+}
+
+/// The position of a waiting intent in the line of its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Position {
+    /// Its number, from 1.
+    pub number: u32,
+    /// When it starts if those ahead of it go on at their pace, in milliseconds since 1970; `null` before two of them have started.
+    pub starts_at: Option<Time>,
+}
+
+/// Ended attempts of a job, in the order of their arrival. A task has at most one that has succeeded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Results {
+    /// The attempts.
+    pub results: Vec<TaskResult>,
+    /// The value of `after` for the next request.
+    pub next: u64,
+    /// Whether more are stored already.
+    pub more: bool,
+    /// Whether the job has ended, and these are its last.
+    pub ended: bool,
+}
+
+/// An ended attempt of a task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TaskResult {
+    /// The number of the task.
+    pub task: u32,
+    /// The number of the attempt, from 1.
+    pub attempt: u32,
+    /// The id of its run.
+    pub run: u64,
+    /// The values of the task, with spaces between them.
+    pub value: String,
+    /// `null` after a success.
+    pub failure: Option<Failure>,
+    /// Its provider; `null` if that was lost.
+    pub node: Option<NodeId>,
+    /// Its start, in milliseconds since 1970.
+    pub started_at: Time,
+    /// Its duration in milliseconds.
+    pub duration_ms: u64,
+    /// Its output and its files; `null` if it has neither.
+    pub archive: Option<ResultArchive>,
+}
+
+/// A tar archive with `stdout`, `stderr` and the folder `files`. A provider has written it: check each path.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ResultArchive {
+    /// Its digest.
+    pub digest: Digest,
+    /// Its size in bytes.
+    pub size: u64,
+    /// A small one in Base64; left out if it needs a request of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<String>,
+}
+
+/// New output of a running task.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TaskOutput {
+    /// The id of its run; `null` if no worker runs the task now. The output of another run than the requested one is from its start.
+    pub run: Option<u64>,
+    /// Its standard output, in Base64.
+    pub stdout: String,
+    /// Its standard error, in Base64.
+    pub stderr: String,
+}
+
+/// The body of `POST /v1/inputs`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct InputBody {
+    /// Uploaded files: tar archives of the working folder, whose names end in `.tar`, and `values.json`.
+    pub files: Vec<LibraryFile>,
+}
+
+/// The stored input of a job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct JobInput {
+    /// Its reference, for `in`.
+    pub reference: String,
+}

@@ -1,0 +1,36 @@
+//! The tasks of jobs, and positions in the line, as JSON.
+
+use orchestrator::view::{FailedTask, Position, RunningTask, TasksView};
+use rear_proto::{tasks::describe, workload::Cause};
+
+use daemon_schema as schema;
+
+pub(crate) const fn exit_code(cause: Cause) -> Option<i32> {
+    if let Cause::Exited(code) = cause { Some(code) } else { None }
+}
+
+pub fn failure(cause: Cause) -> schema::Failure {
+    schema::Failure { cause: cause.name().into(), exit_code: exit_code(cause), reason: describe(cause) }
+}
+
+pub const fn position(Position { number, starts }: Position) -> schema::Position {
+    schema::Position { number, starts_at: starts }
+}
+
+pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
+    let TasksView { count, succeeded, failed, running, failures, remaining, has_ended, out } = view.clone();
+    let running =
+        running.into_iter().map(|RunningTask { task, workload, node }| schema::RunningTask { task, workload, node });
+    let failures =
+        failures.into_iter().map(|FailedTask { task, cause }| schema::FailedTask { task, failure: failure(cause) });
+    schema::Tasks {
+        count,
+        succeeded,
+        failed,
+        running: running.collect(),
+        failures: failures.collect(),
+        remaining_ms: remaining.map(|span| span.0),
+        ended: has_ended,
+        out: out.into_iter().map(Into::into).collect(),
+    }
+}

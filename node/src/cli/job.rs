@@ -1,0 +1,205 @@
+//! `tombolo job`: runs programs elsewhere as if they ran here, with their output, exit code and files.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `run.rs`, `defaults.rs` | makes an intent of the arguments; its name and image, unless the user names them |
+//! | `input.rs`, `packing.rs`, `values.rs` | finds the files that travel; uploads them; reads the values of the tasks |
+//! | `follow.rs`, `progress.rs` | follows a job to its end; tells the user about it |
+//! | `output.rs`, `results.rs`, `destinations.rs` | prints the output of tasks; writes their files; decides where these go |
+
+mod defaults;
+mod destinations;
+mod follow;
+mod input;
+mod output;
+mod packing;
+mod progress;
+mod results;
+mod run;
+mod values;
+
+use std::{ops::RangeInclusive, str::FromStr};
+
+use clap::Subcommand;
+use daemon::api::schema::Intent;
+
+use self::follow::{Follow, Interrupt};
+pub(super) use self::{packing::upload_for_document, progress::state};
+use super::{Global, TableArgs, client::Client, complete, exit::OwnError, intents, response::read, tables, terminal};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum JobCommand {
+    /// Run a program elsewhere: print its output, fetch its files, and end with its exit code
+    Run(Box<run::RunArgs>),
+    /// List the jobs with tasks
+    List {
+        /// Refresh the table until interrupted
+        #[arg(long)]
+        watch: bool,
+    },
+    /// Show the counts of a job, and its running and failed tasks
+    Show {
+        /// The job
+        #[arg(add = complete::intents())]
+        name: String,
+    },
+    /// Follow a job as `job run` does, from its beginning
+    Attach {
+        /// The job
+        #[arg(add = complete::intents())]
+        name: String,
+        /// Print the output in the order of the tasks
+        #[arg(short, long)]
+        keep_order: bool,
+    },
+    /// Print the output of a job's tasks
+    Logs {
+        /// The job, or some of its tasks: render-1/17,230-240
+        #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
+        selection: Selection,
+        /// Go on until the job has ended
+        #[arg(short, long)]
+        follow: bool,
+    },
+    /// Wait until a job has ended, and end with its exit code
+    Wait {
+        /// The job
+        #[arg(add = complete::intents())]
+        name: String,
+    },
+    /// Write the results that are there into the present folder
+    Fetch {
+        /// The job, or some of its tasks: render-1/17,230-240
+        #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
+        selection: Selection,
+    },
+    /// Run the failed tasks again, and those that a stopped job has left, and follow the job
+    Retry {
+        /// The job
+        #[arg(add = complete::intents())]
+        name: String,
+        /// Only tasks that have not succeeded; this is the default
+        #[arg(long)]
+        failed: bool,
+        /// Don't follow the job
+        #[arg(short, long)]
+        detach: bool,
+    },
+    /// Stop a job; its results stay
+    Stop {
+        /// The job
+        #[arg(add = complete::intents())]
+        name: String,
+    },
+}
+
+/// A job, or some of its tasks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Selection {
+    name: String,
+    /// Empty for all tasks.
+    ranges: Vec<RangeInclusive<u32>>,
+}
+
+impl Selection {
+    pub(super) const fn all(name: String) -> Self {
+        Self { name, ranges: Vec::new() }
+    }
+
+    fn has(&self, task: u32) -> bool {
+        self.ranges.is_empty() || self.ranges.iter().any(|range| range.contains(&task))
+    }
+
+    /// Returns the task, if it names a single one.
+    fn single(&self) -> Option<u32> {
+        let [range] = &*self.ranges else { return None };
+        Some(*range.start()).filter(|task| task == range.end())
+    }
+}
+
+impl FromStr for Selection {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let Some((name, tasks)) = text.split_once('/') else { return Ok(Self::all(text.to_owned())) };
+        let range = |range: &str| {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            Some(first.trim().parse().ok()?..=last.trim().parse().ok()?).filter(|range| !range.is_empty())
+        };
+        let ranges = tasks.split(',').map(range).collect::<Option<_>>();
+        Ok(Self { name: name.to_owned(), ranges: ranges.ok_or("tasks are numbers and ranges, such as 17,230-240")? })
+    }
+}
+
+/// Runs `tombolo job …`. Commands that end with the code of a program have a code of their own for other errors.
+pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<()> {
+    let attached = |name| Follow { prints: true, writes: true, waits: true, ..Follow::of(Selection::all(name)) };
+    match command {
+        JobCommand::Run(args) => Box::pin(run::run(global, *args)).await.map_err(OwnError::wrap),
+        JobCommand::List { watch } => list(global, watch).await,
+        JobCommand::Show { name } => show(global, &name).await,
+        JobCommand::Attach { name, keep_order } => {
+            let follow = Follow { keep_order, interrupt: Interrupt::Asks, ..attached(name) };
+            follow.run(global).await.map_err(OwnError::wrap)
+        }
+        JobCommand::Logs { selection, follow } => logs(global, selection, follow).await,
+        JobCommand::Wait { name } => {
+            Follow { prints: false, writes: false, ..attached(name) }.run(global).await.map_err(OwnError::wrap)
+        }
+        JobCommand::Fetch { selection } => Follow { writes: true, ..Follow::of(selection) }.run(global).await,
+        JobCommand::Retry { name, failed: _, detach } => {
+            let follow = Follow { interrupt: Interrupt::Stops, ..attached(name.clone()) };
+            retry(global, &name, Some(follow).filter(|_| !detach)).await.map_err(OwnError::wrap)
+        }
+        JobCommand::Stop { name } => {
+            let response = Client::find(global)?.post_empty(intents::path(&name)?.push("stop")).await?;
+            let text = format!("stopped {name}: `tombolo job retry {name}` goes on");
+            Ok(terminal::print_line(&if global.json() {
+                response.to_string()
+            } else {
+                terminal::escape_controls(&text)
+            })?)
+        }
+    }
+}
+
+/// Prints the output of tasks.
+pub(super) async fn logs(global: &Global, selection: Selection, waits: bool) -> anyhow::Result<()> {
+    Follow { prints: true, waits, has_summary: false, ..Follow::of(selection) }.run(global).await
+}
+
+async fn retry(global: &Global, name: &str, follow: Option<Follow>) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let printed = follow::end_of_results(&client, name).await?;
+    let response = client.post_empty(intents::path(name)?.push("retry")).await?;
+    match follow {
+        Some(follow) => Follow { printed, ..follow }.run(global).await,
+        None => Ok(terminal::print_line(&if global.json() { response.to_string() } else { name.to_owned() })?),
+    }
+}
+
+async fn list(global: &Global, watch: bool) -> anyhow::Result<()> {
+    let keeps = |row: &serde_json::Value| row.get("tasks").is_some();
+    tables::show_some(global, &tables::JOBS, &TableArgs { watch, state: None, limit: None }, keeps).await
+}
+
+async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
+    let print = async |value: &serde_json::Value| {
+        let intent: Intent = read(value)?;
+        progress::details(&intent)?.iter().try_for_each(|line| Ok(terminal::print_line(line)?))
+    };
+    tables::follow(global, intents::path(name)?, false, print).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn selections_have_numbers_and_ranges() {
+        let selection = |text: &str| text.parse::<Selection>();
+        assert_eq!(selection("a-1/17, 230-240").map(|it| it.ranges), Ok(vec![17..=17, 230..=240]));
+        assert_eq!(selection("a-1/17").map(|it| it.single()), Ok(Some(17)));
+        assert!(selection("a-1").is_ok_and(|it| it.has(5)) && selection("a/").is_err() && selection("a/9-3").is_err());
+    }
+}

@@ -1,0 +1,58 @@
+//! The name and the image of a job whose user names none.
+
+use std::path::Path;
+
+use daemon::api::schema::Intent;
+
+/// The most characters of a name before its number.
+const MAX_STEM: usize = 32;
+/// The endings of files that an interpreter runs.
+const SCRIPTS: [&str; 8] = ["py", "r", "js", "mjs", "sh", "jl", "pl", "rb"];
+
+/// Returns the words of a command, which may be a single script for `sh`.
+fn words(command: &[String]) -> impl Iterator<Item = &Path> {
+    command.iter().flat_map(|word| word.split_whitespace()).map(Path::new)
+}
+
+/// Returns a small image that has the program of a command.
+pub(super) fn image(command: &[String]) -> &'static str {
+    let program = words(command).next().unwrap_or(Path::new(""));
+    let ending = program.extension().and_then(|ending| ending.to_str());
+    match (program.to_str().unwrap_or_default(), ending) {
+        ("python" | "python3" | "pip" | "pip3", _) | (_, Some("py")) => "python:3.13-slim",
+        ("Rscript" | "R", _) | (_, Some("R")) => "r-base",
+        ("node" | "npm" | "npx", _) | (_, Some("js" | "mjs")) => "node:22-slim",
+        _ => "debian:stable-slim",
+    }
+}
+
+/// Returns the name of the script or the program, with a higher number than any of these intents has.
+pub(super) fn name(command: &[String], others: &[Intent]) -> String {
+    let is_script =
+        |word: &&Path| word.extension().is_some_and(|it| SCRIPTS.iter().any(|known| it.eq_ignore_ascii_case(known)));
+    let program = words(command).take(3).find(is_script).or_else(|| words(command).next());
+    let stem = program.and_then(Path::file_stem).unwrap_or_default().to_string_lossy().to_lowercase();
+    let stem: String =
+        stem.chars().map(|it| if it.is_ascii_alphanumeric() { it } else { '-' }).take(MAX_STEM).collect();
+    let stem = Some(stem.trim_matches('-')).filter(|stem| !stem.is_empty()).unwrap_or("job");
+    let numbers =
+        others.iter().filter_map(|other| other.name.strip_prefix(stem)?.strip_prefix('-')?.parse::<u32>().ok());
+    format!("{stem}-{}", numbers.max().unwrap_or(0).saturating_add(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_and_image_follow_from_the_command() {
+        for (command, expected) in [
+            ("python -u src/Train_2.py --data a.sh", ("train-2-1", "python:3.13-slim")),
+            ("./flow --state x", ("flow-1", "debian:stable-slim")),
+            ("Rscript ü.R", ("job-1", "r-base")),
+        ] {
+            let command = [command.to_owned()];
+            assert_eq!((&*name(&command, &[]), image(&command)), expected);
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Prints the output of tasks, byte by byte, and each byte once: first live, and then the rest from the result.
+
+use std::io::{self, Read, Write as _};
+
+/// The run whose output was printed last, and how much of it.
+#[derive(Debug, Default)]
+pub(super) struct Printer {
+    pub(super) run: Option<u64>,
+    /// The bytes of its standard output, and of its standard error.
+    pub(super) printed: [u64; 2],
+}
+
+impl Printer {
+    /// Goes on with the output of a run.
+    pub(super) fn begin(&mut self, run: u64) {
+        if self.run.replace(run) != Some(run) {
+            self.printed = [0, 0];
+        }
+    }
+
+    /// Prints new bytes of a stream.
+    pub(super) fn print(&mut self, stream: usize, bytes: &[u8]) -> io::Result<()> {
+        if stream == 0 {
+            io::stdout().write_all(bytes).and_then(|()| io::stdout().flush())?;
+        } else {
+            // There is no other place to report a failure.
+            let _ = io::stderr().write_all(bytes);
+        }
+        self.printed[stream] += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// Returns a reader of a whole stream that prints the bytes which are new.
+    pub(super) const fn along<R: Read>(&mut self, stream: usize, whole: R) -> Printing<'_, R> {
+        Printing { printer: self, stream, whole, offset: 0 }
+    }
+}
+
+pub(super) struct Printing<'a, R> {
+    printer: &'a mut Printer,
+    stream: usize,
+    whole: R,
+    offset: u64,
+}
+
+impl<R: Read> Read for Printing<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.whole.read(buffer)?;
+        let known = usize::try_from(self.printer.printed[self.stream].saturating_sub(self.offset)).unwrap_or(count);
+        self.offset += count as u64;
+        self.printer.print(self.stream, &buffer[known.min(count)..count]).map(|()| count)
+    }
+}

@@ -1,0 +1,190 @@
+//! Writes the files of results into the user's folders: nothing half written, nothing of two attempts mixed, and none of the user's
+//! changes lost.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File, Permissions},
+    io::{self, BufReader, Read},
+    os::unix::fs::{PermissionsExt as _, symlink},
+    path::{Path, PathBuf},
+    time::{Duration, SystemTime},
+};
+
+use anyhow::Context as _;
+use daemon::api::schema::TaskResult;
+use kernel::Time;
+use tar::EntryType;
+use tempfile::{Builder, TempDir};
+
+use super::destinations::{Destination, Destinations, TABLE, is_plain};
+use crate::cli::cells::short_node_id;
+
+/// The start of the names of files that are being written.
+const TEMPORARY: &str = ".tombolo-";
+
+/// The content of an entry in an archive.
+pub(super) enum Content<'a> {
+    File { bytes: &'a mut dyn Read, is_executable: bool },
+    Folder,
+    Link(PathBuf),
+}
+
+impl<'a> Content<'a> {
+    /// Returns `None` for special files, and for links that may lead out.
+    pub(super) fn of<R: Read>(entry: &'a mut tar::Entry<'_, R>) -> io::Result<Option<Self>> {
+        Ok(match entry.header().entry_type() {
+            EntryType::Regular => Some(Self::File { is_executable: entry.header().mode()? & 0o100 != 0, bytes: entry }),
+            EntryType::Directory => Some(Self::Folder),
+            EntryType::Symlink => {
+                entry.link_name()?.filter(|target| is_plain(target)).map(|target| Self::Link(target.into_owned()))
+            }
+            _ => None,
+        })
+    }
+}
+
+/// Writes the results of one job.
+pub(super) struct Writer {
+    pub(super) destinations: Destinations,
+    job: String,
+    /// Files that have changed since then are the user's, or those of this job.
+    began: SystemTime,
+    /// The folders of the present task: each with the one that will replace it, unless its files are added one by one.
+    staged: BTreeMap<PathBuf, Option<TempDir>>,
+    /// The line of each task in the table.
+    lines: BTreeMap<u32, String>,
+    /// The files that went beside others with their name.
+    pub(super) beside: Vec<PathBuf>,
+}
+
+impl Writer {
+    pub(super) fn new(destinations: Destinations, job: String, began: Time) -> Self {
+        let began = SystemTime::UNIX_EPOCH + Duration::from_millis(began.0);
+        Self { destinations, job, began, staged: BTreeMap::new(), lines: BTreeMap::new(), beside: Vec::new() }
+    }
+
+    /// Returns whether a file, or anything in a folder, has changed since the start of the job.
+    fn is_recent(&self, path: &Path) -> bool {
+        let Ok(metadata) = fs::symlink_metadata(path) else { return false };
+        let mut inside = metadata.is_dir().then(|| fs::read_dir(path)).into_iter().flatten().flatten().flatten();
+        metadata.modified().is_ok_and(|time| time >= self.began) || inside.any(|entry| self.is_recent(&entry.path()))
+    }
+
+    /// Writes one entry of a task's result.
+    pub(super) fn write(&mut self, result: &TaskResult, to: &Destination, content: Content<'_>) -> anyhow::Result<()> {
+        let writing = || {
+            if to.is_own && !self.staged.contains_key(&to.folder) {
+                let parent = parent(&to.folder);
+                fs::create_dir_all(parent)?;
+                let is_kept = result.failure.is_none() && self.is_recent(&to.folder);
+                let staging =
+                    || Builder::new().prefix(TEMPORARY).permissions(Permissions::from_mode(0o777)).tempdir_in(parent);
+                self.staged.insert(to.folder.clone(), (!is_kept).then(staging).transpose()?);
+            }
+            let staging = self.staged.get(&to.folder).and_then(Option::as_ref);
+            let path = staging.map_or(&*to.folder, TempDir::path).join(&to.name);
+            self.put(&path, content, to.replaces, result.task)
+        };
+        writing().with_context(|| format!("cannot write {}", to.folder.join(&to.name).display()))
+    }
+
+    fn put(&mut self, path: &Path, content: Content<'_>, replaces: bool, task: u32) -> io::Result<()> {
+        fs::create_dir_all(parent(path))?;
+        let exists = fs::symlink_metadata(path).is_ok();
+        let (bytes, is_executable) = match content {
+            Content::Folder | Content::Link(_) if exists => return Ok(()),
+            Content::Folder => return fs::create_dir(path),
+            Content::Link(target) => return symlink(target, path),
+            Content::File { bytes, is_executable } => (bytes, is_executable),
+        };
+        let mode = Permissions::from_mode(if is_executable { 0o777 } else { 0o666 });
+        let mut file = Builder::new().prefix(TEMPORARY).permissions(mode).tempfile_in(parent(path))?;
+        io::copy(&mut BufReader::with_capacity(256 << 10, bytes), &mut file)?;
+        let mut path = path.to_owned();
+        if exists && (!replaces || self.is_recent(&path) || path.is_dir()) {
+            if is_same(file.path(), &path) {
+                return Ok(());
+            }
+            let number = if self.destinations.main().is_some() { format!("-{task}") } else { String::new() };
+            path.as_mut_os_string().push(format!(".{}{number}", self.job));
+            self.beside.push(path.clone());
+        }
+        file.persist(path).map(drop).map_err(|error| error.error)
+    }
+
+    /// Forgets a result that could not be read to its end.
+    pub(super) fn abandon(&mut self) {
+        self.staged.clear();
+    }
+
+    /// Moves the folders of a task to their places, and removes those of its earlier attempts and of earlier jobs.
+    pub(super) fn finish(&mut self, result: &TaskResult) -> anyhow::Result<()> {
+        if self.destinations.main().is_none() {
+            return Ok(());
+        }
+        let outdated = self.destinations.folders(result.task, false).filter(|folder| !self.is_recent(folder));
+        for folder in outdated.chain(self.destinations.folders(result.task, true)).filter(|folder| folder.is_dir()) {
+            // Nobody sees a part of it.
+            let removing = || {
+                let trash = Builder::new().prefix(TEMPORARY).tempdir_in(parent(&folder))?;
+                fs::rename(&folder, trash.path().join("old")).and_then(|()| trash.close())
+            };
+            removing().with_context(|| format!("cannot remove {}", folder.display()))?;
+        }
+        for (folder, staging) in std::mem::take(&mut self.staged) {
+            let Some(staging) = staging else { continue };
+            fs::rename(staging.path(), &folder).with_context(|| format!("cannot write {}", folder.display()))?;
+        }
+        self.lines.insert(result.task, line(result));
+        Ok(())
+    }
+
+    /// Writes the table of a job with many tasks.
+    pub(super) fn write_table(&self) -> anyhow::Result<()> {
+        let Some(folder) = self.destinations.main().filter(|_| !self.lines.is_empty()) else { return Ok(()) };
+        for failed in self.destinations.folders(1, true) {
+            // It stays while it has a task.
+            let _ = fs::remove_dir(parent(&failed));
+        }
+        let text = self
+            .lines
+            .values()
+            .fold("task\tvalue\texit\tprovider\tstart\tseconds\n".to_owned(), |text, line| text + line);
+        let writing = || {
+            fs::create_dir_all(&folder)?;
+            let mut file =
+                Builder::new().prefix(TEMPORARY).permissions(Permissions::from_mode(0o666)).tempfile_in(&folder)?;
+            io::copy(&mut text.as_bytes(), &mut file)?;
+            file.persist(folder.join(TABLE)).map_err(|error| error.error)
+        };
+        writing().map(drop).with_context(|| format!("cannot write {}", folder.join(TABLE).display()))
+    }
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    let digest = |path| {
+        let mut hashing = worker::archive::Hashing::new(io::sink());
+        io::copy(&mut File::open(path)?, &mut hashing).and_then(|_| hashing.finish())
+    };
+    let size = |path| fs::metadata(path).map(|file| file.len()).ok();
+    size(one) == size(other) && digest(one).ok().zip(digest(other).ok()).is_some_and(|(one, other)| one == other)
+}
+
+fn line(result: &TaskResult) -> String {
+    let TaskResult { task, value, failure, node, started_at, duration_ms, .. } = result;
+    let exit = failure.as_ref().map_or_else(
+        || "0".to_owned(),
+        |it| it.exit_code.map_or_else(|| it.cause.to_string(), |code| code.to_string()),
+    );
+    let value = value.replace(|letter: char| letter.is_control(), " ");
+    let start = i64::try_from(started_at.0)
+        .ok()
+        .and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok())
+        .unwrap_or_default();
+    let provider = node.as_ref().map(short_node_id).unwrap_or_default();
+    format!("{task}\t{value}\t{exit}\t{provider}\t{start:.0}\t{}.{:03}\n", duration_ms / 1000, duration_ms % 1000)
+}

@@ -1,0 +1,332 @@
+//! The tasks of a job: their number and limits, and the workloads that its slots run.
+
+use kernel::{IntentId, Key, Quantity, Span};
+use rear_proto::{
+    library::Reference,
+    limits::MAX_ARGUMENT,
+    pod::{Container, Mount, Value, Variable, Volume, VolumeSource},
+    tasks::{
+        Attempt, Brief, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS, NUMBER_PLACEHOLDER,
+        TASK_VARIABLE, WORKER_PORT,
+    },
+    workload::{self as message, Restart},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Component, Image, Intent, MAX_WORDS, Workload,
+    check::{Checked, most, wrong},
+};
+
+/// The most slots of a job.
+pub const MAX_SLOTS: u16 = 256;
+/// The most slots of a job that names no number.
+pub const DEFAULT_SLOTS: u16 = 64;
+/// The storage of a slot with a worker, besides its input, unless the job names one.
+pub const WORKER_STORAGE: u64 = 2 << 30;
+/// The most retries of a task.
+pub const MAX_RETRIES: u32 = 1000;
+/// The most characters in the name of a job whose tasks add their number and that of their attempt.
+const MAX_NAME: usize = 50;
+/// The variable with the number of a task, from 0, as Kubernetes names it.
+pub const INDEX_VARIABLE: &str = "JOB_COMPLETION_INDEX";
+
+/// The tasks of a workload. Its replicas are slots, which open one by one; each runs one task after another.
+///
+/// Rows contain it as JSON, so new fields must be optional.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Tasks {
+    /// Their number. Each has the workload's `retries`, none by default, and its `wall`.
+    pub count: u32,
+    /// The job stops when more tasks than these have failed for good.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_failures: Option<u32>,
+    /// The job stops when more attempts than these have failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backoff_limit: Option<u32>,
+    /// The job stops after this time from its first start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deadline: Option<Span>,
+    /// Whether tasks get [`INDEX_VARIABLE`], and a host name with it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub indexed: bool,
+    /// Set if the tasks of a slot share a container. Otherwise each task is a new pod or component.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub worker: Option<Worker>,
+}
+
+/// The files and the preparation of tasks that share a container.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Worker {
+    /// The reference of the packed working folder, with the values of the tasks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub input: Option<String>,
+    /// The parts of the working folder that come back.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub out: Vec<Out>,
+    /// A command for `sh` that runs once in each slot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub setup: Option<String>,
+}
+
+/// A file, folder or pattern of the working folder that comes back: `PATH` or `PATH:DIR`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct Out {
+    /// The path or pattern, without `./` and a last slash; `.` for all new files.
+    pub path: String,
+    /// The folder at the customer that the results of all tasks share.
+    pub shared: Option<String>,
+}
+
+impl std::str::FromStr for Out {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (path, shared) = text.split_once(':').map_or((text, None), |(path, folder)| (path, Some(folder)));
+        let parts: Vec<_> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
+        let shown = text.escape_debug();
+        if path.is_empty() || path.starts_with('/') || parts.contains(&"..") || text.contains('\0') {
+            return Err(format!("'{shown}' is not in the working folder: use a path such as 'results' or '*.csv'"));
+        }
+        if shared == Some("") {
+            return Err(format!("'{shown}' lacks a folder after the colon"));
+        }
+        let path = if parts.is_empty() { ".".to_owned() } else { parts.join("/") };
+        Ok(Self { path, shared: shared.map(str::to_owned) })
+    }
+}
+
+impl TryFrom<String> for Out {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl From<Out> for String {
+    fn from(Out { path, shared }: Out) -> Self {
+        shared.map_or_else(|| path.clone(), |folder| format!("{path}:{folder}"))
+    }
+}
+
+/// The order of waiting intents: those with a higher priority start first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Priority {
+    Low,
+    #[default]
+    Normal,
+    High,
+}
+
+impl Priority {
+    pub const fn is_normal(&self) -> bool {
+        matches!(self, Self::Normal)
+    }
+}
+
+impl std::str::FromStr for Priority {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match &*text.to_lowercase() {
+            "low" => Ok(Self::Low),
+            "normal" => Ok(Self::Normal),
+            "high" => Ok(Self::High),
+            _ => Err("unknown priority: use low, normal or high".to_owned()),
+        }
+    }
+}
+
+impl Intent {
+    /// Returns the workload that has tasks, with them.
+    pub fn job(&self) -> Option<(&Component, &Tasks)> {
+        self.workloads.iter().find_map(|component| Some((component, component.tasks.as_ref()?)))
+    }
+
+    /// Returns the settings of its workers, to complete them.
+    pub fn worker_mut(&mut self) -> Option<&mut Worker> {
+        self.workloads.iter_mut().find_map(|component| component.tasks.as_mut()?.worker.as_mut())
+    }
+
+    /// Returns whether its job has workers, but no files or setup, which would need them.
+    pub fn can_do_without_worker(&self) -> bool {
+        self.job().is_some_and(|(_, tasks)| tasks.worker == Some(Worker::default()))
+    }
+
+    /// Makes each task a pod of its own, which any provider of containers can run.
+    pub fn drop_worker(&mut self) {
+        for Component { workload, tasks, .. } in &mut self.workloads {
+            let had_worker = tasks.as_mut().and_then(|tasks| tasks.worker.take()).is_some();
+            if had_worker && workload.resources.storage == Quantity::bytes(WORKER_STORAGE) {
+                workload.resources.storage = Quantity::ZERO;
+            }
+        }
+    }
+
+    /// Returns the reference of the job's input.
+    pub(crate) fn input(&self) -> Option<Reference> {
+        self.job()?.1.worker.as_ref()?.input.as_ref()?.parse().ok()
+    }
+
+    /// Checks the workload that has tasks.
+    pub(super) fn check_tasks(&self) -> Checked {
+        let mut scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
+        if scheduled.any(|component| component.tasks.is_some()) {
+            return wrong("schedules", "a workload with a schedule cannot have tasks");
+        }
+        let mut jobs = self.workloads.iter().enumerate().filter_map(|(at, it)| Some((at, it, it.tasks.as_ref()?)));
+        let Some((at, component, tasks)) = jobs.next() else { return Ok(()) };
+        if let Some((at, ..)) = jobs.next() {
+            let why = "only one workload of an intent can have tasks: submit the others as intents of their own";
+            return wrong(format!("spec.workloads[{at}].tasks"), why);
+        }
+        if self.within.is_some() {
+            return wrong("within", "a job with tasks buys its own capacity");
+        }
+        component.check_job(&format!("spec.workloads[{at}]"), tasks)
+    }
+}
+
+impl Component {
+    fn check_job(&self, path: &str, tasks: &Tasks) -> Checked {
+        let workload = &self.workload;
+        if !(1..=MAX_TASKS).contains(&tasks.count) {
+            let why = format!("invalid number of tasks {}: it must be from 1 to {MAX_TASKS}", tasks.count);
+            return wrong(format!("{path}.tasks.count"), why);
+        }
+        if !(1..=MAX_SLOTS).contains(&self.replicas) {
+            let why = format!("{} tasks cannot run at once: use 1 to {MAX_SLOTS}", self.replicas);
+            return wrong(format!("{path}.tasks.atOnce"), why);
+        }
+        most(&format!("{path}.name"), "characters", workload.name.len(), MAX_NAME)?;
+        most(&format!("{path}.retries"), "retries", workload.retries.unwrap_or(0) as usize, MAX_RETRIES as usize)?;
+        if workload.restart == Restart::Always {
+            return wrong(format!("{path}.restart"), "a task must end: use on-failure or never");
+        }
+        if workload.all_ports || !self.shared.is_empty() {
+            return wrong(format!("{path}.ports"), "tasks cannot have all ports, or share ports in a network");
+        }
+        if matches!(&workload.image, Image::Pod(pod) if pod.keeps_data()) {
+            return wrong(path, "tasks cannot have persistent volumes: return their files with 'out'");
+        }
+        let Some(worker) = &tasks.worker else { return Ok(()) };
+        most(&format!("{path}.out"), "paths", worker.out.len(), MAX_WORDS)?;
+        most(&format!("{path}.setup"), "bytes", worker.setup.as_ref().map_or(0, String::len), MAX_ARGUMENT)?;
+        if let Some(Err(refusal)) = worker.input.as_ref().map(|input| input.parse::<Reference>()) {
+            return wrong(format!("{path}.in"), refusal.text());
+        }
+        if workload.ports.iter().any(|port| port.port == WORKER_PORT) {
+            return wrong(format!("{path}.ports"), format!("the worker uses port {WORKER_PORT}: choose another one"));
+        }
+        if workload.resources.storage == Quantity::ZERO {
+            return wrong(format!("{path}.resources.storage"), "must be greater than zero: it holds files and output");
+        }
+        match &workload.image {
+            Image::Wasm { .. } => {
+                wrong(path, "components have no working folder: remove 'in', 'out', 'each' and 'setup'")
+            }
+            Image::Pod(pod) if pod.containers.len() > 1 => wrong(path, "tasks with files need a single container"),
+            Image::Oci(_) | Image::Pod(_) => {
+                let pod = self.worker_pod(worker, Key([0; 16]));
+                super::check::check_image(path, &pod.image)
+            }
+        }
+    }
+
+    /// Returns the workload of a slot whose tasks share a container.
+    fn worker_pod(&self, worker: &Worker, key: Key) -> Workload {
+        // The worker limits the time of each task.
+        let mut workload = Workload { wall: None, ..self.workload.clone() };
+        let size = workload.resources.storage.to_units();
+        let Some(pod) = workload.make_pod() else { return workload };
+        // A slot closes when nobody needs its task any more.
+        pod.grace_seconds = Some(0);
+        let input = worker.input.clone().map(|reference| (INPUT_FOLDER, VolumeSource::Library { reference }));
+        let volumes = [(JOB_FOLDER, VolumeSource::Kept { size })].into_iter().chain(input);
+        for ((path, source), name) in volumes.zip(["tombolo-job", "tombolo-input"]) {
+            let mount = Mount { volume: name.to_owned(), path: path.to_owned(), ..Mount::default() };
+            pod.containers.iter_mut().for_each(|container| container.mounts.push(mount.clone()));
+            pod.volumes.push(Volume { name: name.to_owned(), source });
+        }
+        for container in &mut pod.containers {
+            container.worker = true;
+            container.env.push(Variable { name: KEY_VARIABLE.to_owned(), value: Value::Text(key.to_string()) });
+        }
+        workload
+    }
+
+    /// Returns the workload of a slot before it has a task.
+    pub(crate) fn slot(&self, intent: IntentId, number: u16) -> message::Workload {
+        let worker = self.tasks.as_ref().and_then(|tasks| tasks.worker.as_ref());
+        let workload = worker.map_or_else(|| self.workload.clone(), |worker| self.worker_pod(worker, key(intent)));
+        message::Workload { name: self.replica_name(number), ..workload.into() }
+    }
+
+    /// Returns the workload of a task that has a pod or a component of its own.
+    pub(crate) fn task(&self, tasks: &Tasks, Attempt { task, number }: Attempt) -> message::Workload {
+        let mut workload = self.workload.clone();
+        let stem = format!("{}-{}", workload.name, task - u32::from(tasks.indexed));
+        let index = tasks.indexed.then(|| (INDEX_VARIABLE, task - 1));
+        let variables = [(TASK_VARIABLE, task), (COUNT_VARIABLE, tasks.count)].into_iter().chain(index);
+        let variables = variables.map(|(name, number)| (name.to_owned(), number.to_string()));
+        let fill = |text: &mut String| *text = text.replace(NUMBER_PLACEHOLDER, &task.to_string());
+        workload.args.iter_mut().for_each(fill);
+        match workload.make_pod() {
+            None => workload.env.extend(variables),
+            Some(pod) => {
+                pod.hostname = pod.hostname.take().or_else(|| tasks.indexed.then(|| stem.clone()));
+                for Container { command, args, env, .. } in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+                    command.iter_mut().chain(args).for_each(fill);
+                    // Other variables may refer to them.
+                    env.splice(..0, variables.clone().map(|(name, text)| Variable { name, value: Value::Text(text) }));
+                }
+            }
+        }
+        // Its provider must not take it for the attempt before.
+        let name = if number == 1 { stem } else { format!("{stem}-{number}") };
+        message::Workload { name, ..workload.into() }
+    }
+
+    /// Returns the settings for its workers; `None` if it has none.
+    pub(crate) fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
+        let tasks = self.tasks.as_ref()?;
+        let Worker { out, setup, input: _ } = tasks.worker.as_ref()?;
+        Some(Brief {
+            key: key(intent),
+            count: tasks.count,
+            out: out.iter().map(|out| out.path.clone()).collect(),
+            setup: setup.clone(),
+            time: self.workload.wall,
+            storage: self.workload.resources.storage.to_units(),
+            lease,
+        })
+    }
+}
+
+/// Returns the key of a job's workers. Providers never learn the id of an intent.
+fn key(intent: IntentId) -> Key {
+    Key::derive("key of workers", &[intent.as_bytes()])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn results_come_only_from_the_working_folder() {
+        let read = |text: &str| text.parse::<Out>().map(String::from);
+        for (text, plain) in
+            [("./results/", "results"), ("./", "."), ("a//b", "a/b"), ("*.mp4:../small", "*.mp4:../small")]
+        {
+            assert_eq!(read(text).as_deref(), Ok(plain));
+        }
+        for wrong in ["", "/etc", "../up", "a/../../b", "a:", ":a"] {
+            assert!(read(wrong).is_err(), "{wrong}");
+        }
+    }
+}

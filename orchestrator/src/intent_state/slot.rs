@@ -1,0 +1,74 @@
+//! The state of a slot: a replica that runs one task of a job after another.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use kernel::{RequestId, Time};
+use rear_proto::tasks::{Attempt, Share};
+
+/// The tasks of a slot, and the contact to its worker.
+#[derive(Debug, Default)]
+pub(crate) struct Slot {
+    /// Its number, from 1.
+    pub(super) number: u16,
+    /// The tasks that it has not begun.
+    pub(super) queue: VecDeque<u32>,
+    /// The task that runs.
+    pub(super) running: Option<u32>,
+    /// When that task began, or saved its latest checkpoint.
+    pub(super) since: Option<Time>,
+    /// The tasks whose results wait at its worker.
+    pub(super) finished: BTreeSet<u32>,
+    /// The task whose pod or component is deployed, or not removed yet.
+    pub(super) instance: Option<Attempt>,
+    /// The request whose worker the daemon serves.
+    pub(super) served: Option<RequestId>,
+    /// The number of the daemon's connection to the worker.
+    pub(super) connection: Option<u64>,
+    /// Whether its worker may have run tasks of which this node doesn't know.
+    pub(super) is_unreported: bool,
+    /// Whether its worker needs a new plan.
+    pub(super) needs_plan: bool,
+    /// The share in its latest plan.
+    pub(super) share: Share,
+    /// Whether it closes after its task, for another intent.
+    pub(super) is_retiring: bool,
+    /// Whether it has too little capacity for tasks, and only hands over results.
+    pub(super) only_collects: bool,
+    /// Whether it has looked for a place before.
+    pub(super) has_searched: bool,
+}
+
+kernel::rebase!(Slot: since);
+
+impl Slot {
+    pub(super) fn new(number: u16) -> Self {
+        Self { number, ..Self::default() }
+    }
+
+    /// Returns the tasks in the order in which they began, or will.
+    pub(super) fn tasks(&self) -> impl Iterator<Item = u32> {
+        self.finished.iter().chain(&self.running).chain(&self.queue).copied()
+    }
+
+    /// Returns the number of its tasks that have yet to end.
+    pub(super) fn load(&self) -> usize {
+        self.queue.len() + usize::from(self.running.is_some())
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.load() == 0 && self.finished.is_empty()
+    }
+
+    pub(super) const fn takes_tasks(&self) -> bool {
+        !self.is_retiring && !self.only_collects
+    }
+
+    /// Removes a task. Its worker gets a new plan if it `may_run` the task still.
+    pub(super) fn remove(&mut self, task: u32, may_run: bool) {
+        if !self.finished.remove(&task) && self.running.take_if(|running| *running == task).is_none() {
+            let at = self.queue.iter().position(|queued| *queued == task);
+            at.and_then(|at| self.queue.remove(at));
+        }
+        self.needs_plan |= may_run;
+    }
+}

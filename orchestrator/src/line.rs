@@ -1,0 +1,185 @@
+//! The line of intents that wait for capacity: their order, and who may search.
+//!
+//! Of the intents with the same need, only the first one searches: its equals would find nothing either. Intents with other needs
+//! may pass it, until it gets a [`Turn`].
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use kernel::{
+    ClockCorrection, IntentId, Key, Rebase, Span, Time,
+    planted::{self, Bug},
+};
+use rear_proto::Refusal;
+
+use crate::{intent::Priority, view::Position};
+
+/// The weight of the latest interval between two starts in their mean is one in this many.
+const SMOOTHING: u64 = 8;
+
+/// The place of an intent in the order; lower ones are ahead.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Rank {
+    pub(crate) priority: Reverse<Priority>,
+    pub(crate) claim: Claim,
+    /// The number of its submission; 0 for intents of earlier versions.
+    pub(crate) number: u64,
+    pub(crate) intent: IntentId,
+}
+
+/// The reason for which an intent waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Claim {
+    /// It has run, and lost its place.
+    Replacement,
+    /// It has not run yet.
+    FirstPlace,
+    /// It is a job that runs, and has tasks for more slots.
+    MoreSlots,
+}
+
+/// The time in which jobs give up slots for one intent, and open no others.
+#[derive(Debug)]
+pub(crate) struct Turn {
+    pub(crate) rank: Rank,
+    /// The number of its replicas that had a place at the start.
+    pub(crate) placed: usize,
+    /// The intents that give up places.
+    pub(crate) donors: BTreeSet<IntentId>,
+    /// Whether all intents behind it wait, too.
+    pub(crate) holds_line: bool,
+    pub(crate) until: Time,
+    /// Its refusals since the donors have given up their places.
+    pub(crate) misses: u32,
+}
+
+/// The intents with one need.
+#[derive(Debug, Default)]
+struct Queue {
+    ranks: BTreeSet<Rank>,
+    /// The latest refusal of this need.
+    refusal: Option<Refusal>,
+    /// When one of them has got a place last.
+    last_start: Option<Time>,
+    /// The mean time between two such starts.
+    interval: Option<Span>,
+}
+
+/// The line of a node.
+#[derive(Debug, Default)]
+pub(crate) struct Line {
+    entries: BTreeMap<IntentId, (Rank, Key)>,
+    queues: BTreeMap<Key, Queue>,
+    /// The needs whose first intent should search now.
+    due: BTreeSet<Key>,
+    pub(crate) turn: Option<Turn>,
+}
+
+impl Rebase for Line {
+    fn rebase(&mut self, set: &ClockCorrection) {
+        self.queues.values_mut().for_each(|queue| queue.last_start.rebase(set));
+        self.turn.iter_mut().for_each(|turn| turn.until.rebase(set));
+    }
+}
+
+impl Line {
+    /// Returns the refusal for which an intent must wait without a search, if it must.
+    pub(crate) fn holds(&self, rank: Rank, need: Key) -> Option<Option<&Refusal>> {
+        let queue = self.queues.get(&need);
+        let is_behind = queue
+            .and_then(|queue| queue.ranks.first())
+            .is_some_and(|first| *first < rank && first.intent != rank.intent);
+        let gives_way = self.turn.as_ref().is_some_and(|turn| {
+            turn.rank.intent != rank.intent
+                && (turn.donors.contains(&rank.intent) || turn.holds_line && turn.rank < rank)
+        });
+        let is_held = is_behind && !planted::is(Bug::JumpLine) || gives_way;
+        is_held.then(|| queue.and_then(|queue| queue.refusal.as_ref()))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Adds or moves an intent; `None` removes it.
+    pub(crate) fn set(&mut self, intent: IntentId, entry: Option<(Rank, Key)>) {
+        let before = match entry {
+            Some(entry) => self.entries.insert(intent, entry),
+            None => self.entries.remove(&intent),
+        };
+        if before == entry {
+            return;
+        }
+        if let Some((rank, need)) = entry {
+            self.queues.entry(need).or_default().ranks.insert(rank);
+        }
+        let Some((rank, need)) = before else { return };
+        let Some(queue) = self.queues.get_mut(&need) else { return };
+        if queue.ranks.first() == Some(&rank) {
+            self.due.insert(need);
+        }
+        queue.ranks.remove(&rank);
+        if queue.ranks.is_empty() {
+            self.queues.remove(&need);
+        }
+    }
+
+    /// Notes the reason for which a need has found no place.
+    pub(crate) fn note_refusal(&mut self, need: Key, refusal: &Refusal) {
+        self.queues.entry(need).or_default().refusal = Some(refusal.clone());
+    }
+
+    /// Notes that an intent of the line has got a place.
+    pub(crate) fn note_start(&mut self, intent: IntentId, now: Time) {
+        let Some(queue) = self.entries.get(&intent).and_then(|(_, need)| self.queues.get_mut(need)) else { return };
+        if let Some(latest) = queue.last_start.replace(now).map(|last| now.since(last)) {
+            let mean = |mean: Span| mean.times(SMOOTHING - 1).plus(latest).divided(SMOOTHING);
+            queue.interval = Some(queue.interval.map_or(latest, mean));
+        }
+    }
+
+    /// Has the first intent with this need search now.
+    pub(crate) fn nudge(&mut self, need: Key) {
+        self.due.insert(need);
+    }
+
+    /// Has the first intent of each need search now.
+    pub(crate) fn nudge_all(&mut self) {
+        self.due.extend(self.queues.keys());
+    }
+
+    /// Returns the intents that should search now, in their order.
+    pub(crate) fn take_due(&mut self) -> Vec<IntentId> {
+        let due = std::mem::take(&mut self.due);
+        Self::firsts(due.iter().filter_map(|need| self.queues.get(need)))
+    }
+
+    /// Returns the first intent of each need, in their order.
+    pub(crate) fn heads(&self) -> Vec<IntentId> {
+        Self::firsts(self.queues.values())
+    }
+
+    fn firsts<'a>(queues: impl Iterator<Item = &'a Queue>) -> Vec<IntentId> {
+        let ranks: BTreeSet<_> = queues.filter_map(|queue| queue.ranks.first()).collect();
+        ranks.into_iter().map(|rank| rank.intent).collect()
+    }
+
+    /// Returns whether an intent is the first with its need.
+    pub(crate) fn is_head(&self, intent: IntentId) -> bool {
+        let first = self.entries.get(&intent).and_then(|(_, need)| self.queues.get(need)?.ranks.first());
+        first.is_some_and(|first| first.intent == intent)
+    }
+
+    /// Returns the positions of all intents that wait to run.
+    pub(crate) fn positions(&self) -> BTreeMap<IntentId, Position> {
+        let mut all = BTreeMap::new();
+        for queue in self.queues.values() {
+            let waiting = queue.ranks.iter().filter(|rank| rank.claim != Claim::MoreSlots);
+            let pace = queue.last_start.zip(queue.interval);
+            all.extend(waiting.zip(1..).map(|(rank, at)| (*rank, pace.map(|(last, mean)| last + mean.times(at)))));
+        }
+        all.into_iter().zip(1..).map(|((rank, starts), number)| (rank.intent, Position { number, starts })).collect()
+    }
+}

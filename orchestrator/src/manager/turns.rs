@@ -1,0 +1,142 @@
+//! Moves the [line](crate::line) on, and decides when jobs give up slots for an intent that finds no place.
+//!
+//! | the intent | gets |
+//! |---|---|
+//! | has a higher priority than a job | its slots, one after the other |
+//! | has no place, and the priority of a job with several slots | one of them, so that a short test doesn't wait for a long batch |
+//! | has found no place for ten minutes | all places that later jobs have at one provider; the intents behind it wait |
+//!
+//! No task is interrupted for it, and it holds no contract meanwhile.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::{IntentId, NodeId, Resources, Span, Time};
+
+use super::Manager;
+use crate::{
+    intent::Constraints,
+    intent_state::IntentState,
+    line::{Claim, Turn},
+    messages::Effect,
+};
+
+/// How long smaller intents may pass one that finds no place.
+const PATIENCE: Span = Span::secs(600);
+/// The longest turn, and the pause after one that didn't help.
+const TURN: Span = Span::secs(3600);
+/// A turn ends after this many refusals for the places that were given up. News of them takes a moment to arrive.
+const MAX_MISSES: u32 = 3;
+/// The most intents that search first, when the pause of a later one is over.
+const MAX_AHEAD: usize = 8;
+
+/// The slots that each job gives up; none for an intent that ends by itself.
+type Donors = BTreeMap<IntentId, Vec<usize>>;
+
+impl Manager {
+    /// Ends a turn that is over, and lets the intents search that have become the first with their need.
+    pub(super) fn move_line(&mut self, cx: &mut kernel::Context<'_, Effect>) {
+        if let Some(Turn { rank, placed, until, holds_line, .. }) = self.line.turn {
+            let has_place = self.intents.get(&rank.intent).is_some_and(|state| state.placed() > placed);
+            if has_place || !self.line.is_head(rank.intent) || cx.now >= until {
+                self.end_turn(cx, !has_place && holds_line);
+            }
+        }
+        loop {
+            let due = self.line.take_due();
+            if due.is_empty() {
+                return;
+            }
+            due.into_iter().for_each(|id| self.with(cx, id, IntentState::search_now));
+        }
+    }
+
+    /// Lets the intents ahead of one search before it does, so that it takes no place from them.
+    pub(super) fn search_ahead_of(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
+        if !self.line.is_head(id) {
+            return;
+        }
+        for ahead in self.line.heads().into_iter().take_while(|head| *head != id).take(MAX_AHEAD) {
+            self.with(cx, ahead, IntentState::retry_if_rested);
+        }
+    }
+
+    fn end_turn(&mut self, cx: &mut kernel::Context<'_, Effect>, was_in_vain: bool) {
+        let Some(turn) = self.line.turn.take() else { return };
+        turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| state.keep_slots()));
+        if was_in_vain {
+            self.with(cx, turn.rank.intent, |state, context| state.next_turn = context.now + TURN);
+        }
+        self.line.nudge_all();
+    }
+
+    /// Handles the refusal of an intent in the line.
+    pub(super) fn consider_turn(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
+        let Some(state) = self.intents.get(&id).filter(|_| self.line.is_head(id)) else { return };
+        if let Some(turn) = &mut self.line.turn {
+            let is_giving = |donor: &IntentId| {
+                self.intents
+                    .get(donor)
+                    .is_some_and(|donor| donor.is_retiring() || donor.intent().job().is_none() && donor.placed() > 0)
+            };
+            turn.misses += u32::from(turn.rank.intent == id && !turn.donors.iter().any(is_giving));
+            if turn.misses >= MAX_MISSES {
+                self.end_turn(cx, true);
+            }
+            return;
+        }
+        if cx.now < state.next_turn {
+            return;
+        }
+        let lent = self.slot_for(state).map(|donors| (donors, false));
+        let Some((donors, holds_line)) = lent.or_else(|| Some((self.provider_for(state, cx.now)?, true))) else {
+            return;
+        };
+        let (rank, placed, until) = (state.rank(), state.placed(), cx.now + TURN);
+        let named: BTreeSet<_> = donors.keys().copied().collect();
+        self.line.turn = Some(Turn { rank, placed, donors: named, holds_line, until, misses: 0 });
+        for (donor, slots) in donors {
+            self.with(cx, donor, |state, _| state.retire(&slots));
+        }
+    }
+
+    /// Returns the intents behind one whose places may suit it.
+    fn behind<'a>(&'a self, state: &'a IntentState) -> impl Iterator<Item = (IntentId, &'a IntentState)> {
+        let (rank, place) = (state.rank(), &state.intent().place);
+        let suits = move |other: &IntentState| *place == Constraints::default() || *place == other.intent().place;
+        self.known().filter(move |(_, other)| other.placed() > 0 && suits(other) && other.rank_when_running() > rank)
+    }
+
+    /// Finds a slot that is large enough for an intent.
+    fn slot_for(&self, state: &IntentState) -> Option<Donors> {
+        let (runtime, _, need) = state.lacking()?;
+        let has_none = state.rank().claim != Claim::MoreSlots;
+        let gives = |job: &IntentState| job.intent().priority < state.intent().priority || has_none && job.can_lend();
+        let fits =
+            |job: &IntentState| job.passing_places().any(|(_, of, size)| of == runtime && size.holds(&need).is_ok());
+        let jobs = self.behind(state).filter(|(_, job)| gives(job) && fits(job));
+        let slots = jobs.filter_map(|(id, job)| Some((job.rank(), id, job.working_slots().last()?.0)));
+        slots.max().map(|(_, id, slot)| Donors::from([(id, vec![slot])]))
+    }
+
+    /// Finds the provider at which later jobs take the most capacity, if that is at least half of an intent's need.
+    fn provider_for(&self, state: &IntentState, now: Time) -> Option<Donors> {
+        if state.searched_for(now) < PATIENCE || state.rank().claim == Claim::MoreSlots {
+            return None;
+        }
+        let (runtime, need, _) = state.lacking()?;
+        let mut taken = BTreeMap::<NodeId, Resources>::new();
+        let places = self.behind(state).flat_map(|(_, other)| other.passing_places());
+        for (node, _, size) in places.filter(|(_, of, _)| *of == runtime) {
+            let sum = taken.entry(node).or_default();
+            *sum = sum.saturating_add(&size);
+        }
+        let need = Resources { storage: Default::default(), ..need };
+        let suitable = taken.into_iter().filter(|(_, sum)| sum.saturating_add(sum).holds(&need).is_ok());
+        let (provider, _) = suitable.max_by_key(|(_, sum)| (sum.cpu, sum.memory))?;
+        let there = self.behind(state).filter(|(_, other)| other.passing_places().any(|(node, ..)| node == provider));
+        let slots = |job: &IntentState| {
+            job.working_slots().filter(|(_, node)| *node == provider).map(|(slot, _)| slot).collect()
+        };
+        Some(there.map(|(id, other)| (id, slots(other))).collect())
+    }
+}

@@ -1,0 +1,91 @@
+//! Reads the tasks of a workload, and the files that travel with them.
+
+use kernel::Quantity;
+use rear_proto::{library::Reference, tasks::MAX_TASKS};
+
+use super::{
+    ParseError, read_path,
+    reader::{MapReader, ValueReader},
+};
+use crate::intent::{Component, DEFAULT_SLOTS, Image, MAX_RETRIES, MAX_SLOTS, Tasks, WORKER_STORAGE, Worker};
+
+/// The input of a job as its document names it, relative to that.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct JobFiles {
+    /// The working folder.
+    pub folder: Option<String>,
+    /// The sources of the tasks' values: files, patterns or lists.
+    pub each: Vec<String>,
+    /// Whether the document leaves the storage to the size of the folder.
+    pub needs_storage: bool,
+}
+
+impl JobFiles {
+    pub const fn is_empty(&self) -> bool {
+        self.folder.is_none() && self.each.is_empty()
+    }
+}
+
+/// Makes a workload a job with tasks, if it has one of their keys.
+pub(super) fn read_tasks(
+    fields: &MapReader<'_>,
+    component: &mut Component,
+    files: &mut JobFiles,
+) -> Result<(), ParseError> {
+    if ["tasks", "in", "out", "setup"].iter().all(|key| fields.optional(key).is_none()) {
+        return Ok(());
+    }
+    if let Some(at) = fields.optional("replicas") {
+        return Err(at.fail("a workload with tasks or files has no replicas: use 'tasks: { count: 8, atOnce: 4 }'"));
+    }
+    let mut tasks = Tasks { count: 1, ..Tasks::default() };
+    let mut worker = Worker {
+        input: None,
+        out: one_or_more(fields, "out", |at| at.text()?.parse().map_err(|why: String| at.fail(why)))?,
+        setup: fields.optional("setup").map(|at| at.text().map(str::to_owned)).transpose()?,
+    };
+    match fields.optional("in").map(|at| read_path(&at)).transpose()? {
+        Some(reference) if Reference::is_one(&reference) => worker.input = Some(reference),
+        folder => files.folder = folder,
+    }
+    if let Some(at) = fields.optional("tasks") {
+        let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures"])?;
+        let number = |key, least, most: u32| {
+            let read = limits.optional(key).map(|at| at.whole(least, most.into())).transpose()?;
+            Ok::<_, ParseError>(read.and_then(|number| u32::try_from(number).ok()))
+        };
+        files.each = one_or_more(&limits, "each", read_path)?;
+        if limits.optional("count").is_some() != files.each.is_empty() {
+            return Err(at.fail("tasks need either 'count' or 'each'"));
+        }
+        tasks.count = number("count", 1, MAX_TASKS)?.unwrap_or(1);
+        tasks.max_failures = number("maxFailures", 0, MAX_TASKS)?;
+        component.workload.retries = number("retries", 0, MAX_RETRIES)?.or(component.workload.retries);
+        let at_once = number("atOnce", 1, MAX_SLOTS.into())?.unwrap_or_else(|| DEFAULT_SLOTS.into());
+        // The number of values is not known yet.
+        let at_once = if files.each.is_empty() { at_once.min(tasks.count) } else { at_once };
+        component.replicas = u16::try_from(at_once).unwrap_or(MAX_SLOTS);
+    }
+    let is_component = matches!(component.workload.image, Image::Wasm { .. });
+    if !is_component || worker != Worker::default() || !files.is_empty() {
+        files.needs_storage = component.workload.resources.storage == Quantity::ZERO;
+        if files.needs_storage {
+            component.workload.resources.storage = Quantity::bytes(WORKER_STORAGE);
+        }
+        tasks.worker = Some(worker);
+    }
+    component.tasks = Some(tasks);
+    Ok(())
+}
+
+/// Reads a single value, or a list of them.
+fn one_or_more<T>(
+    fields: &MapReader<'_>,
+    key: &str,
+    read: impl Fn(&ValueReader<'_>) -> Result<T, ParseError>,
+) -> Result<Vec<T>, ParseError> {
+    match fields.optional(key) {
+        Some(at) if at.list().is_err() => Ok(vec![read(&at)?]),
+        Some(_) | None => fields.each(key, read),
+    }
+}

@@ -1,0 +1,157 @@
+//! Tasks of jobs: the plans that a customer gives to the workers of its slots, and their reports.
+//!
+//! A slot is a replica of a job, and runs one task after another. Its worker is the provider's program as the first process of the
+//! job's container. The customer reaches it at a port of the pod, so the provider's daemon and relays know nothing of tasks.
+//!
+//! These types travel as JSON, and readers ignore fields that they don't know.
+
+use kernel::{Key, Span};
+use serde::{Deserialize, Serialize};
+
+use crate::workload::Cause;
+
+/// The word among the runtimes of offers for nodes that start workers.
+pub const WORKERS: &str = "tasks";
+/// The port of a pod at which its worker listens: unregistered, and above those that Linux gives to connections.
+pub const WORKER_PORT: u16 = 61_011;
+/// The volume of a worker, with the working folder and the results.
+pub const JOB_FOLDER: &str = "/job";
+/// The folder with the packed input of the job.
+pub const INPUT_FOLDER: &str = "/.tombolo/input";
+/// The variable with the key that a worker demands from its customer.
+pub const KEY_VARIABLE: &str = "TOMBOLO_WORKER_KEY";
+/// The variable with the number of the task.
+pub const TASK_VARIABLE: &str = "TOMBOLO_TASK";
+/// The variable with the number of all tasks.
+pub const COUNT_VARIABLE: &str = "TOMBOLO_TASKS";
+/// The text in a command that stands for the number of the task.
+pub const NUMBER_PLACEHOLDER: &str = "{#}";
+/// The most tasks of a job.
+pub const MAX_TASKS: u32 = 100_000;
+
+/// The settings of a job that its workers need.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Brief {
+    /// The value of [`KEY_VARIABLE`].
+    pub key: Key,
+    /// The number of tasks.
+    pub count: u32,
+    /// The files, folders and patterns of the working folder that come back.
+    pub out: Vec<String>,
+    /// A command for `sh` that runs before the first task.
+    pub setup: Option<String>,
+    /// The longest time of a task.
+    pub time: Option<Span>,
+    /// The bytes of the contract's storage.
+    pub storage: u64,
+    /// The lease of the customer's contracts. A worker without tasks ends after so long without its customer.
+    pub lease: Span,
+}
+
+/// One run of a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "(u32, u32)", into = "(u32, u32)")]
+pub struct Attempt {
+    /// The task, from 1.
+    pub task: u32,
+    /// One more than the task's failures so far. A run that is lost with its slot is repeated under the same number.
+    pub number: u32,
+}
+
+impl Attempt {
+    /// Returns the attempt of a task that has never failed.
+    pub const fn first(task: u32) -> Self {
+        Self { task, number: 1 }
+    }
+}
+
+impl From<(u32, u32)> for Attempt {
+    fn from((task, number): (u32, u32)) -> Self {
+        Self { task, number }
+    }
+}
+
+impl From<Attempt> for (u32, u32) {
+    fn from(attempt: Attempt) -> Self {
+        (attempt.task, attempt.number)
+    }
+}
+
+/// The work of a slot. Each plan replaces the one before: the worker kills a task that the new one lacks.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Plan {
+    /// The tasks in the order of their start. The worker skips those that it has run.
+    pub tasks: Vec<Attempt>,
+    /// The tasks that follow while the customer is away.
+    pub share: Share,
+}
+
+/// A slot's part of the tasks that no slot has got yet.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Share {
+    /// The distance between two tasks of a range: the number of slots.
+    pub step: u32,
+    /// The first and the last task of each range.
+    pub ranges: Vec<(u32, u32)>,
+}
+
+impl Share {
+    /// Removes and returns the first task.
+    pub fn pop(&mut self) -> Option<u32> {
+        let (first, last) = self.ranges.first_mut()?;
+        let task = *first;
+        match task.checked_add(self.step.max(1)).filter(|next| next <= last) {
+            Some(next) => *first = next,
+            None => drop(self.ranges.remove(0)),
+        }
+        Some(task)
+    }
+}
+
+/// The tasks that a worker has begun, and whose results the customer has not stored yet.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Progress {
+    /// The task that runs.
+    pub running: Option<Attempt>,
+    /// The tasks whose results wait.
+    pub finished: Vec<Attempt>,
+}
+
+/// The end of an attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskEnd {
+    /// The attempt.
+    pub attempt: Attempt,
+    /// The cause of its failure; `None` after a success.
+    pub failure: Option<Cause>,
+    /// Its duration.
+    pub duration: Span,
+}
+
+/// Returns the sentence for the failure of a task.
+pub fn describe(failure: Cause) -> String {
+    match failure {
+        Cause::Exited(code) => return format!("exited with code {code}"),
+        Cause::NotStarted => "could not start",
+        Cause::TooLarge => "too large for its provider",
+        Cause::Crashed => "crashed",
+        Cause::OutOfMemory => "out of memory",
+        Cause::TimeLimit => "exceeded its time limit",
+        Cause::DiskLimit => "exceeded its disk limit",
+        Cause::Unhealthy => "failed a probe",
+        Cause::Lost => "lost with its provider",
+    }
+    .to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn share_yields_each_task_of_its_ranges_once() {
+        let mut share = Share { step: 3, ranges: vec![(2, 9), (14, 14), (u32::MAX - 1, u32::MAX)] };
+        let tasks: Vec<_> = std::iter::from_fn(|| share.pop()).collect();
+        assert_eq!(tasks, [2, 5, 8, 14, u32::MAX - 1]);
+    }
+}

@@ -1,0 +1,127 @@
+//! Archives of files in the format tar: the input of a job, the result of a task, and a checkpoint.
+//!
+//! They have files, folders and links. Of the permissions only the executable bit counts, and files have no owner.
+
+use std::{
+    fs::{self, File, Metadata},
+    io::{self, BufWriter, Read, Write},
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+};
+
+use kernel::Digest;
+use sha2::{Digest as _, Sha256};
+use tar::{Builder, EntryType, Header};
+
+use crate::messages::Packed;
+
+/// The names of a task's standard output and error in its result.
+pub const STREAMS: [&str; 2] = ["stdout", "stderr"];
+/// The folder of a result with the files of the working folder.
+pub const FILES: &str = "files";
+/// The most files of an input, or of one result.
+pub const MAX_FILES: usize = 100_000;
+
+/// Passes bytes on, and computes their digest.
+pub struct Hashing<W> {
+    to: W,
+    hash: Sha256,
+    size: u64,
+}
+
+impl<W: Write> Hashing<W> {
+    pub fn new(to: W) -> Self {
+        Self { to, hash: Sha256::new(), size: 0 }
+    }
+
+    /// Returns the size and the digest of all bytes.
+    ///
+    /// # Errors
+    /// If the last ones can't be written.
+    pub fn finish(mut self) -> io::Result<Packed> {
+        self.to.flush()?;
+        Ok(Packed { size: self.size, digest: Digest(self.hash.finalize().into()) })
+    }
+}
+
+impl<W: Write> Write for Hashing<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.to.write(bytes)?;
+        self.hash.update(&bytes[..written]);
+        self.size += written as u64;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+}
+
+/// Writes an archive of files, each under a name, and returns its size and digest.
+///
+/// # Errors
+/// If a file can't be read, with its path, or the archive can't be written.
+pub fn pack<P: AsRef<Path>, N: AsRef<Path>>(
+    files: impl IntoIterator<Item = (P, N)>,
+    to: impl Write,
+) -> io::Result<Packed> {
+    let mut builder = Builder::new(Hashing::new(BufWriter::with_capacity(256 << 10, to)));
+    for (path, name) in files {
+        let path = path.as_ref();
+        let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+        append(&mut builder, path, name.as_ref()).map_err(named)?;
+    }
+    builder.into_inner()?.finish()
+}
+
+fn append(builder: &mut Builder<impl Write>, path: &Path, name: &Path) -> io::Result<()> {
+    let metadata = fs::symlink_metadata(path)?;
+    let mut header = header_of(&metadata);
+    if metadata.is_symlink() {
+        header.set_entry_type(EntryType::Symlink);
+        builder.append_link(&mut header, name, fs::read_link(path)?)
+    } else if metadata.is_dir() {
+        header.set_entry_type(EntryType::Directory);
+        builder.append_data(&mut header, name, io::empty())
+    } else if metadata.is_file() {
+        header.set_size(metadata.len());
+        // The archive stays readable if the file changes its size meanwhile.
+        builder.append_data(&mut header, name, File::open(path)?.chain(io::repeat(0)).take(metadata.len()))
+    } else {
+        Ok(())
+    }
+}
+
+fn header_of(metadata: &Metadata) -> Header {
+    let mut header = file_header(0);
+    header.set_mode(if metadata.is_dir() || metadata.mode() & 0o100 != 0 { 0o755 } else { 0o644 });
+    // That of a folder changes with any file in it, and would change the digest of the input.
+    header.set_mtime(if metadata.is_file() { metadata.mtime().try_into().unwrap_or(0) } else { 0 });
+    header
+}
+
+fn file_header(size: u64) -> Header {
+    let mut header = Header::new_gnu();
+    header.set_size(size);
+    header.set_mode(0o644);
+    header.set_uid(0);
+    header.set_gid(0);
+    header
+}
+
+/// Returns the result of a task that has only output: its standard output, and its standard error.
+///
+/// # Errors
+/// Never in practice: it writes to memory.
+pub fn of_output(streams: [&[u8]; 2]) -> io::Result<Vec<u8>> {
+    let mut builder = Builder::new(Vec::new());
+    for (name, bytes) in STREAMS.into_iter().zip(streams).filter(|(_, bytes)| !bytes.is_empty()) {
+        builder.append_data(&mut file_header(bytes.len() as u64), name, bytes)?;
+    }
+    builder.into_inner()
+}
+
+/// Unpacks an archive of the worker's own customer.
+pub(crate) fn unpack(archive: &Path, into: &Path) -> io::Result<()> {
+    tar::Archive::new(io::BufReader::with_capacity(256 << 10, File::open(archive)?)).unpack(into)
+}

@@ -1,0 +1,173 @@
+//! The command of a task: replaces the placeholders with its values.
+//!
+//! Values stay text. In the script of a shell, a placeholder becomes a variable that holds the value.
+
+use std::path::Path;
+
+use rear_proto::tasks::NUMBER_PLACEHOLDER;
+
+/// A program to start.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Invocation {
+    pub(crate) words: Vec<String>,
+    pub(crate) variables: Vec<(String, String)>,
+}
+
+/// The number and the values of a task.
+pub(crate) struct Task<'a> {
+    pub(crate) number: u32,
+    pub(crate) values: Vec<(Option<&'a str>, &'a str)>,
+}
+
+impl Task<'_> {
+    /// Returns all values, with spaces between them.
+    pub(crate) fn value(&self) -> String {
+        self.values.iter().map(|(_, value)| *value).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Returns the length of the placeholder at the start of a text, and the words for which it stands.
+    fn placeholder(&self, text: &str) -> Option<(usize, Vec<String>)> {
+        if text.starts_with(NUMBER_PLACEHOLDER) {
+            return Some((NUMBER_PLACEHOLDER.len(), vec![self.number.to_string()]));
+        }
+        let (name, _) = text.strip_prefix('{').filter(|_| !self.values.is_empty())?.split_once('}')?;
+        let all = |part: fn(&str) -> &str| self.values.iter().map(|(_, value)| part(value).to_owned()).collect();
+        let words = match name {
+            "" => all(|value| value),
+            "." => all(without_ending),
+            "/" => all(without_folders),
+            "/." => all(|value| without_ending(without_folders(value))),
+            _ => vec![self.values.iter().find(|(known, _)| *known == Some(name))?.1.to_owned()],
+        };
+        Some((name.len() + 2, words))
+    }
+
+    /// Returns the command for this task. Without any placeholder, its values are the last arguments.
+    pub(crate) fn invocation(&self, command: &[String]) -> Invocation {
+        let has_placeholder = |word: &String| word.match_indices('{').any(|(at, _)| self.at(word, at).is_some());
+        let appends = !self.values.is_empty() && !command.iter().any(has_placeholder);
+        let script = script_of(command);
+        let mut invocation = Invocation::default();
+        for (at, word) in command.iter().enumerate() {
+            if script == Some(at) {
+                let script =
+                    if appends && command.len() == at + 1 { format!("{} {{}}", word.trim_end()) } else { word.clone() };
+                let script = self.script(&script, &mut invocation.variables);
+                invocation.words.push(script);
+            } else if let Some((_, words)) = self.placeholder(word).filter(|(length, _)| *length == word.len()) {
+                invocation.words.extend(words);
+            } else {
+                invocation.words.push(self.replace(word, |_, words| words.join(" ")));
+            }
+        }
+        if appends && script.is_none_or(|at| command.len() > at + 1) {
+            invocation.words.extend(self.values.iter().map(|(_, value)| (*value).to_owned()));
+        }
+        invocation
+    }
+
+    /// Returns the placeholder at an offset. `${NAME}` belongs to the shell.
+    fn at(&self, text: &str, at: usize) -> Option<(usize, Vec<String>)> {
+        self.placeholder(&text[at..]).filter(|_| !text[..at].ends_with('$'))
+    }
+
+    /// Replaces each placeholder with the result of `with`, which gets the text before it.
+    fn replace(&self, text: &str, mut with: impl FnMut(&str, Vec<String>) -> String) -> String {
+        let (mut replaced, mut done) = (String::new(), 0);
+        for (at, _) in text.match_indices('{') {
+            if let Some((length, words)) = self.at(text, at).filter(|_| at >= done) {
+                replaced += &text[done..at];
+                replaced += &with(&text[..at], words);
+                done = at + length;
+            }
+        }
+        replaced + &text[done..]
+    }
+
+    fn script(&self, script: &str, variables: &mut Vec<(String, String)>) -> String {
+        self.replace(script, |before, words| {
+            let quote = open_quote(before);
+            let reference = |word: String| {
+                // Such a word means the same everywhere, also in arithmetic.
+                if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit()) {
+                    return word;
+                }
+                let name = format!("TOMBOLO_WORD_{}", variables.len() + 1);
+                variables.push((name.clone(), word));
+                match quote {
+                    None => format!("\"${{{name}}}\""),
+                    Some('"') => format!("${{{name}}}"),
+                    Some(_) => format!("'\"${{{name}}}\"'"),
+                }
+            };
+            words.into_iter().map(reference).collect::<Vec<_>>().join(" ")
+        })
+    }
+}
+
+/// Returns the index of the script, if the command is a shell with one.
+fn script_of(command: &[String]) -> Option<usize> {
+    let shell = Path::new(command.first()?).file_name()?.to_str()?;
+    let is_option = |word: &String| word.starts_with('-') && !word.starts_with("--") && word.ends_with('c');
+    let at = command.iter().position(is_option)? + 1;
+    (matches!(shell, "sh" | "bash" | "dash" | "ash" | "zsh") && at < command.len()).then_some(at)
+}
+
+/// Returns the quotation mark that is open at the end of a script.
+fn open_quote(script: &str) -> Option<char> {
+    let (mut open, mut letters) = (None, script.chars());
+    while let Some(letter) = letters.next() {
+        match (open, letter) {
+            (None | Some('"'), '\\') => drop(letters.next()),
+            (None, '"' | '\'') => open = Some(letter),
+            (Some(quote), _) if quote == letter => open = None,
+            _ => {}
+        }
+    }
+    open
+}
+
+fn without_folders(value: &str) -> &str {
+    value.rsplit('/').next().unwrap_or(value)
+}
+
+fn without_ending(value: &str) -> &str {
+    let ending = without_folders(value).rfind('.').filter(|at| *at > 0).map(|at| without_folders(value).len() - at);
+    &value[..value.len() - ending.unwrap_or(0)]
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    fn invocation(command: &[&str], values: &[(Option<&str>, &str)]) -> Invocation {
+        let command: Vec<_> = command.iter().map(|word| (*word).to_owned()).collect();
+        Task { number: 7, values: values.to_vec() }.invocation(&command)
+    }
+
+    #[test]
+    fn placeholders_are_those_of_gnu_parallel() {
+        let words =
+            invocation(&["x", "{}", "{.}.mp4", "{/}", "{/.}", "-f{#}", "{other}"], &[(None, "a.b/c d.mov")]).words;
+        assert_eq!(words, ["x", "a.b/c d.mov", "a.b/c d.mp4", "c d.mov", "c d", "-f7", "{other}"]);
+        let values = [(Some("lr"), "0.1"), (Some("depth"), "{#}")];
+        assert_eq!(invocation(&["x", "--lr={lr}", "{depth}"], &values).words, ["x", "--lr=0.1", "{#}"]);
+        assert_eq!(invocation(&["x"], &values).words, ["x", "0.1", "{#}"]);
+        assert_eq!(invocation(&["find", "{}", "{#}"], &[]).words, ["find", "{}", "7"]);
+    }
+
+    #[test]
+    fn values_stay_text_in_scripts() {
+        let value = "a  'b' \"c\" $(echo d) `e` *";
+        for (script, expected) in [
+            ("printf '<%s>'", format!("<{value}>")),
+            (r#"printf '<%s>' {} "-{}-" '-{}-' $(({#} + 1)) "${#}""#, format!("<{value}><-{value}-><-{value}-><8><0>")),
+        ] {
+            let Invocation { words, variables } = invocation(&["sh", "-c", script], &[(None, value)]);
+            let output = std::process::Command::new("sh").args(&words[1..]).envs(variables).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+        }
+    }
+}

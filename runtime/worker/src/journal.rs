@@ -1,0 +1,69 @@
+//! The list of waiting results on the worker's volume, one line of JSON for each, so that a restarted worker hands them over.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+use crate::messages::Outcome;
+
+/// The lines of removed results after which the file is written again.
+const SLACK: usize = 1024;
+
+/// The folder with the archives, and their list.
+pub(crate) struct Journal {
+    folder: PathBuf,
+    file: File,
+    lines: usize,
+}
+
+impl Journal {
+    /// Returns the results of an earlier worker, and removes all other files.
+    pub(crate) fn open(folder: PathBuf) -> io::Result<(Self, VecDeque<Outcome>)> {
+        fs::create_dir_all(&folder)?;
+        let text = fs::read(folder.join("journal")).unwrap_or_default();
+        let size = |outcome: &Outcome| fs::metadata(archive(&folder, outcome.run)).ok().map(|file| file.len());
+        let outcomes = text.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
+        let outcomes: VecDeque<_> = outcomes.filter(|it: &Outcome| it.archive.map(|it| it.size) == size(it)).collect();
+        let needed: BTreeSet<_> = outcomes.iter().map(|outcome| archive(&folder, outcome.run)).collect();
+        for entry in fs::read_dir(&folder)?.flatten().filter(|entry| entry.file_name() != "journal") {
+            if !needed.contains(&entry.path()) {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        let file = rewrite(&folder, &outcomes)?;
+        Ok((Self { folder, file, lines: outcomes.len() }, outcomes))
+    }
+
+    pub(crate) fn add(&mut self, outcome: &Outcome) -> io::Result<()> {
+        self.lines += 1;
+        self.file.write_all(&line(outcome))
+    }
+
+    /// Drops the lines of removed results, once there are many. Until then, a restarted worker may report one again.
+    pub(crate) fn shorten(&mut self, waiting: &VecDeque<Outcome>) -> io::Result<()> {
+        if self.lines > 2 * waiting.len() + SLACK {
+            (self.file, self.lines) = (rewrite(&self.folder, waiting)?, waiting.len());
+        }
+        Ok(())
+    }
+}
+
+/// Returns the path of the archive with this id.
+pub(crate) fn archive(folder: &Path, id: u64) -> PathBuf {
+    folder.join(id.to_string())
+}
+
+fn line(outcome: &Outcome) -> Vec<u8> {
+    [serde_json::to_vec(outcome).unwrap_or_default(), vec![b'\n']].concat()
+}
+
+fn rewrite(folder: &Path, outcomes: &VecDeque<Outcome>) -> io::Result<File> {
+    let new = folder.join("journal.new");
+    let mut file = File::create(&new)?;
+    file.write_all(&outcomes.iter().flat_map(line).collect::<Vec<_>>())?;
+    fs::rename(new, folder.join("journal"))?;
+    Ok(file)
+}

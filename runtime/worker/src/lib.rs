@@ -1,0 +1,80 @@
+//! The worker: the first process of a job's container. It runs one task after another, and keeps each result until its customer has
+//! stored it. It needs nothing of the image.
+//!
+//! ```text
+//!  customer ── plan ──► queue ──► runner ── output, files ──► archive ── pulled, confirmed ──► removed
+//!                 └───► share ──────▲ while the customer is away
+//! ```
+//!
+//! | file | contents |
+//! |---|---|
+//! | `messages.rs`, `server.rs` | the messages between customer and worker; the worker's end of their connections |
+//! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
+//! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
+//! | `command.rs`, `values.rs` | the command of a task; the values that it may contain |
+//! | `folder.rs`, `archive.rs`, `checkpoints.rs` | the working folder; archives of files; those that a task saves while it runs |
+
+pub mod archive;
+mod checkpoints;
+mod clock;
+mod command;
+mod folder;
+mod journal;
+pub mod messages;
+mod process;
+mod runner;
+mod server;
+mod state;
+#[cfg(test)]
+mod tests;
+pub mod values;
+
+use std::{
+    io,
+    net::{Ipv4Addr, TcpListener},
+    path::PathBuf,
+    sync::Arc,
+    thread,
+};
+
+use kernel::Key;
+use rear_proto::tasks::{INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, WORKER_PORT};
+
+pub use self::folder::{is_cache, is_pattern};
+use self::state::Shared;
+
+/// The surroundings of a worker.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// The folder for the working folder and the results.
+    pub folder: PathBuf,
+    /// The folder with the packed input; it may be missing.
+    pub input: PathBuf,
+    /// The key that the customer must send.
+    pub key: Key,
+    /// The command, with its placeholders.
+    pub command: Vec<String>,
+}
+
+/// Runs the worker of this container, until it has no tasks and its customer is away.
+///
+/// # Errors
+/// If it can't listen, or can't write to its volume.
+pub fn run(command: Vec<String>) -> io::Result<()> {
+    let key = std::env::var(KEY_VARIABLE).ok().and_then(|key| key.parse().ok());
+    let key = key.ok_or_else(|| io::Error::other(format!("{KEY_VARIABLE} is not set")))?;
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WORKER_PORT))?;
+    serve(Settings { folder: JOB_FOLDER.into(), input: INPUT_FOLDER.into(), key, command }, listener)
+}
+
+/// Runs a worker that accepts its customer at `listener`.
+///
+/// # Errors
+/// If it can't write to its folder.
+pub fn serve(settings: Settings, listener: TcpListener) -> io::Result<()> {
+    let shared = Arc::new(Shared::open(settings)?);
+    let (server, watcher) = (Arc::clone(&shared), Arc::clone(&shared));
+    thread::Builder::new().spawn(move || server::accept(&server, &listener))?;
+    thread::Builder::new().spawn(move || checkpoints::watch(&watcher))?;
+    runner::run(&shared)
+}

@@ -1,0 +1,132 @@
+//! The messages between a customer and its worker. Each is its length (`u32`, big-endian) and JSON; some are followed by bytes.
+//!
+//! The customer opens all connections, and begins each with an [`Opening`].
+
+use std::{
+    io::{self, Read, Write},
+    time::Duration,
+};
+
+use kernel::{Digest, Key, Span, Time};
+use rear_proto::tasks::{Brief, Plan, Progress, TaskEnd};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+/// The most bytes of a message.
+pub const MAX_MESSAGE: u32 = 1 << 20;
+/// Archives up to this size follow their [`Report::Ended`], so that small tasks need no further request.
+pub const MAX_INLINE: u64 = 64 << 10;
+/// The most results that a worker reports before the customer confirms some.
+pub const WINDOW: usize = 1024;
+/// The most bytes of one stream in an [`OutputPart`].
+pub const MAX_OUTPUT: u64 = 256 << 10;
+/// The longest wait for new output.
+pub const OUTPUT_WAIT: Duration = Duration::from_secs(1);
+
+/// Returns the longest pause between two messages of a connection for plans. Three missing ones end the connection.
+pub fn heartbeat(lease: Span) -> Duration {
+    lease.divided(12).to_std().clamp(Duration::from_millis(500), Duration::from_secs(5))
+}
+
+/// The first message of a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Opening {
+    pub key: Key,
+    pub call: Call,
+}
+
+/// The purpose of a connection.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Call {
+    /// [`Order`]s and [`Report`]s follow; the first report is one of progress. It replaces an earlier such connection.
+    Control(Brief),
+    /// The bytes of a result or a checkpoint follow, from this offset on; none if the worker no longer has it.
+    Fetch { id: u64, from: u64 },
+    /// An [`OutputPart`] follows with its bytes, or `null` if the task doesn't run. The offsets count only for the same run.
+    Output { task: u32, run: Option<u64>, from: [u64; 2] },
+    /// The customer sends so many bytes of a checkpoint, and the worker `true` once it has them.
+    Restore { task: u32, size: u64 },
+}
+
+/// A message of the customer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Order {
+    Plan(Plan),
+    /// The worker may remove the results and checkpoints with these ids.
+    Remove(Vec<u64>),
+    Alive,
+}
+
+/// A message of the worker.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Report {
+    Progress(Progress),
+    Ended(Outcome),
+    /// The running task has saved files.
+    Checkpoint {
+        task: u32,
+        id: u64,
+        archive: Packed,
+    },
+    Alive,
+}
+
+/// The result of one run of a task.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// The id of the run: random, and exact in any reader of JSON.
+    pub run: u64,
+    pub end: TaskEnd,
+    /// Its start, by the provider's clock.
+    pub started: Time,
+    /// The values of the task, with spaces between them.
+    pub value: String,
+    /// Its output and its files; `None` if it has neither.
+    pub archive: Option<Packed>,
+}
+
+impl Outcome {
+    /// Returns the number of bytes that follow its report.
+    pub fn inline(&self) -> Option<u64> {
+        self.archive.map(|archive| archive.size).filter(|size| *size <= MAX_INLINE)
+    }
+}
+
+/// An archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Packed {
+    pub size: u64,
+    pub digest: Digest,
+}
+
+/// New output of a running task: so many bytes of its standard output follow, and then those of its standard error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OutputPart {
+    pub run: u64,
+    pub sizes: [u64; 2],
+}
+
+/// Returns a message with its length.
+pub fn encode(message: &impl Serialize) -> Vec<u8> {
+    let body = serde_json::to_vec(message).unwrap_or_default();
+    [&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes()[..], &body].concat()
+}
+
+pub(crate) fn write(to: &mut impl Write, message: &impl Serialize) -> io::Result<()> {
+    to.write_all(&encode(message))
+}
+
+pub(crate) fn read<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+    let mut length = [0; 4];
+    from.read_exact(&mut length)?;
+    let mut body = Vec::new();
+    from.take(u32::from_be_bytes(length).min(MAX_MESSAGE).into()).read_to_end(&mut body)?;
+    Ok(serde_json::from_slice(&body)?)
+}
+
+/// Returns a new id for a run or a checkpoint.
+pub fn new_id() -> u64 {
+    rand::random::<u64>() >> 11
+}

@@ -1,0 +1,168 @@
+//! The worker's end of the connections from its customer.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write as _},
+    net::{Shutdown, TcpListener, TcpStream},
+    sync::Arc,
+    thread,
+    time::Duration,
+};
+
+use rear_proto::tasks::Brief;
+
+use crate::{
+    archive::STREAMS,
+    clock,
+    messages::{self, Call, MAX_OUTPUT, OUTPUT_WAIT, Opening, Order, OutputPart, Report, WINDOW, heartbeat},
+    state::Shared,
+};
+
+/// The longest pause within a request or a transfer.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause between two looks at the output of a task.
+const OUTPUT_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause after a batch of reports, in which those of very short tasks gather.
+const REPORT_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Serves each connection in a thread of its own.
+pub(crate) fn accept(shared: &Arc<Shared>, listener: &TcpListener) {
+    for stream in listener.incoming() {
+        let shared = Arc::clone(shared);
+        // The customer connects again after any failure.
+        if stream.and_then(|stream| thread::Builder::new().spawn(move || serve(&shared, stream))).is_err() {
+            thread::sleep(OUTPUT_INTERVAL);
+        }
+    }
+}
+
+fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
+    let Opening { key, call } = messages::read(&mut stream)?;
+    if key != shared.settings.key {
+        return Err(io::ErrorKind::PermissionDenied.into());
+    }
+    match call {
+        Call::Control(brief) => control(shared, &stream, brief),
+        Call::Fetch { id, from } => {
+            let mut file = File::open(shared.archive(id))?;
+            file.seek(SeekFrom::Start(from))?;
+            io::copy(&mut file, &mut stream).map(drop)
+        }
+        Call::Output { task, run, from } => output(shared, &mut stream, task, run, from),
+        Call::Restore { task, size } => {
+            let part = shared.path("restored").join(format!("{}.part", messages::new_id()));
+            let is_whole = io::copy(&mut (&stream).take(size), &mut File::create(&part)?).is_ok_and(|got| got == size);
+            if is_whole {
+                fs::rename(part, shared.restored(task))?
+            } else {
+                fs::remove_file(part)?
+            }
+            messages::write(&mut stream, &is_whole)
+        }
+    }
+}
+
+/// Receives plans and sends reports, until the connection breaks or another one replaces it.
+fn control(shared: &Shared, stream: &TcpStream, brief: Brief) -> io::Result<()> {
+    let interval = heartbeat(brief.lease);
+    stream.set_read_timeout(Some(interval * 3))?;
+    let connection = shared.change(|state| state.begin_connection(brief));
+    let end = || {
+        shared.change(|state| {
+            if state.connection == connection {
+                state.alone_since.get_or_insert_with(clock::now);
+            }
+        });
+        stream.shutdown(Shutdown::Both)
+    };
+    thread::scope(|scope| {
+        let reporting =
+            thread::Builder::new().spawn_scoped(scope, || report(shared, stream, connection, interval).and(end()));
+        let received = reporting.and_then(|_| receive(shared, stream, connection));
+        received.and(end())
+    })
+}
+
+fn receive(shared: &Shared, stream: &TcpStream, connection: u64) -> io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    loop {
+        let order = messages::read(&mut stream)?;
+        if shared.lock().connection != connection {
+            return Ok(());
+        }
+        match order {
+            Order::Plan(plan) => shared.change(|state| state.follow(plan)),
+            Order::Remove(ids) => shared.remove(&ids)?,
+            Order::Alive => {}
+        }
+    }
+}
+
+fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Duration) -> io::Result<()> {
+    let mut stream = BufWriter::new(stream);
+    let (mut progress, mut checkpoint) = (shared.lock().progress(), None);
+    let mut reports = vec![Report::Progress(progress.clone())];
+    loop {
+        for report in reports.drain(..) {
+            messages::write(&mut stream, &report)?;
+            if let Report::Ended(outcome) = &report
+                && let Some(size) = outcome.inline()
+            {
+                // If a task has removed the archive, the customer finds it damaged, and has the task run again.
+                let bytes = fs::read(shared.archive(outcome.run)).unwrap_or_default();
+                io::copy(&mut bytes.chain(io::repeat(0)).take(size), &mut stream)?;
+            }
+        }
+        stream.flush()?;
+        let sent = clock::now();
+        thread::sleep(REPORT_INTERVAL);
+        let mut state = shared.lock();
+        while reports.is_empty() {
+            if state.connection != connection || state.alone_since.is_some() {
+                return Ok(());
+            }
+            reports.extend(state.results.iter().take(WINDOW).skip(state.reported).cloned().map(Report::Ended));
+            state.reported += reports.len();
+            let now = state.progress();
+            if now != progress {
+                reports.push(Report::Progress(now.clone()));
+                progress = now;
+            }
+            let saved = state.running.and_then(|running| Some((running.attempt.task, running.checkpoint?)));
+            if let Some((task, (id, archive))) = saved.filter(|(_, (id, _))| checkpoint.replace(*id) != Some(*id)) {
+                reports.push(Report::Checkpoint { task, id, archive });
+            }
+            match interval.checked_sub(clock::now() - sent).filter(|_| reports.is_empty()) {
+                Some(left) => state = shared.wait(state, left),
+                None if reports.is_empty() => reports.push(Report::Alive),
+                None => {}
+            }
+        }
+    }
+}
+
+/// Sends the output of the running task from these offsets on; waits a moment if there is none.
+fn output(shared: &Shared, stream: &mut TcpStream, task: u32, run: Option<u64>, from: [u64; 2]) -> io::Result<()> {
+    let running = || shared.lock().running.filter(|running| running.attempt.task == task).map(|running| running.run);
+    let began = clock::now();
+    loop {
+        let Some(present) = running() else { return messages::write(stream, &None::<OutputPart>) };
+        let read = |stream: usize| {
+            let mut file = File::open(shared.path("output").join(STREAMS[stream]))?;
+            file.seek(SeekFrom::Start(if run == Some(present) { from[stream] } else { 0 }))?;
+            let mut bytes = Vec::new();
+            file.take(MAX_OUTPUT).read_to_end(&mut bytes).map(|_| bytes)
+        };
+        let parts = [0, 1].map(|stream| read(stream).unwrap_or_default());
+        let is_due = parts.iter().any(|part| !part.is_empty()) || clock::now() - began >= OUTPUT_WAIT;
+        // Otherwise the files may be those of the next task.
+        if is_due && running() == Some(present) {
+            let part = OutputPart { run: present, sizes: parts.each_ref().map(|part| part.len() as u64) };
+            return stream.write_all(&[messages::encode(&Some(part)), parts.concat()].concat());
+        }
+        thread::sleep(OUTPUT_INTERVAL);
+    }
+}

@@ -1,0 +1,40 @@
+//! The values of a job's tasks. They travel in the job's input, beside the archives of the working folder.
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the file with the values, as JSON.
+pub const VALUES_FILE: &str = "values.json";
+/// The ending of the archives.
+pub const ARCHIVE_ENDING: &str = ".tar";
+
+/// Lists of values. There is a task for each combination; the last list changes fastest.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Values {
+    pub lists: Vec<List>,
+}
+
+/// Values of one kind.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct List {
+    /// The name of their placeholder.
+    pub name: Option<String>,
+    pub values: Vec<String>,
+}
+
+impl Values {
+    /// Returns the number of combinations.
+    pub fn count(&self) -> u64 {
+        self.lists.iter().fold(1, |count, list| count.saturating_mul(list.values.len() as u64))
+    }
+
+    /// Returns the value of each list for a task, with the name of the list.
+    pub(crate) fn of(&self, task: u32) -> Vec<(Option<&str>, &str)> {
+        let mut rest = task.saturating_sub(1) as usize;
+        let mut values = Vec::new();
+        for list in self.lists.iter().rev().filter(|list| !list.values.is_empty()) {
+            values.insert(0, (list.name.as_deref(), &*list.values[rest % list.values.len()]));
+            rest /= list.values.len();
+        }
+        values
+    }
+}
