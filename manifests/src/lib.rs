@@ -12,6 +12,7 @@ mod containers;
 mod decode;
 mod files;
 mod gpus;
+mod jobs;
 mod kinds;
 mod objects;
 mod placement;
@@ -137,7 +138,8 @@ fn convert_objects(
 ) -> Result<Application, InvalidManifests> {
     let whole = At::object(report, "", "application", name, Value::Null.into());
     let namespace = workloads::main_namespace(objects);
-    let templates: Vec<_> = objects.iter().filter_map(|object| workloads::read(object, &namespace)).collect();
+    let mut templates: Vec<_> = objects.iter().filter_map(|object| workloads::read(object, &namespace)).collect();
+    jobs::choose_tasks(&mut templates);
     if templates.is_empty() && !report.has_errors() {
         whole.refuse("there is nothing to run: add a Deployment, StatefulSet, Job or Pod with replicas");
     }
@@ -214,7 +216,7 @@ fn convert_objects(
         gpu_ceiling: conditions.gpu_ceiling,
         term: DEFAULT_TERM,
         wait: None,
-        priority: Default::default(),
+        priority: conditions.priority.unwrap_or_default(),
         away: conditions.away,
         services,
         namespace: (namespace != DEFAULT_NAMESPACE).then_some(namespace),
@@ -256,7 +258,7 @@ fn component(
         reach: reach.to_vec(),
         ..Workload::new(&instance.name, image, resources)
     };
-    Component::new(workload, instance.replicas)
+    Component { tasks: template.tasks.clone(), ..Component::new(workload, instance.replicas) }
 }
 
 /// Returns the item whose index follows `prefix` in a path.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm};
 use kernel::{Resource, Resources, Span};
-use orchestrator::intent::{Constraints, GpuFilters, UsedService};
+use orchestrator::intent::{Constraints, GpuFilters, Priority, UsedService};
 use rear_proto::{
     Selector,
     gpu::GpuFilter,
@@ -23,6 +23,7 @@ const SELECTOR: &str = "tombolo.io/selector";
 const MAX_PRICE: &str = "tombolo.io/max-price";
 const MAX_GPU_PRICE: &str = "tombolo.io/max-gpu-price";
 const AWAY: &str = "tombolo.io/away";
+const PRIORITY: &str = "tombolo.io/priority";
 /// Start of the annotations that name an offered service, followed by its name for the pods.
 const SERVICE: &str = "tombolo.io/service.";
 const FLUIDOS: &str = "fluidos-intent-";
@@ -59,6 +60,7 @@ pub(crate) struct Conditions {
     /// The pods that have GPUs, with the conditions of their own labels.
     gpu_pods: Vec<(At, Vec<GpuFilter>)>,
     pub(crate) away: Option<Span>,
+    pub(crate) priority: Option<Priority>,
     pub(crate) uses: Vec<UsedService>,
     /// Whether its UDP ports must work.
     pub(crate) needs_udp: bool,
@@ -202,6 +204,13 @@ impl Conditions {
                     Ok(away) if self.away.is_none_or(|known| known == away) => self.away = Some(away),
                     Ok(_) => at.refuse("another workload has another time: an application has only one".to_owned()),
                     Err(error) => at.refuse(error.to_string()),
+                },
+                PRIORITY => match text.parse::<Priority>() {
+                    Ok(priority) if self.priority.is_none_or(|known| known == priority) => {
+                        self.priority = Some(priority)
+                    }
+                    Ok(_) => at.refuse("another workload has another priority: an application has only one"),
+                    Err(error) => at.refuse(error),
                 },
                 _ => {
                     if let Some(wish) = name.strip_prefix(FLUIDOS) {

@@ -7,12 +7,13 @@ use k8s_openapi::api::core::v1::{
     ResourceFieldSelector, SecretEnvSource, SecretKeySelector,
 };
 use kernel::Quantity;
+use orchestrator::intent::INDEX_VARIABLE;
 use rear_proto::{
     limits::MAX_ARGUMENTS,
     pod::{Value, Variable},
 };
 
-use crate::{kinds::Kind, report::At, resources::quantity, scope::Scope};
+use crate::{jobs::is_index, kinds::Kind, report::At, resources::quantity, scope::Scope};
 
 /// The most variables of a container.
 const MAX_VARIABLES: usize = 4 * MAX_ARGUMENTS;
@@ -50,7 +51,7 @@ pub(crate) fn read(container: &Container, at: &At, scope: &mut Scope<'_>) -> Vec
         variables.extend(value.map(|value| Variable { name: name.clone(), value }));
     }
     if let Some(index) = scope.instance.index.filter(|_| scope.template.object.kind() == "Job") {
-        variables.push(Variable { name: "JOB_COMPLETION_INDEX".to_owned(), value: Value::Text(index.to_string()) });
+        variables.push(Variable { name: INDEX_VARIABLE.to_owned(), value: Value::Text(index.to_string()) });
     }
     variables
 }
@@ -93,6 +94,15 @@ fn is_text(bytes: &[u8]) -> bool {
 pub(crate) fn fact(field: &ObjectFieldSelector, at: &At, scope: &mut Scope<'_>) -> Option<Value> {
     let ObjectFieldSelector { api_version: _, field_path } = field;
     let template = scope.template;
+    if is_index(field) {
+        // Each task gets the variable before all others.
+        if template.tasks.as_ref().is_some_and(|tasks| tasks.indexed) {
+            return Some(Value::Text(format!("$({INDEX_VARIABLE})")));
+        }
+        if let Some(index) = scope.instance.index.filter(|_| matches!(template.object.kind(), "Job" | "CronJob")) {
+            return Some(Value::Text(index.to_string()));
+        }
+    }
     let keyed = |map: &str| {
         let key = field_path.strip_prefix(map)?.strip_prefix("['")?.strip_suffix("']")?;
         Some(key.trim_matches('"').to_owned())

@@ -70,7 +70,7 @@ fn own_claims(template: &Template) -> impl Iterator<Item = &String> {
     template.claims.iter().filter_map(|claim| claim.metadata.name.as_ref())
 }
 
-fn all_mounts(template: &Template) -> impl Iterator<Item = &VolumeMount> {
+pub(crate) fn all_mounts(template: &Template) -> impl Iterator<Item = &VolumeMount> {
     let containers = template.spec.containers.iter().chain(template.spec.init_containers.iter().flatten());
     containers.flat_map(|container| container.volume_mounts.iter().flatten())
 }

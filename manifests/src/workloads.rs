@@ -11,14 +11,17 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use kernel::Span;
-use orchestrator::intent::{Calendar, DEFAULT_NAMESPACE, KEPT_RUNS, MAX_REPLICAS, Overlap, Schedule};
+use orchestrator::intent::{Calendar, DEFAULT_NAMESPACE, KEPT_RUNS, MAX_REPLICAS, Overlap, Schedule, Tasks};
 use rear_proto::workload::Restart;
 use serde::de::DeserializeOwned;
 
-use crate::{decode::decode, kinds::Kind, objects::Object, report::At};
-
-/// How often Kubernetes starts a failed job again, if the job doesn't say it.
-const RETRIES: u32 = 6;
+use crate::{
+    decode::decode,
+    jobs::{Batch, RETRIES},
+    kinds::Kind,
+    objects::Object,
+    report::At,
+};
 
 /// A pod template, and the instances that its controller would create.
 #[derive(Debug)]
@@ -44,6 +47,10 @@ pub(crate) struct Template {
     pub(crate) instances: Vec<Instance>,
     /// When it runs, for a CronJob; it has no workloads yet.
     pub(crate) schedule: Option<Schedule>,
+    /// The tasks that a Job asks for, until all templates are known.
+    pub(crate) batch: Option<Batch>,
+    /// The tasks that it has got; its replicas are their slots.
+    pub(crate) tasks: Option<Tasks>,
 }
 
 impl Template {
@@ -79,13 +86,25 @@ struct Parts {
     retries: Option<u32>,
     wall: Option<i64>,
     schedule: Option<Schedule>,
+    batch: Option<Batch>,
 }
 
 impl Parts {
     fn new(template: Option<PodTemplateSpec>, instances: Vec<Instance>) -> Self {
         let template = template.unwrap_or_default();
         let (claims, subdomain, restart, retries, wall, schedule) = (Vec::new(), None, None, None, None, None);
-        Self { template, path: "spec.template", instances, claims, subdomain, restart, retries, wall, schedule }
+        Self {
+            template,
+            path: "spec.template",
+            instances,
+            claims,
+            subdomain,
+            restart,
+            retries,
+            wall,
+            schedule,
+            batch: None,
+        }
     }
 }
 
@@ -148,7 +167,7 @@ pub(crate) fn read(object: &Object, namespace: &str) -> Option<Template> {
         Kind::CronJob => cron_job(name, at)?,
         Kind::Service | Kind::ConfigMap | Kind::Secret | Kind::Claim => return None,
     };
-    let Parts { template, path, instances, claims, subdomain, restart, retries, wall, schedule } = parts;
+    let Parts { template, path, instances, claims, subdomain, restart, retries, wall, schedule, batch } = parts;
     let template_at = if path.is_empty() { at.clone() } else { at.field(path) };
     let Some(spec) = template.spec else {
         template_at.refuse("the specification of the pod is missing");
@@ -174,6 +193,8 @@ pub(crate) fn read(object: &Object, namespace: &str) -> Option<Template> {
         wall: seconds.map(Span::secs),
         instances,
         schedule,
+        batch,
+        tasks: None,
         spec,
     })
 }
@@ -193,7 +214,7 @@ pub(crate) fn spec<T: DeserializeOwned>(at: &At) -> Option<T> {
     decode(node, &at.field("spec"))
 }
 
-fn equal(name: &str, replicas: u16) -> Instance {
+pub(crate) fn equal(name: &str, replicas: u16) -> Instance {
     Instance { name: name.to_owned(), replicas, hostname: None, index: None, labels: BTreeMap::new() }
 }
 
@@ -287,6 +308,7 @@ fn cron_job(name: &str, at: &At) -> Option<Parts> {
 }
 
 fn job(name: &str, at: &At, spec: JobSpec) -> Option<Parts> {
+    let batch = Batch::of(&spec, at.field("spec"));
     let JobSpec {
         active_deadline_seconds,
         backoff_limit,
@@ -297,11 +319,12 @@ fn job(name: &str, at: &At, spec: JobSpec) -> Option<Parts> {
         template,
         success_policy,
         pod_failure_policy,
-        // Limits of retries, and the time after which a cluster removes the job.
+        // They apply only to tasks.
         backoff_limit_per_index: _,
+        max_failed_indexes: _,
+        // They tell a controller how to replace pods, and when to remove the job.
         managed_by: _,
         manual_selector: _,
-        max_failed_indexes: _,
         pod_replacement_policy: _,
         selector: _,
         ttl_seconds_after_finished: _,
@@ -313,11 +336,11 @@ fn job(name: &str, at: &At, spec: JobSpec) -> Option<Parts> {
     let ignored = "left out: the job succeeds when all its replicas have succeeded";
     at.note_if(success_policy.is_some(), "spec.successPolicy", ignored);
     at.note_if(pod_failure_policy.is_some(), "spec.podFailurePolicy", ignored);
-    let replicas = count(completions.or(parallelism).unwrap_or(1), &at.field("spec.completions"))?;
-    let at_once = parallelism.unwrap_or(1);
-    if completions.is_some() && at_once < i32::from(replicas) {
-        at.field("spec.parallelism").note(format!("all {replicas} replicas run at the same time, not {at_once}"));
-    }
+    let replicas = if batch.as_ref().is_some_and(Batch::needs_tasks) {
+        0
+    } else {
+        count(completions.or(parallelism).unwrap_or(1), &at.field("spec.completions"))?
+    };
     let instances = if completion_mode.as_deref() == Some("Indexed") && replicas > 1 {
         let numbered = (0..u32::from(replicas)).map(|index| {
             let name = format!("{name}-{index}");
@@ -334,7 +357,7 @@ fn job(name: &str, at: &At, spec: JobSpec) -> Option<Parts> {
     let retries = backoff_limit.map_or(RETRIES, |limit| u32::try_from(limit).unwrap_or(0));
     let restart = if retries == 0 { Restart::Never } else { Restart::OnFailure };
     let parts = Parts::new(Some(template), instances);
-    Some(Parts { restart: Some(restart), retries: Some(retries), wall: active_deadline_seconds, ..parts })
+    Some(Parts { restart: Some(restart), retries: Some(retries), wall: active_deadline_seconds, batch, ..parts })
 }
 
 fn restart_of(spec: &PodSpec, at: &At) -> Restart {

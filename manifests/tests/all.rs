@@ -4,6 +4,7 @@
 mod applications;
 mod containers;
 mod gpus;
+mod jobs;
 mod kinds;
 mod placement;
 mod reach;

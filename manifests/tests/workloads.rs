@@ -105,13 +105,9 @@ fn jobs_retry_unless_they_forbid_it() {
 }
 
 #[test]
-fn completions_of_jobs_are_replicas() {
-    let application = converted(
-        &job("{ completions: 4, parallelism: 2 }")
-            .replace("  { completions: 4, parallelism: 2 }", "  completions: 4\n  parallelism: 2"),
-    );
-    assert_eq!(component(&application, "sum").replicas, 4);
-    assert!(notes(&application).contains("all 4 replicas run at the same time, not 2"));
+fn completions_that_run_at_once_are_replicas() {
+    let application = converted(&job("completions: 4\n  parallelism: 4"));
+    assert_eq!((component(&application, "sum").replicas, &component(&application, "sum").tasks), (4, &None));
     assert_eq!(component(&converted(&job("parallelism: 3")), "sum").replicas, 3);
     let indexed = converted(&job("completions: 2\n  parallelism: 2\n  completionMode: Indexed"));
     let pod = pod(&indexed, "sum-1");

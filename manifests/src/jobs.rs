@@ -1,0 +1,164 @@
+//! Jobs with more completions than run at the same time: their pods become the tasks of one workload.
+//!
+//! Such a Job that cannot have tasks runs all its pods at once, as replicas, up to their limit.
+
+use k8s_openapi::api::{
+    batch::v1::JobSpec,
+    core::v1::{DownwardAPIVolumeFile, ObjectFieldSelector, Volume},
+};
+use kernel::Span;
+use orchestrator::intent::{MAX_REPLICAS, MAX_RETRIES, MAX_SLOTS, Tasks};
+use rear_proto::{
+    tasks::{MAX_TASKS, NUMBER_PLACEHOLDER},
+    workload::Restart,
+};
+
+use crate::{
+    report::At,
+    volumes::all_mounts,
+    workloads::{Template, equal},
+};
+
+/// How often Kubernetes starts a failed job again, if the job doesn't say it.
+pub(crate) const RETRIES: u32 = 6;
+/// The longest name of a workload with tasks that an intent accepts.
+const MAX_JOB_NAME: usize = 50;
+/// The annotation and the label with the index of a pod.
+const INDEX_KEY: &str = "batch.kubernetes.io/job-completion-index";
+
+/// The tasks that a Job asks for.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    /// The Job's specification.
+    at: At,
+    tasks: Tasks,
+    parallelism: u32,
+    /// The retries of each task.
+    retries: u32,
+}
+
+impl Batch {
+    /// Returns the tasks of a Job; `None` if all its pods can run at once.
+    pub(crate) fn of(spec: &JobSpec, at: At) -> Option<Self> {
+        let number = |number: Option<i32>| number.map(|number| u32::try_from(number).unwrap_or(0));
+        let (count, parallelism) = (number(spec.completions)?, number(spec.parallelism).unwrap_or(1));
+        if count <= parallelism.clamp(1, MAX_REPLICAS.into()) {
+            return None;
+        }
+        let each = number(spec.backoff_limit_per_index);
+        let backoff_limit = number(spec.backoff_limit).or_else(|| each.is_none().then_some(RETRIES));
+        let tasks = Tasks {
+            count,
+            // Without a limit, the other indexes run on after any number of failures.
+            max_failures: each.map(|_| number(spec.max_failed_indexes).unwrap_or(count)),
+            backoff_limit,
+            deadline: spec.active_deadline_seconds.and_then(|seconds| u64::try_from(seconds).ok()).map(Span::secs),
+            indexed: spec.completion_mode.as_deref() == Some("Indexed"),
+            worker: None,
+        };
+        Some(Self { at, tasks, parallelism, retries: each.or(backoff_limit).unwrap_or(0).min(MAX_RETRIES) })
+    }
+
+    /// Returns whether it has too many pods to run them as replicas.
+    pub(crate) fn needs_tasks(&self) -> bool {
+        self.tasks.count > MAX_REPLICAS.into()
+    }
+
+    /// Makes the pods of a template tasks.
+    fn apply(self, template: &mut Template) {
+        let Self { at, tasks, parallelism, retries } = self;
+        let text = format!("{} completions are not possible: use at most {MAX_TASKS}", tasks.count);
+        at.refuse_if(tasks.count > MAX_TASKS, "completions", &text);
+        let wanted = parallelism.min(tasks.count);
+        let slots = u16::try_from(wanted).unwrap_or(MAX_SLOTS).clamp(1, MAX_SLOTS);
+        at.note_if(wanted == 0, "parallelism", "one pod runs at a time: a Job cannot be paused");
+        let text = format!("at most {slots} pods run at the same time, not {wanted}");
+        at.note_if(wanted > slots.into(), "parallelism", &text);
+        if tasks.indexed {
+            // Kubernetes, too, names the machine after the index.
+            template.spec.hostname = None;
+        }
+        let seconds = template.spec.active_deadline_seconds.and_then(|seconds| u64::try_from(seconds).ok());
+        template.wall = seconds.map(Span::secs);
+        template.restart = if retries == 0 { Restart::Never } else { Restart::OnFailure };
+        template.instances = vec![equal(&template.name, slots)];
+        (template.retries, template.tasks) = (Some(retries), Some(tasks));
+    }
+
+    /// Reports that the pods stay replicas.
+    fn give_up(&self, Obstacle { why, remedy }: Obstacle) {
+        let (count, parallelism) = (self.tasks.count, self.parallelism);
+        if self.needs_tasks() {
+            let text =
+                format!("{count} completions are not possible, since {why}: {remedy}, or use at most {MAX_REPLICAS}");
+            self.at.field("completions").refuse(text);
+        } else {
+            let text = format!("all {count} replicas run at the same time, not {parallelism}, since {why}");
+            self.at.field("parallelism").note(text);
+        }
+    }
+}
+
+/// The reason for which a Job cannot have tasks.
+#[derive(Debug, Clone, Copy)]
+struct Obstacle {
+    why: &'static str,
+    remedy: &'static str,
+}
+
+/// Gives tasks to one Job of an application: the first of those that need them, or else the first that can have them.
+pub(crate) fn choose_tasks(templates: &mut [Template]) {
+    let mut batches: Vec<_> =
+        templates.iter_mut().enumerate().filter_map(|(index, it)| Some((index, it.batch.take()?))).collect();
+    batches.sort_by_key(|(_, batch)| !batch.needs_tasks());
+    for (index, batch) in batches {
+        match obstacle(&templates[index], templates) {
+            Some(obstacle) => batch.give_up(obstacle),
+            None => batch.apply(&mut templates[index]),
+        }
+    }
+}
+
+fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
+    let is_mounted = |volume: &&Volume| all_mounts(job).any(|mount| mount.name == volume.name);
+    let volumes = || job.spec.volumes.iter().flatten().filter(is_mounted);
+    let containers = job.spec.containers.iter().chain(job.spec.init_containers.iter().flatten());
+    let mut words = containers.flat_map(|container| container.command.iter().chain(&container.args).flatten());
+    // Slots and tasks add numbers to the name.
+    let is_namesake = |other: &Template| {
+        let is_number = |rest: &str| rest.strip_prefix('-').is_some_and(|rest| rest.parse::<u32>().is_ok());
+        !std::ptr::eq(other, job) && other.name.strip_prefix(&job.name).is_some_and(|it| it.is_empty() || is_number(it))
+    };
+    let (why, remedy) = if job.schedule.is_some() {
+        ("it has a schedule", "submit it as a Job")
+    } else if volumes().any(|volume| volume.persistent_volume_claim.is_some() || volume.ephemeral.is_some()) {
+        ("its pods have persistent volumes", "use emptyDir")
+    } else if volumes().flat_map(facts).filter_map(|file| file.field_ref.as_ref()).any(is_index) {
+        ("its pods read their index from a file", "use the variable JOB_COMPLETION_INDEX")
+    } else if job.subdomain.is_some() {
+        ("its pods reach each other by name", "remove the subdomain")
+    } else if words.any(|word| word.contains(NUMBER_PLACEHOLDER)) {
+        ("its command contains '{#}', which stands for the number of a task", "move that text into a script")
+    } else if job.name.len() > MAX_JOB_NAME {
+        ("its name leaves no room for the numbers of tasks", "shorten it")
+    } else if all.iter().any(is_namesake) {
+        ("another workload has its name, or that of one of its pods", "rename one of them")
+    } else if all.iter().any(|other| other.tasks.is_some()) {
+        ("only one Job of an application can run its pods in turn", "submit it as an application of its own")
+    } else {
+        return None;
+    };
+    Some(Obstacle { why, remedy })
+}
+
+/// Returns the files of a volume that contain facts about the pod.
+fn facts(volume: &Volume) -> impl Iterator<Item = &DownwardAPIVolumeFile> {
+    let sources = volume.projected.iter().flat_map(|projected| projected.sources.iter().flatten());
+    let projected = sources.filter_map(|source| source.downward_api.as_ref()?.items.as_ref());
+    volume.downward_api.iter().filter_map(|source| source.items.as_ref()).chain(projected).flatten()
+}
+
+/// Returns whether a field is the index of a pod in its Job.
+pub(crate) fn is_index(field: &ObjectFieldSelector) -> bool {
+    ["annotations", "labels"].iter().any(|map| field.field_path == format!("metadata.{map}['{INDEX_KEY}']"))
+}
