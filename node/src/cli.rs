@@ -3,11 +3,13 @@
 mod api_path;
 mod client;
 mod complete;
+mod cp;
 mod debug;
 mod doctor;
 mod domain;
 mod drain;
 mod empty;
+mod exec;
 mod explain;
 mod federation;
 mod global;
@@ -23,7 +25,9 @@ mod partner;
 mod patient;
 #[cfg(test)]
 mod reference;
+mod replica;
 mod response;
+mod restart;
 mod shell;
 mod sim;
 mod submit;
@@ -229,6 +233,12 @@ enum Command {
     },
     /// Print a workload's log
     Logs(LogsArgs),
+    /// Run a command in a container of a workload, and end with its exit code
+    Exec(exec::ExecArgs),
+    /// Copy a file or a folder from a container of a workload, or into one
+    Cp(cp::CpArgs),
+    /// Stop the running workloads of an intent, and start them again in their places
+    Restart(restart::RestartArgs),
     /// Wait until the jobs of an intent have ended, and end with their exit code
     Wait(WaitArgs),
     /// Delete an intent and stop its workloads
@@ -270,7 +280,7 @@ pub fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         // A program may end with the usual code for wrong arguments, too.
-        Err(error) if error.use_stderr() && runs_job() => {
+        Err(error) if error.use_stderr() && (runs_job() || runs_command()) => {
             let _ = error.print();
             return ExitCode::from(exit::OWN_ERROR);
         }
@@ -297,6 +307,12 @@ pub fn main() -> ExitCode {
 /// Returns whether the arguments are those of `job run`.
 fn runs_job() -> bool {
     std::env::args_os().collect::<Vec<_>>().windows(2).any(|words| words == ["job", "run"])
+}
+
+/// Returns whether the arguments are those of `exec`.
+fn runs_command() -> bool {
+    let matches = Cli::command().ignore_errors(true).try_get_matches();
+    matches.is_ok_and(|matches| matches.subcommand_name() == Some("exec"))
 }
 
 async fn dispatch(cli: Cli) -> anyhow::Result<()> {
@@ -347,6 +363,9 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Doctor(args) => doctor::doctor(&global, &args).await,
         Command::Explain { id } => explain::explain(&global, &id).await,
         Command::Logs(args) => logs::logs(&global, &args).await,
+        Command::Exec(args) => exec::exec(&global, args).await,
+        Command::Cp(args) => cp::cp(&global, args).await,
+        Command::Restart(args) => restart::restart(&global, args).await,
         Command::Wait(args) => wait::wait(&global, args).await,
         Command::Delete(args) => intents::delete(&global, &args).await,
         Command::Audit(args) => maintenance::audit(&global, args.against.as_deref()),

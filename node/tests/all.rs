@@ -18,6 +18,7 @@ mod gateway;
 mod http;
 mod id_resolution;
 mod init;
+mod inside;
 mod interconnect;
 mod library;
 mod library_http;

@@ -21,10 +21,15 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
     let settings = format!("{FAST}runtimes = [\"wasm\", \"oci\"]\n");
     let settings =
         settings.replace("[rear]\nsettle = \"1s\"\n", "").replace("[vfabric]", "[rear]\nsettle = \"1s\"\n[vfabric]");
-    let domains = TwoDomains::new(&container_offer("2", 4), &settings).await;
+    let mut domains = TwoDomains::new(&container_offer("2", 4), &settings).await;
     let (customer, provider, folder) = (&domains.c, &domains.p, domains.sandbox.path());
     let before = available(provider).await;
 
+    // An interrupted run of this test leaves its image.
+    for image in docker(&["images", "--format", "{{.Repository}}:{{.Tag}}", "library.internal/pages"]).unwrap().lines()
+    {
+        docker(&["rmi", image]);
+    }
     let login = customer.json(&["library", "login"]).await.unwrap();
     let (registry, config) = (text(&login, "registry"), folder.join("docker"));
     let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat()).unwrap();
@@ -63,10 +68,26 @@ async fn another_domain_runs_an_image_with_files_that_no_registry_has() {
     let id = submit(customer, &intent(&domains.sandbox, "web", &spec("heart:2"))).await;
     // The container runs before its program listens.
     while fetch(&running(customer, &id).await).await.as_deref() != Ok("model 2\n") {}
+    let log = customer.expect(&["logs", &id]).await.unwrap();
+    assert!(log.contains("unpacking library.internal/pages"), "{log}");
     customer.expect(&["delete", &id, "--wait"]).await.unwrap();
     restored(provider, &before).await;
     while !leftovers(provider.id()).is_empty() {}
-    // The engine keeps images of libraries no longer than others.
+
+    // The engine keeps the image for the next workload.
+    let id = submit(customer, &intent(&domains.sandbox, "again", &spec("heart:2"))).await;
+    running(customer, &id).await;
+    let log = customer.expect(&["logs", &id]).await.unwrap();
+    assert!(log.contains("copying") && !log.contains("unpacking"), "{log}");
+    customer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    restored(provider, &before).await;
+
+    // An hour later it goes, also after a restart.
+    domains.p.stop().await.unwrap();
+    let list = domains.p.dir().join("containers/pulled-images");
+    let image = fs::read_to_string(&list).unwrap().split_whitespace().take(2).collect::<Vec<_>>().join(" ");
+    fs::write(&list, format!("{image} unused-since=0\n")).unwrap();
+    domains.p.start().await.unwrap();
     while docker(&["images", "--quiet", "library.internal/pages"]).is_some_and(|images| !images.is_empty()) {}
     domains.audited().await;
 }

@@ -14,8 +14,9 @@
 mod drivers;
 
 pub use containers::{
-    Containers, ContainersConfig, EngineError, EngineProblem, check_engine, create_image, find_engine, find_gpus,
-    image_ids, judge_engine, open_engine, registry_of, remove_containers, remove_image, serve_sockets, start_remedy,
+    COPIED, Containers, ContainersConfig, EngineError, EngineProblem, check_engine, command_client, create_image,
+    find_engine, find_gpus, image_ids, judge_engine, open_engine, registry_of, remove_containers, remove_image,
+    serve_sockets, start_remedy,
 };
 pub use driver::datagrams::Senders;
 pub use driver::library::{Library, NoLibrary, StoredImage};

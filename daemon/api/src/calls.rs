@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    applications, doctor, events, explain, federations, gpus, interconnect, jobs, library, manifests, openapi,
+    applications, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, manifests, openapi,
     operators, overview, partners, reachability, routes,
     schema::Scope,
     subscriptions, tokens, zones,
@@ -86,6 +86,15 @@ pub(super) fn guarded(modules: usize) -> Routes {
             gpus::of_intent,
             "The use of an intent's GPUs, as their providers measure it",
         )
+        .get(
+            Operate,
+            "/v1/intents/{id}/exec",
+            inside::exec,
+            "Runs a command in a container, over a WebSocket with Kubernetes' protocol `v5.channel.k8s.io`",
+        )
+        .get(Operate, "/v1/intents/{id}/files", inside::read, "A file or a folder of a container, as a tar archive")
+        .post(Operate, "/v1/intents/{id}/files", inside::write, "Unpacks a tar archive into a folder of a container")
+        .post(Operate, "/v1/intents/{id}/restart", inside::restart, "Restarts workloads in their places")
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")

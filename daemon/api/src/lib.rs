@@ -13,6 +13,7 @@ mod events;
 mod explain;
 mod federations;
 mod gpus;
+mod inside;
 mod interconnect;
 mod invitations;
 mod jobs;

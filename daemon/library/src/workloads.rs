@@ -3,7 +3,11 @@
 //! Blobs of all customers are in one store, so that nothing is copied twice. But a digest is no permission: for a blob that is
 //! here already, the customer must prove that it has the blob, too.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
 
 use blob_store::manifest::{FileName, Kind, Manifest};
 use kernel::{ContractId, Digest};
@@ -38,7 +42,11 @@ pub struct WorkloadLibrary(Arc<SetOnce<Parts>>);
 struct Parts {
     library: Library,
     customers: Box<dyn Customers>,
+    copies: Mutex<Copies>,
 }
+
+/// The blobs of the copies under way, by workload and reference.
+type Copies = BTreeMap<(String, String), Weak<Vec<Blob>>>;
 
 /// The customer of a workload.
 struct Customer<'a> {
@@ -57,7 +65,7 @@ impl Source for Customer<'_> {
 impl WorkloadLibrary {
     /// Provides the parts of the started node.
     pub fn connect(&self, library: Library, customers: impl Customers + 'static) {
-        let _ = self.0.set(Parts { library, customers: Box::new(customers) });
+        let _ = self.0.set(Parts { library, customers: Box::new(customers), copies: Mutex::default() });
     }
 }
 
@@ -82,6 +90,12 @@ impl runtime::Library for WorkloadLibrary {
         // The engine mounts it, and has another working directory.
         std::path::absolute(folder).map_err(|error| Refusal::new(Code::Storage, error.to_string()))
     }
+
+    fn progress(&self, id: &str, reference: &str) -> Option<(u64, u64)> {
+        let (parts, key) = (self.0.get()?, (id.to_owned(), reference.to_owned()));
+        let blobs = parts.copies.lock().unwrap_or_else(PoisonError::into_inner).get(&key)?.upgrade()?;
+        Some((parts.library.present(&blobs), blobs.iter().fold(0, |sum, blob| blob.size.saturating_add(sum))))
+    }
 }
 
 /// Returns the files of a revision by name.
@@ -101,6 +115,7 @@ impl Parts {
     /// Makes sure that all blobs of a revision are here, and that the workload's customer has them. Returns the manifest for
     /// this machine.
     async fn bring(&self, id: &str, reference: &str) -> Result<(Digest, Manifest), Refusal> {
+        let key = (id.to_owned(), reference.to_owned());
         let reference: Reference = reference.parse()?;
         let digest =
             reference.manifest().ok_or_else(|| Refusal::new(Code::Malformed, "the reference has no digest"))?;
@@ -122,8 +137,10 @@ impl Parts {
         } else {
             (digest, manifest)
         };
-        for (digest, size) in manifest.blobs() {
-            let blob = Blob { digest, size };
+        let blobs =
+            Arc::new(manifest.blobs().into_iter().map(|(digest, size)| Blob { digest, size }).collect::<Vec<_>>());
+        self.show_progress(key, &blobs);
+        for &blob in &*blobs {
             match &customer {
                 None => self.library.bring(item, blob).await?,
                 Some(customer) => {
@@ -134,6 +151,13 @@ impl Parts {
             }
         }
         Ok((digest, manifest))
+    }
+
+    /// Lets drivers follow a copy until its list of blobs is dropped.
+    fn show_progress(&self, key: (String, String), blobs: &Arc<Vec<Blob>>) {
+        let mut copies = self.copies.lock().unwrap_or_else(PoisonError::into_inner);
+        copies.retain(|_, blobs| blobs.strong_count() > 0);
+        copies.insert(key, Arc::downgrade(blobs));
     }
 
     /// Returns a manifest; a customer sends it each time.

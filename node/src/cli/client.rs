@@ -184,8 +184,23 @@ impl Client {
 
     /// Sends a GET request whose response is bytes.
     async fn open(&self, path: impl Into<ApiPath>) -> anyhow::Result<reqwest::Response> {
-        let response = self.request(Method::GET, path).send().await.context("the daemon did not answer")?;
-        if !response.status().is_success() {
+        Self::accepted(self.request(Method::GET, path)).await
+    }
+
+    /// Sends a GET request with the headers of an upgrade, and returns the connection.
+    pub(crate) async fn upgrade(
+        &self,
+        path: ApiPath,
+        headers: impl IntoIterator<Item = (&'static str, String)>,
+    ) -> anyhow::Result<reqwest::Upgraded> {
+        let request = self.request(Method::GET, path);
+        let request = headers.into_iter().fold(request, |request, (name, value)| request.header(name, value));
+        Self::accepted(request).await?.upgrade().await.context("the daemon did not upgrade the connection")
+    }
+
+    async fn accepted(request: RequestBuilder) -> anyhow::Result<reqwest::Response> {
+        let response = request.send().await.context("the daemon did not answer")?;
+        if !response.status().is_success() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
             let (status, bytes) = (response.status(), response.bytes().await?);
             return Err(ApiError::read(status, &serde_json::from_slice(&bytes).unwrap_or_default()).into());
         }

@@ -44,9 +44,10 @@ type Answer = Result<(PodAnswer, Box<dyn Stream>), CallError>;
 
 impl Workload {
     /// Carries out a call. `clock` returns the time in milliseconds.
-    pub(super) async fn call(&self, PodCall { action, upgrade }: PodCall, clock: Option<&Clock>) -> Answer {
+    pub(super) async fn call(self: &Arc<Self>, PodCall { action, upgrade }: PodCall, clock: Option<&Clock>) -> Answer {
         match action {
-            PodAction::Read { .. } | PodAction::Write { .. } => Err(CallError::Unsupported),
+            PodAction::Read { container, path } => Ok(self.read_files(self.container(&container)?, &path).await),
+            PodAction::Write { container, path } => Ok(self.write_files(self.container(&container)?, &path).await),
             PodAction::Usage => self.usage().await,
             PodAction::Logs { container, lines } => self.output(&self.container(&container)?, &lines, clock).await,
             PodAction::Exec { container, command, streams } => {
@@ -135,7 +136,11 @@ impl Engine {
             tracing::debug!(name, %error, "cannot run a command in a container");
             public_message(&error)
         };
-        let id = self.docker.create_exec(name, options).await.map_err(refused)?.id;
+        let id = match self.docker.create_exec(name, options).await {
+            Ok(created) => created.id,
+            Err(_) if !self.runs(name).await => return Err("the container doesn't run".to_owned()),
+            Err(error) => return Err(refused(error)),
+        };
         let started = self.start_command(&id, wanted.tty).await.map_err(refused)?;
         let mut sizes = console.sizes.clone();
         let resizing = async {

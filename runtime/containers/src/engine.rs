@@ -116,7 +116,7 @@ impl Engine {
         Ok(self.inspect(name).await?.state.and_then(|state| state.started_at))
     }
 
-    async fn inspect(&self, name: &str) -> Result<ContainerInspectResponse, Error> {
+    pub(super) async fn inspect(&self, name: &str) -> Result<ContainerInspectResponse, Error> {
         read(self.docker.inspect_container(name, None).await)
     }
 

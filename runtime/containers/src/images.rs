@@ -1,8 +1,9 @@
-//! Images: gets them from registries, and removes those that this node has pulled after their last use.
+//! Images: gets them from registries, and removes those that this node has pulled a while after their last use.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bollard::auth::DockerCredentials;
@@ -14,11 +15,13 @@ use driver::logs::Logs;
 use driver::pod::Pull;
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use super::copying::without_digest;
 use super::errors::{PullFailure, TOO_LARGE, is_missing};
 use super::finding::{connect, find_engine};
 use super::library_images::{self, name_in_engine};
+use super::pulled::{self, List, Pulled};
 
 /// Three times the largest usual images, those for CUDA and servers of models.
 const DEFAULT_LIMIT: u64 = 64 << 30;
@@ -32,17 +35,10 @@ pub(super) struct Images {
     pub(super) limit: AtomicU64,
     /// The images that this node has pulled, by reference. A file has them, too, so that they are also removed after a
     /// crash.
-    pulled: Mutex<BTreeMap<String, Pulled>>,
+    pulled: Mutex<List>,
     file: PathBuf,
-}
-
-/// A reference that this node has pulled.
-#[derive(Debug, Default)]
-struct Pulled {
-    /// The number of workloads that use it.
-    users: usize,
-    /// All images that it has meant: a tag may move.
-    ids: BTreeSet<String>,
+    /// The references that are being pulled or loaded.
+    turns: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
 }
 
 /// An image that is there.
@@ -73,13 +69,8 @@ impl Images {
     /// Reads the images that earlier runs have pulled.
     pub(super) fn open(docker: Docker, folder: &Path) -> Self {
         let file = folder.join(FILE);
-        let pulled = fs::read_to_string(&file).unwrap_or_default();
-        let read = |line: &str| {
-            let mut words = line.split(' ').map(str::to_owned);
-            Some((words.next()?, Pulled { users: 0, ids: words.collect() }))
-        };
-        let pulled = pulled.lines().filter_map(read).collect();
-        Self { docker, limit: AtomicU64::new(DEFAULT_LIMIT), pulled: Mutex::new(pulled), file }
+        let pulled = Mutex::new(pulled::read(&fs::read_to_string(&file).unwrap_or_default()));
+        Self { docker, limit: AtomicU64::new(DEFAULT_LIMIT), pulled, file, turns: Mutex::default() }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
@@ -88,62 +79,81 @@ impl Images {
         let mut pulled = self.pulled.lock().await;
         if let Some(known) = pulled.get_mut(image) {
             known.users += 1;
+            if known.unused_since.take().is_some() {
+                self.save(&pulled);
+            }
         } else if self.docker.inspect_image(image).await.is_err_and(|error| is_missing(&error)) {
             pulled.insert(image.to_owned(), Pulled { users: 1, ..Pulled::default() });
             self.save(&pulled);
         }
     }
 
-    /// Removes a pulled image after its last workload.
+    /// Counts the end of a workload that has used an image.
     pub(super) async fn release(&self, image: &str) {
         let image = &*name_in_engine(image);
         let mut pulled = self.pulled.lock().await;
         let Some(known) = pulled.get_mut(image) else { return };
         known.users = known.users.saturating_sub(1);
-        if known.users == 0 {
+        known.is_stale |= known.users == 0;
+        // After a failed pull, the operator may get the image by hand, and that one must stay.
+        if known.users == 0 && known.ids.is_empty() {
             self.remove(image, &mut pulled).await;
         }
     }
 
-    /// Removes the images of earlier runs that no workload uses.
-    pub(super) async fn remove_unused(&self) {
+    /// Removes the images that no workload has used for a while, also those of earlier runs. `now` is in milliseconds.
+    pub(super) async fn remove_unused(&self, now: u64) {
         let mut pulled = self.pulled.lock().await;
-        let unused: Vec<_> = pulled.iter().filter(|(_, it)| it.users == 0).map(|(image, _)| image.clone()).collect();
-        for image in unused {
+        if pulled::mark_unused(&mut pulled, now) {
+            self.save(&pulled);
+        }
+        for image in pulled::expired(&pulled, now) {
             self.remove(&image, &mut pulled).await;
         }
     }
 
-    async fn remove(&self, image: &str, pulled: &mut BTreeMap<String, Pulled>) {
-        for id in pulled.get(image).into_iter().flat_map(|known| &known.ids) {
-            // Another reference may need it, or the one below.
+    async fn remove(&self, image: &str, pulled: &mut List) {
+        let ids = pulled.get(image).map(|known| known.ids.clone()).unwrap_or_default();
+        let present = self.find(image).await.ok().flatten().map(|found| found.id);
+        // The operator may have given the name to an image of its own.
+        let is_ours = ids.is_empty() || present.as_ref().is_none_or(|id| ids.contains(id));
+        // The present one goes with its name, unless it has another one by now.
+        for id in ids.iter().filter(|id| present.as_ref() != Some(id)) {
             if let Err(error) = self.docker.remove_image(id, None::<RemoveImageOptions>, None).await {
                 tracing::debug!(image, id, %error, "cannot remove a former image of a tag");
             }
         }
-        match self.docker.remove_image(image, None::<RemoveImageOptions>, None).await {
-            Err(error) if !is_missing(&error) => tracing::debug!(image, %error, "cannot remove an image"),
-            _ => {
-                pulled.remove(image);
-                self.save(pulled);
-            }
+        if is_ours
+            && let Err(error) = self.docker.remove_image(image, None::<RemoveImageOptions>, None).await
+            && !is_missing(&error)
+        {
+            return tracing::debug!(image, %error, "cannot remove an image");
         }
+        pulled.remove(image);
+        self.save(pulled);
     }
 
     /// Notes which image a pulled reference means now.
     async fn note(&self, image: &str, id: &str) {
         let mut pulled = self.pulled.lock().await;
-        if pulled.get_mut(image).is_some_and(|known| known.ids.insert(id.to_owned())) {
+        let Some(known) = pulled.get_mut(image) else { return };
+        known.is_stale = false;
+        if known.ids.insert(id.to_owned()) {
             self.save(&pulled);
         }
     }
 
-    fn save(&self, pulled: &BTreeMap<String, Pulled>) {
-        let line = |(image, known): (&String, &Pulled)| {
-            let ids: String = known.ids.iter().map(|id| format!(" {id}")).collect();
-            format!("{image}{ids}\n")
-        };
-        let names: String = pulled.iter().map(line).collect();
+    /// Waits until no other workload pulls or loads an image. The next one waits until the result is dropped.
+    async fn turn(&self, image: &str) -> OwnedMutexGuard<()> {
+        let mut turns = self.turns.lock().await;
+        turns.retain(|_, turn| Arc::strong_count(turn) > 1);
+        let turn = Arc::clone(turns.entry(image.to_owned()).or_default());
+        drop(turns);
+        turn.lock_owned().await
+    }
+
+    fn save(&self, pulled: &List) {
+        let names = pulled::write(pulled);
         // The first pod creates the folder, and may have none yet.
         let folder = self.file.parent().map_or(Ok(()), fs::create_dir_all);
         if let Err(error) = folder.and_then(|()| fs::write(&self.file, names)) {
@@ -161,15 +171,27 @@ impl Images {
     }
 
     /// Loads an image of a library, unless it is there.
-    pub(super) async fn load(&self, reference: &str, stored: StoredImage) -> Result<Image, Error> {
+    pub(super) async fn load(&self, reference: &str, stored: StoredImage, logs: &Logs) -> Result<Image, Error> {
         if let Some(found) = self.find(reference).await? {
             return Ok(found);
         }
+        logs.note(&format!("unpacking {}", without_digest(reference)));
         let name = name_in_engine(reference);
+        let _turn = self.turn(&name).await;
+        if let Some(found) = self.find(reference).await? {
+            return Ok(found);
+        }
         library_images::load(&self.docker, &name, stored).await?;
         let found = Image::from(self.docker.inspect_image(&name).await?);
         self.note(&name, &found.id).await;
         Ok(found)
+    }
+
+    /// Returns an image that a workload may use without asking its registry.
+    async fn usable(&self, image: &str, pull: Pull) -> Result<Option<Image>, Error> {
+        let (Pull::IfMissing, Some(found)) = (pull, self.find(image).await?) else { return Ok(None) };
+        let is_stale = self.pulled.lock().await.get(image).is_some_and(|it| it.is_stale && it.ids.contains(&found.id));
+        Ok((!is_stale).then_some(found))
     }
 
     /// Makes sure that an image is there; tries the credentials in their order.
@@ -180,9 +202,11 @@ impl Images {
         credentials: Vec<DockerCredentials>,
         logs: &Logs,
     ) -> Result<Image, Error> {
-        if pull == Pull::IfMissing
-            && let Some(found) = self.find(image).await?
-        {
+        if let Some(found) = self.usable(image, pull).await? {
+            return Ok(found);
+        }
+        let _turn = self.turn(image).await;
+        if let Some(found) = self.usable(image, pull).await? {
             return Ok(found);
         }
         // Without credentials of its own, Podman would use the provider's for images of other domains.

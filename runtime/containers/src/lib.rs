@@ -10,7 +10,8 @@
 //! | `board.rs`, `probes.rs` | the states of containers; their probes |
 //! | `finding.rs`, `engine.rs` | the engine of this machine; calls to it |
 //! | `images.rs`, `registry.rs`, `credentials.rs` | images; their registries; the credentials for these |
-//! | `library_images.rs` | loads images from the libraries of customers |
+//! | `pulled.rs` | how long images stay after their last workload |
+//! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
 //! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
@@ -18,16 +19,19 @@
 //! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
 //! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
+//! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
 //! | `usage.rs` | the processor time and memory that a pod uses |
 //! | `own_image.rs` | images that consist of this program |
 //! | `leftovers.rs` | removes the containers and volumes of earlier runs, or of deleted nodes |
 
 mod board;
 mod calls;
+mod copying;
 mod credentials;
 mod devices;
 mod engine;
 mod errors;
+mod files;
 mod finding;
 mod gpu_watch;
 mod images;
@@ -39,12 +43,14 @@ mod namespace;
 mod own_image;
 mod probes;
 mod program;
+mod pulled;
 mod registry;
 mod rules;
 mod settings;
 mod sockets;
 mod supervisor;
 mod task;
+mod uploads;
 mod usage;
 mod variables;
 mod volumes;
@@ -79,6 +85,9 @@ use self::program::Program;
 use self::task::PodTask;
 use self::workload::Workload;
 
+pub use pod_streams::client as command_client;
+
+pub use self::files::COPIED;
 pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
 pub use self::gpu_watch::find_gpus;
 pub use self::images::image_ids;
@@ -107,7 +116,7 @@ pub struct ContainersConfig {
     pub backoff_longest: Duration,
     /// Running time after which the back-off starts from the first value again.
     pub well_after: Duration,
-    /// Clock for the timestamps of log lines.
+    /// Clock for the timestamps of log lines, and for the age of unused images.
     pub clock: Option<Clock>,
     /// Connects pods to other workloads.
     pub network: Arc<dyn Network>,
@@ -260,6 +269,7 @@ impl Driver for Containers {
             kept_volumes: OnceLock::new(),
             keeps_data: AtomicBool::new(false),
             kept_bytes: AtomicU64::new(0),
+            copying: tokio::sync::Mutex::default(),
         });
         self.workloads.insert(&id, &workload)?;
         let task = PodTask {
@@ -340,7 +350,7 @@ impl Driver for Containers {
         if let Err(error) = self.engine.remove_pods(&self.config.folder, is_left, true).await {
             tracing::warn!(%error, "cannot remove the containers of an earlier run");
         }
-        self.engine.images.remove_unused().await;
+        self.engine.images.remove_unused(self.config.clock.as_ref().map_or(0, |clock| clock())).await;
     }
 
     fn running(&self) -> Vec<String> {

@@ -19,6 +19,7 @@ use rear_proto::pod::Container;
 use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, status};
+use super::copying::Noting;
 use super::credentials::credentials;
 use super::devices::{self, Claim};
 use super::errors::{PullFailure, lost, public_message};
@@ -161,10 +162,7 @@ impl PodTask {
         let is_adopted = !is_new
             && engine.has(&engine.namespace(&spec.id), spec, true).await.map_err(lost)?
             && self.has_old_namespace().await?;
-        let folders = {
-            let spec = &self.workload.spec;
-            library::folders(&spec.id, library::references(&spec.pod), &*self.library).await?
-        };
+        let folders = library::folders(&spec.id, library::references(&spec.pod), &self.noting_library()).await?;
         for (number, container) in spec.pod.all_containers().enumerate() {
             let image = self.image(container, &secrets, is_adopted).await?;
             let mounts = volumes.mounts(spec, container, &image, &folders).map_err(Ended::Final)?;
@@ -195,6 +193,10 @@ impl PodTask {
         Ok(engine.started_at(&engine.namespace(&spec.id)).await.map_err(lost)?.unwrap_or_default() == stored)
     }
 
+    fn noting_library(&self) -> Noting<'_> {
+        Noting { library: &*self.library, logs: &self.workload.logs }
+    }
+
     /// Gets an image from the customer's library.
     async fn library_image(&self, reference: &str, is_adopted: bool) -> Result<Image, Ended> {
         let Workload { spec, engine, logs, .. } = &*self.workload;
@@ -202,9 +204,9 @@ impl PodTask {
             return Ok(image);
         }
         logs.note(&format!("copying {reference}"));
-        let stored = self.library.image(&spec.id, reference).await;
+        let stored = self.noting_library().image(&spec.id, reference).await;
         let stored = stored.map_err(|refusal| not_copied(reference, &refusal))?;
-        engine.images.load(reference, stored).await.map_err(|error| {
+        engine.images.load(reference, stored, logs).await.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot load an image");
             let reason = format!("cannot load image '{reference}': {}", public_message(&error));
             Ended::Failure(Reason::new(Cause::NotStarted, reason))
@@ -237,6 +239,9 @@ impl PodTask {
             (false, true) => Pull::Always,
             (false, false) => spec.pull,
         };
+        if is_adopted && let Some(image) = engine.images.find(reference).await.map_err(lost)? {
+            return Ok(image);
+        }
         let prepared = engine.images.prepare(reference, pull, credentials(reference, secrets), logs).await;
         prepared.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot get an image");

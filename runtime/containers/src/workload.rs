@@ -8,7 +8,7 @@ use driver::lifecycle::Lifecycle;
 use driver::logs::Logs;
 use driver::pod::PodSpec;
 use rear_proto::gpu::Device;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio_util::task::TaskTracker;
 
 use super::devices::Claims;
@@ -38,4 +38,6 @@ pub(super) struct Workload {
     pub(super) keeps_data: AtomicBool,
     /// Their bytes when the pod ended.
     pub(super) kept_bytes: AtomicU64,
+    /// Held while files are copied from or into a container.
+    pub(super) copying: Mutex<()>,
 }

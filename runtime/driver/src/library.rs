@@ -33,6 +33,11 @@ pub trait Library: Send + Sync {
     /// # Errors
     /// If the customer doesn't have them, or the copy fails.
     async fn folder(&self, id: &str, reference: &str) -> Result<PathBuf, Refusal>;
+
+    /// Returns the bytes that are on this machine, and all bytes, while one of the calls above copies a revision.
+    fn progress(&self, _id: &str, _reference: &str) -> Option<(u64, u64)> {
+        None
+    }
 }
 
 /// The folders with the files of volumes, by the names of the volumes.

@@ -3,7 +3,7 @@
 
 use std::io;
 
-use driver::{CallError, Stream};
+use driver::{CallError, Stream, text_answer};
 use futures::TryStreamExt as _;
 use http_body_util::BodyExt as _;
 use hyper::header::{HeaderName, HeaderValue};
@@ -24,6 +24,9 @@ impl Cluster {
         key @ (namespace, name): &Key,
         call: PodCall,
     ) -> Result<(PodAnswer, Box<dyn Stream>), CallError> {
+        if matches!(call.action, PodAction::Read { .. } | PodAction::Write { .. }) {
+            return Ok(text_answer(StatusCode::NOT_IMPLEMENTED.as_u16(), "Kubernetes has no call that copies files"));
+        }
         let Some((part, query)) = part_and_query(&call.action) else { return self.usage(key).await };
         let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}/{part}?{query}");
         let request = request(uri, call.upgrade).map_err(|_| CallError::Invalid)?;

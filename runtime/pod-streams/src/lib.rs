@@ -11,8 +11,10 @@
 //! | `spdy.rs`, `spdy/headers.rs` | SPDY/3.1: frames, and the compressed headers of streams |
 //! | `web_socket.rs` | the channels of a WebSocket |
 //! | `command.rs` | the streams of a command |
+//! | `client.rs` | the client's side of a command |
 //! | `ports.rs` | connections to ports |
 
+pub mod client;
 mod command;
 mod connection;
 mod messages;

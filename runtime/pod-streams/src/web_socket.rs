@@ -20,7 +20,7 @@ use crate::messages::{Arrival, MAX_PIECE, Piece, Receive, StreamKind};
 /// The most bytes of a message.
 const MAX_MESSAGE: usize = 1 << 20;
 /// The channel of messages that end another channel.
-const END: u8 = 255;
+pub(crate) const END: u8 = 255;
 
 /// A channel, with this side's first message there.
 pub(crate) type Channel = (StreamKind, Option<Bytes>);
@@ -43,6 +43,12 @@ pub(crate) fn port_channels(ports: &[u16]) -> Vec<Channel> {
     channels.flat_map(|(number, port)| ["data", "error"].map(|role| channel(number, *port, role))).collect()
 }
 
+/// Returns the WebSocket on an upgraded connection.
+pub(crate) async fn open<S: AsyncRead + AsyncWrite + Unpin>(stream: S, role: Role) -> WebSocketStream<S> {
+    let config = WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE)).max_frame_size(Some(MAX_MESSAGE));
+    WebSocketStream::from_raw_socket(stream, role, Some(config)).await
+}
+
 /// Starts reading and writing messages.
 pub(crate) async fn start<S>(
     stream: S,
@@ -53,8 +59,7 @@ pub(crate) async fn start<S>(
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
-    let config = WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE)).max_frame_size(Some(MAX_MESSAGE));
-    let (sink, source) = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await.split();
+    let (sink, source) = open(stream, Role::Server).await.split();
     let (mut opened, mut first) = (VecDeque::new(), Vec::new());
     for (number, (kind, text)) in (0..).zip(channels) {
         opened.push_back(Arrival::Opened(number, kind));
@@ -89,7 +94,7 @@ async fn write(
     let _ = to.send(Message::Close(Some(end))).await;
 }
 
-fn message(channel: u32, bytes: &[u8], is_text: bool) -> Message {
+pub(crate) fn message(channel: u32, bytes: &[u8], is_text: bool) -> Message {
     if is_text {
         return Message::text(format!("{channel}{}", STANDARD.encode(bytes)));
     }

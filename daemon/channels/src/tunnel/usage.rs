@@ -1,7 +1,11 @@
-//! Reads the usage of this node's own pods, wherever they run.
+//! Calls to this node's own pods, wherever they run.
 
 use kernel::{AllocationId, ContractId};
-use rear_proto::pod::{MAX_USAGE, PodAction, PodCall, PodUsage};
+use rear_proto::{
+    Refusal,
+    pod::{MAX_USAGE, PodAction, PodAnswer, PodCall, PodUsage},
+};
+use runtime::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use vfabric::messages::Instance;
 
@@ -20,12 +24,25 @@ impl Tunnels {
     /// Returns the usage of a pod; `None` if it doesn't run, or its provider doesn't tell.
     pub async fn pod_usage(&self, place: PodPlace, workload: &str) -> Option<PodUsage> {
         let call = PodCall { action: PodAction::Usage, upgrade: None };
+        read(self.call_pod_at(place, workload, call).await.ok()?.1).await
+    }
+
+    /// Carries out a call to a pod, and returns the answer and the stream of its data.
+    ///
+    /// # Errors
+    /// When its node refuses, or can't be reached.
+    pub async fn call_pod_at(
+        &self,
+        place: PodPlace,
+        workload: &str,
+        call: PodCall,
+    ) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
         match place {
             PodPlace::Here(allocation) => {
                 let instance = Instance { allocation, workload: workload.to_owned() };
-                read(self.0.environment.call(&instance.to_string(), call).await.ok()?.1).await
+                self.0.environment.call(&instance.to_string(), call).await
             }
-            PodPlace::There(contract) => read(self.call_pod(contract, workload, &call).await.ok()?.1).await,
+            PodPlace::There(contract) => self.call_pod(contract, workload, &call).await,
         }
     }
 }

@@ -1,0 +1,308 @@
+//! Calls to running workloads: commands and files in their containers, and restarts.
+
+use std::io;
+
+use agent::Managers;
+use axum::{
+    body::Body,
+    extract::{FromRequestParts, State as Extract},
+    http::{HeaderMap, HeaderName, StatusCode, request::Parts},
+    response::{IntoResponse, Response},
+};
+use daemon_channels::tunnel::PodPlace;
+use daemon_http::{
+    body::{Path, UrlQuery},
+    problem::Problem,
+};
+use futures::StreamExt as _;
+use hyper::upgrade::OnUpgrade;
+use hyper_util::rt::TokioIo;
+use kernel::IntentId;
+use orchestrator::messages::Control;
+use rear_proto::{
+    Code, Refusal,
+    local::Placement,
+    pod::{Pod, PodAction, PodAnswer, PodCall, Streams, Upgrade},
+    workload::Image,
+};
+use runtime::{COPIED, Stream, command_client};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio_util::io::ReaderStream;
+
+use super::{
+    State,
+    answer::Answer,
+    jobs,
+    operation::{Input, Operation, Output},
+    resolve,
+    schema::Submitted,
+};
+
+/// The most bytes of a provider's reason.
+const MAX_REASON: u64 = 1024;
+/// The most bytes of a command, which must fit into the first message of a stream.
+const MAX_COMMAND: usize = 8 << 10;
+/// Bytes of an archive that are passed on at once.
+const PIECE: usize = 256 << 10;
+
+/// A container of a running replica.
+struct Target {
+    place: PodPlace,
+    workload: String,
+    container: String,
+}
+
+impl Target {
+    async fn find(state: &State, id: &str, workload: Option<String>, name: Option<String>) -> Result<Self, Problem> {
+        let id = resolve::intent(state, id).await?;
+        Ok(state.0.agent.read(move |managers, _| target(managers, &id, workload.as_deref(), name)).await??)
+    }
+
+    /// Carries out a call, and returns the answer unless that is a refusal.
+    async fn call(&self, state: &State, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+        let here = state.0.surroundings.as_ref().ok_or(Code::Unavailable)?;
+        let (answer, stream) = here.tunnels.call_pod_at(self.place, &self.workload, call).await?;
+        let code = match answer.status {
+            101 | 200 => return Ok((answer, stream)),
+            404 => Code::NotFound,
+            501 => Code::UnsupportedVersion,
+            400 => Code::Closed,
+            _ => Code::Unavailable,
+        };
+        Err(Refusal::new(code, first_line(&mut BufReader::new(stream)).await))
+    }
+
+    async fn copy(&self, state: &State, action: PodAction) -> Result<Box<dyn Stream>, Refusal> {
+        match self.call(state, PodCall { action, upgrade: None }).await {
+            Ok((_, stream)) => Ok(stream),
+            // Earlier versions can't read the call.
+            Err(refusal) if matches!(refusal.code(), Code::Malformed | Code::UnsupportedVersion) => Err(Refusal::new(
+                Code::UnsupportedVersion,
+                "the provider is a Kubernetes cluster or has an earlier version, and copies no files: use `tombolo exec` with \
+                 `tar` or `cat`",
+            )),
+            Err(refusal) => Err(refusal),
+        }
+    }
+}
+
+/// Returns the named container, or else the first one, of the named replica, or else of the first one that runs.
+fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option<String>) -> Result<Target, Refusal> {
+    let missing = |text: String| Refusal::new(Code::NotFound, text);
+    let mut replicas = managers.orchestrator.workloads(id);
+    if let Some(wanted) = wanted {
+        let first = managers.orchestrator.log_of(id, Some(wanted));
+        replicas.retain(|replica| first.as_ref().is_some_and(|first| first.replica == replica.name));
+    }
+    replicas.sort_by_key(|replica| replica.status != "Running");
+    let placed = replicas.into_iter().filter_map(|replica| {
+        let on = placement(managers, id, &replica)?;
+        Some((managers.vfabric.image_at(on, &replica.name)?, on, replica.name))
+    });
+    let is_pod = |image: &Image| matches!(image, Image::Oci(_) | Image::Pod(_));
+    let (image, on, workload) = placed.min_by_key(|(image, ..)| !is_pod(image)).ok_or_else(|| {
+        let intent = managers.orchestrator.name(id).map_or_else(|| id.to_string(), str::to_owned);
+        let which = wanted.map(|name| format!(" '{name}'")).unwrap_or_default();
+        missing(format!("intent '{intent}' has no running workload{which}"))
+    })?;
+    let names = match image {
+        Image::Oci(_) => vec!["main".to_owned()],
+        Image::Pod(text) => {
+            let Pod { containers, init_containers, .. } = Pod::from_json(text)?;
+            containers.into_iter().chain(init_containers).map(|container| container.name).collect()
+        }
+        Image::Wasm { .. } | Image::Component { .. } | Image::Service { .. } => {
+            let text = format!("workload '{workload}' is no container: components and services have no shell or files");
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+    };
+    let container = name.or_else(|| names.first().cloned()).unwrap_or_default();
+    if !names.contains(&container) {
+        return Err(missing(format!(
+            "workload '{workload}' has no container '{container}', only {}",
+            names.join(", ")
+        )));
+    }
+    let place = match on {
+        Placement::Local(allocation) => PodPlace::Here(allocation),
+        Placement::Remote(contract) => PodPlace::There(contract),
+    };
+    Ok(Target { place, workload, container })
+}
+
+/// Returns the place of a replica, if it has one.
+fn placement(managers: &Managers, id: &IntentId, replica: &orchestrator::view::WorkloadView) -> Option<Placement> {
+    let request = managers.orchestrator.request_of(id, Some(&replica.name))?;
+    replica.contract.map(Placement::Remote).or_else(|| {
+        let mut here = managers.rear.living().map(|allocation| Placement::Local(allocation.id));
+        here.find(|on| managers.vfabric.request_at(*on, &replica.name) == Some(request))
+    })
+}
+
+async fn first_line(stream: &mut (impl AsyncBufRead + Unpin)) -> String {
+    let mut line = Vec::new();
+    let _ = stream.take(MAX_REASON).read_until(b'\n', &mut line).await;
+    let line = String::from_utf8_lossy(line.trim_ascii());
+    if line.is_empty() { "the connection to the workload has ended".to_owned() } else { line.into_owned() }
+}
+
+/// Reads the line with which a provider confirms a copy.
+async fn confirmation(stream: &mut (impl AsyncBufRead + Unpin)) -> Result<(), Refusal> {
+    let line = first_line(stream).await;
+    if line == COPIED { Ok(()) } else { Err(Refusal::new(Code::Closed, line)) }
+}
+
+/// A request for a WebSocket.
+pub(crate) struct WebSocket(OnUpgrade, Upgrade);
+
+impl FromRequestParts<State> for WebSocket {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &State) -> Result<Self, Problem> {
+        let is_asked = parts.headers.get("upgrade").is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"websocket"));
+        let connection = parts.extensions.remove::<OnUpgrade>().filter(|_| is_asked);
+        let connection = connection.ok_or_else(|| Problem::malformed("this call needs a WebSocket"))?;
+        let headers = parts.headers.iter().filter(|(name, _)| is_passed(name.as_str()));
+        let headers = headers.filter_map(|(name, value)| Some((name.to_string(), value.to_str().ok()?.to_owned())));
+        Ok(Self(connection, Upgrade { method: parts.method.to_string(), headers: headers.collect() }))
+    }
+}
+
+/// Returns whether a header passes between client and provider. The relay knows no extensions.
+fn is_passed(header: &str) -> bool {
+    Upgrade::HEADERS.contains(&header) && header != "sec-websocket-extensions"
+}
+
+/// The response that upgrades a connection.
+pub(crate) struct Switching(HeaderMap);
+
+impl IntoResponse for Switching {
+    fn into_response(self) -> Response {
+        (StatusCode::SWITCHING_PROTOCOLS, self.0).into_response()
+    }
+}
+
+impl Input for WebSocket {
+    fn describe(_: &mut Operation<'_>) {}
+}
+
+impl Output for Switching {
+    fn describe(operation: &mut Operation<'_>) {
+        <Body as Output>::describe(operation);
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExecQuery {
+    /// The program and its arguments, as a JSON array.
+    command: String,
+    /// The workload or the replica; by default the first that runs.
+    workload: Option<String>,
+    /// The container; by default the first.
+    container: Option<String>,
+    /// Whether the command gets input.
+    #[serde(default)]
+    stdin: bool,
+    /// Whether the command gets a terminal.
+    #[serde(default)]
+    tty: bool,
+}
+
+pub(crate) async fn exec(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(ExecQuery { command, workload, container, stdin, tty }): UrlQuery<ExecQuery>,
+    WebSocket(connection, upgrade): WebSocket,
+) -> Result<Switching, Problem> {
+    if command.len() > MAX_COMMAND {
+        return Err(Problem::malformed("the command exceeds 8 KiB: send a script as the input of `sh`"));
+    }
+    let command = serde_json::from_str::<Vec<String>>(&command).ok().filter(|words| !words.is_empty());
+    let command = command.ok_or_else(|| Problem::malformed("'command' must be a JSON array of one or more texts"))?;
+    let target = Target::find(&state, &id, workload, container).await?;
+    let streams = Streams { stdin, stdout: true, stderr: !tty, tty };
+    let action = PodAction::Exec { container: target.container.clone(), command, streams };
+    let (answer, pod) = target.call(&state, PodCall { action, upgrade: Some(upgrade) }).await?;
+    tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(async move {
+        if let Ok(client) = connection.await {
+            command_client::relay(TokioIo::new(client), pod).await;
+        }
+    }));
+    let headers = answer.headers.iter().filter(|(name, _)| is_passed(name));
+    let headers = headers.filter_map(|(name, value)| Some((name.parse::<HeaderName>().ok()?, value.parse().ok()?)));
+    Ok(Switching(headers.collect()))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FilesQuery {
+    /// The absolute path in the container.
+    path: String,
+    /// The workload or the replica; by default the first that runs.
+    workload: Option<String>,
+    /// The container; by default the first.
+    container: Option<String>,
+}
+
+pub(crate) async fn read(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(FilesQuery { path, workload, container }): UrlQuery<FilesQuery>,
+) -> Result<Body, Problem> {
+    let target = Target::find(&state, &id, workload, container).await?;
+    let stream = target.copy(&state, PodAction::Read { container: target.container.clone(), path }).await?;
+    let mut stream = BufReader::new(stream);
+    confirmation(&mut stream).await?;
+    Ok(Body::from_stream(ReaderStream::with_capacity(stream, PIECE)))
+}
+
+pub(crate) async fn write(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(FilesQuery { path, workload, container }): UrlQuery<FilesQuery>,
+    archive: Body,
+) -> Answer<Submitted> {
+    let mut pieces = archive.into_data_stream().fuse();
+    let writing = async {
+        let intent = resolve::intent(&state, &id).await?;
+        let target = Target::find(&state, &id, workload, container).await?;
+        let stream = target.copy(&state, PodAction::Write { container: target.container.clone(), path }).await?;
+        let (reader, mut writer) = tokio::io::split(stream);
+        let sending = async {
+            while let Some(Ok(piece)) = pieces.next().await {
+                writer.write_all(&piece).await?;
+            }
+            writer.shutdown().await?;
+            Ok::<_, io::Error>(())
+        };
+        let mut reader = BufReader::new(reader);
+        let mut confirmed = std::pin::pin!(confirmation(&mut reader));
+        tokio::select! {
+            confirmed = &mut confirmed => confirmed?,
+            _ = sending => confirmed.await?,
+        }
+        Ok::<_, Problem>(axum::Json(Submitted { id: intent }))
+    };
+    let written = writing.await;
+    // A client that is still sending would lose the response.
+    while let Some(Ok(_)) = pieces.next().await {}
+    written
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RestartQuery {
+    /// The workload or the replica; by default all that run.
+    workload: Option<String>,
+}
+
+pub(crate) async fn restart(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(RestartQuery { workload }): UrlQuery<RestartQuery>,
+) -> Answer<Submitted> {
+    jobs::control(&state, &id, Control::Restart(workload)).await
+}

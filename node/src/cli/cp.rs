@@ -1,0 +1,113 @@
+//! `tombolo cp`: copies a file or a folder from a container of a workload, or into one.
+
+mod pack;
+mod unpack;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use clap::Args;
+use daemon::api::schema::ApiError;
+use futures::stream;
+use rear_proto::Code;
+use tokio::{sync::mpsc, task::spawn_blocking};
+
+use super::{Global, api_path::ApiPath, client::Client, exit::WrongUsage, replica::ReplicaArgs, terminal};
+
+/// An archive without entries.
+const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
+
+#[derive(Debug, Args)]
+pub(crate) struct CpArgs {
+    /// A file or a folder: a local path, or NAME:PATH in a workload; FOLDER/. is the content of a folder
+    from: String,
+    /// The name of the copy, or an existing folder for it: NAME:PATH, or a local path
+    to: String,
+    #[command(flatten)]
+    replica: ReplicaArgs,
+}
+
+/// Returns the intent and the absolute path in `NAME:PATH` or `NAME/TASK:PATH`; `None` for a local path.
+fn remote(text: &str) -> Option<(&str, String)> {
+    let (name, path) = text.split_once(':')?;
+    let (intent, task) = name.split_once('/').unwrap_or((name, "1"));
+    let is_name = !intent.is_empty() && !intent.starts_with('.') && task.parse::<u32>().is_ok();
+    is_name.then(|| (name, format!("/{}", path.trim_start_matches('/'))))
+}
+
+/// Returns the name that a copy gets in an existing folder; an empty one if only the content of a folder is meant.
+fn name_of(source: &str) -> PathBuf {
+    let is_content = source.trim_end_matches('/').ends_with("/.");
+    Path::new(source).file_name().filter(|_| !is_content).unwrap_or_default().into()
+}
+
+fn leave_out(path: &Path, reason: &str) {
+    let path = terminal::escape_controls(&path.to_string_lossy());
+    terminal::eprint_line(&format!("note: left out {path}: {reason}"));
+}
+
+pub(crate) async fn cp(global: &Global, CpArgs { from, to, replica }: CpArgs) -> anyhow::Result<()> {
+    match (remote(&from), remote(&to)) {
+        (Some((name, path)), None) => {
+            let client = Client::find(global)?;
+            download(&client, replica.path(&client, name, "files").await?, &path, &to).await
+        }
+        (None, Some((name, path))) => {
+            let client = Client::find(global)?;
+            upload(&client, replica.path(&client, name, "files").await?, &from, &path).await
+        }
+        _ => {
+            Err(WrongUsage("exactly one path must be NAME:PATH; begin local paths that have a ':' with ./".into())
+                .into())
+        }
+    }
+}
+
+async fn download(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow::Result<()> {
+    if Path::new(from).file_name().is_none() {
+        return Err(WrongUsage(format!("cannot copy {from}: name a file or a folder below /")).into());
+    }
+    let is_folder = Path::new(to).is_dir() || to.ends_with('/');
+    let root = if is_folder { Path::new(to).join(name_of(from)) } else { to.into() };
+    let archive = client.reader(files.with_query("path", from)?).await?;
+    spawn_blocking(move || unpack::unpack(archive, &root, leave_out)).await?
+}
+
+async fn upload(client: &Client, files: ApiPath, from: &str, to: &str) -> anyhow::Result<()> {
+    let source = std::fs::canonicalize(from).with_context(|| format!("cannot read {from}"))?;
+    let is_missing = |error: &anyhow::Error| {
+        let refusal = error.downcast_ref::<ApiError>();
+        refusal.is_some_and(|refusal| *refusal.reason == *Code::NotFound.name()) && !to.ends_with('/')
+    };
+    // Only an existing folder accepts an archive.
+    let (folder, name) = match client.upload(files.clone().with_query("path", to)?, EMPTY_ARCHIVE.into()).await {
+        Ok(_) => (Path::new(to), name_of(from)),
+        Err(error) => match Path::new(to).parent().zip(Path::new(to).file_name()) {
+            Some((parent, name)) if is_missing(&error) => (parent, name.into()),
+            _ => return Err(error),
+        },
+    };
+    let path = files.with_query("path", &folder.to_string_lossy())?;
+    let (pieces, mut packed) = mpsc::channel(1);
+    let packing = spawn_blocking(move || pack::pack(&source, &name, pieces, leave_out));
+    let sent = client.upload_pieces(path, stream::poll_fn(move |context| packed.poll_recv(context))).await;
+    match packing.await? {
+        // The daemon has closed the connection, and `sent` has the reason.
+        Err(error) if super::exit::is_closed(&error) => sent.map(drop),
+        packed => packed.and(sent.map(drop)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn colon_after_a_name_or_a_task_means_a_workload() {
+        assert_eq!(remote("web:/etc/a:b"), Some(("web", "/etc/a:b".to_owned())));
+        assert_eq!(remote("batch/17:job"), Some(("batch/17", "/job".to_owned())));
+        for local in ["web", "./a:b", "./1:b", "/tmp/a:b", "logs/a:b", ":a"] {
+            assert_eq!(remote(local), None, "{local}");
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! `tombolo exec`: runs a command in a container of a workload, and ends with its exit code.
+
+use std::{
+    io::{self, IsTerminal as _, Read as _, Write as _},
+    thread,
+};
+
+use anyhow::bail;
+use clap::Args;
+use runtime::command_client::{self, End, Printed, Size};
+use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetwinsize, tcsetattr};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::{mpsc, watch},
+};
+
+use super::{
+    Global,
+    client::Client,
+    complete,
+    exit::{JobFailed, OwnError},
+    replica::ReplicaArgs,
+    terminal,
+};
+
+/// Bytes of the input that are sent at once.
+const PIECE: usize = 32 << 10;
+/// Pieces of the input that wait for the connection; the reader then waits, too.
+const QUEUE: usize = 4;
+
+#[derive(Debug, Args)]
+pub(crate) struct ExecArgs {
+    /// The intent's id, its start, or the intent's name; NAME/17 is the replica that runs task 17
+    #[arg(add = complete::intents())]
+    id: String,
+    #[command(flatten)]
+    replica: ReplicaArgs,
+    /// Pass on standard input; the default, unless it is a terminal and the output is none
+    #[arg(short = 'i', long)]
+    stdin: bool,
+    /// Give the command no input
+    #[arg(short = 'n', long, conflicts_with = "stdin")]
+    no_stdin: bool,
+    /// Give the command a terminal; the default if standard input and output are terminals
+    #[arg(short, long)]
+    tty: bool,
+    /// Give the command no terminal
+    #[arg(short = 'T', long, conflicts_with = "tty")]
+    no_tty: bool,
+    /// The program and its arguments
+    #[arg(last = true, required = true)]
+    command: Vec<String>,
+}
+
+impl ExecArgs {
+    /// Returns whether the command gets input, and whether it gets a terminal.
+    const fn streams(&self, is_typed: bool, is_shown: bool) -> (bool, bool) {
+        // In `tombolo exec … | less`, the keys belong to the other program.
+        let has_input = self.stdin || !self.no_stdin && (!is_typed || is_shown || self.tty);
+        (has_input, self.tty || !self.no_tty && has_input && is_typed && is_shown)
+    }
+}
+
+pub(crate) async fn exec(global: &Global, args: ExecArgs) -> anyhow::Result<()> {
+    run(global, args).await.map_err(OwnError::wrap)
+}
+
+async fn run(global: &Global, args: ExecArgs) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let (has_input, has_terminal) = args.streams(io::stdin().is_terminal(), io::stdout().is_terminal());
+    let path = args.replica.path(&client, &args.id, "exec").await?;
+    let path = path.with_query("command", &serde_json::to_string(&args.command)?)?;
+    let path = path.with_query("stdin", &has_input.to_string())?.with_query("tty", &has_terminal.to_string())?;
+    let stream = client.upgrade(path, command_client::upgrade_headers()).await?;
+
+    let raw = (has_input && has_terminal).then(RawMode::enter).flatten();
+    let ((typed, input), (size, sizes)) = (mpsc::channel(QUEUE), watch::channel(None));
+    if has_input {
+        // The thread ends with the program: nothing else interrupts its wait.
+        thread::spawn(move || read_input(&typed));
+    }
+    if has_terminal {
+        tokio::spawn(follow_size(size));
+    }
+    let end = tokio::select! {
+        end = command_client::run(stream, input, sizes, print) => end?,
+        // The terminal must get its mode back.
+        Ok(code) = termination(), if raw.is_some() => End::Exited(code),
+    };
+    match end {
+        End::Exited(0) => Ok(()),
+        End::Exited(code) => Err(JobFailed(u8::try_from(code).unwrap_or(u8::MAX)).into()),
+        End::Refused(reason) => bail!("cannot run the command: {}", terminal::escape_controls(&reason)),
+        End::Lost => bail!("lost the connection to the command, which may still run"),
+    }
+}
+
+fn read_input(to: &mpsc::Sender<Vec<u8>>) {
+    let mut piece = vec![0; PIECE];
+    while let Ok(count @ 1..) = io::stdin().read(&mut piece) {
+        if to.blocking_send(piece[..count].to_vec()).is_err() {
+            return;
+        }
+    }
+}
+
+fn print(printed: Printed<'_>) -> io::Result<()> {
+    match printed {
+        Printed::Output(bytes) => io::stdout().write_all(bytes).and_then(|()| io::stdout().flush()),
+        Printed::Errors(bytes) => io::stderr().write_all(bytes),
+    }
+}
+
+async fn follow_size(to: watch::Sender<Option<Size>>) -> io::Result<()> {
+    let mut changes = signal(SignalKind::window_change())?;
+    loop {
+        let size = tcgetwinsize(io::stdout()).or_else(|_| tcgetwinsize(io::stdin()))?;
+        to.send_replace(Some(Size { width: size.ws_col, height: size.ws_row }));
+        changes.recv().await;
+    }
+}
+
+/// Waits for a signal that ends programs, and returns the exit code that shells show for it.
+async fn termination() -> io::Result<i64> {
+    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let kind = tokio::select! {
+        _ = terminate.recv() => SignalKind::terminate(),
+        _ = interrupt.recv() => SignalKind::interrupt(),
+    };
+    Ok(128 + i64::from(kind.as_raw_value()))
+}
+
+/// While it exists, the terminal passes on each key, also Ctrl-C. It holds the former mode.
+struct RawMode(Termios);
+
+impl RawMode {
+    /// Returns `None` if standard input is no terminal.
+    fn enter() -> Option<Self> {
+        let former = tcgetattr(io::stdin()).ok()?;
+        let mut raw = former.clone();
+        raw.make_raw();
+        tcsetattr(io::stdin(), OptionalActions::Now, &raw).ok().map(|()| Self(former))
+    }
+}
+
+impl Drop for RawMode {
+    fn drop(&mut self) {
+        let _ = tcsetattr(io::stdin(), OptionalActions::Drain, &self.0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: ExecArgs,
+    }
+
+    #[test]
+    fn terminals_get_a_terminal_and_pipes_get_input() {
+        for (flags, is_typed, is_shown, streams) in [
+            ("", true, true, (true, true)),
+            ("", false, true, (true, false)),
+            ("", true, false, (false, false)),
+            ("-i", true, false, (true, false)),
+            ("-it", false, false, (true, true)),
+            ("-T", true, true, (true, false)),
+            ("-n", true, true, (false, false)),
+        ] {
+            let Line { args } = Line::parse_from(format!("exec web {flags} -- sh").split_whitespace());
+            assert_eq!(args.streams(is_typed, is_shown), streams, "{flags} {is_typed} {is_shown}");
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Chooses the replica and the container for `exec`, `cp` and `restart`.
+
+use anyhow::Context as _;
+use clap::Args;
+use daemon::api::schema::Intent;
+
+use super::{api_path::ApiPath, client::Client, exit::WrongUsage, intents};
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct ReplicaArgs {
+    /// The workload or the replica; by default the first that runs
+    #[arg(long)]
+    pub(super) workload: Option<String>,
+    /// The container of a pod with several; by default the first
+    #[arg(long)]
+    pub(super) container: Option<String>,
+}
+
+impl ReplicaArgs {
+    /// Returns the path of a call for `NAME`, or for the replica that runs the task `NAME/TASK`.
+    pub(super) async fn path(&self, client: &Client, name: &str, call: &'static str) -> anyhow::Result<ApiPath> {
+        let (name, workload) = match name.split_once('/') {
+            None => (name, self.workload.clone()),
+            Some(_) if self.workload.is_some() => {
+                return Err(WrongUsage(format!("{name} names a task, so leave out --workload")).into());
+            }
+            Some((name, task)) => (name, Some(replica_of_task(client, name, task).await?)),
+        };
+        let mut path = intents::path(name)?.push(call);
+        for (field, value) in [("workload", &workload), ("container", &self.container)] {
+            if let Some(value) = value {
+                path = path.with_query(field, value)?;
+            }
+        }
+        Ok(path)
+    }
+}
+
+async fn replica_of_task(client: &Client, name: &str, task: &str) -> anyhow::Result<String> {
+    let task: u32 = task.parse().map_err(|_| WrongUsage(format!("'{task}' is no number of a task: use NAME/17")))?;
+    let intent: Intent = client.read(intents::path(name)?).await?;
+    let tasks = intent.tasks.with_context(|| format!("{name} has no tasks"))?;
+    let running = tasks.running.into_iter().find(|running| running.task == task);
+    Ok(running.with_context(|| format!("task {task} of {name} doesn't run now"))?.workload)
+}

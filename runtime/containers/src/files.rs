@@ -1,0 +1,221 @@
+//! Copies files from and into containers with the engine's archive calls, so that images need no `tar`.
+//!
+//! Archives wait in a temporary file: Docker locks a container during these calls, so a slow customer could otherwise prevent the
+//! measurement and the removal of its pod. Each pod has one such file at a time, within its limit on the disk.
+//!
+//! The provider's stream begins with one line: [`COPIED`], or the reason of a failure. The archive of a read follows that line, and
+//! the customer sends the archive of a write before it.
+
+use std::io::{self, Seek as _};
+use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bollard::errors::Error;
+use bollard::query_parameters::{
+    ContainerArchiveInfoOptionsBuilder, DownloadFromContainerOptionsBuilder, UploadToContainerOptionsBuilder,
+};
+use bytes::Bytes;
+use driver::{Stream, text_answer};
+use futures::TryStreamExt as _;
+use kernel::Quantity;
+use rear_proto::pod::PodAnswer;
+use tokio::fs::File;
+use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _, BufReader, DuplexStream, duplex};
+use tokio_util::io::{ReaderStream, StreamReader};
+
+use super::engine::Engine;
+use super::errors::{is_missing, message, public_message};
+use super::uploads::{self, Destination, Owner};
+use super::workload::Workload;
+
+/// The line with which a provider confirms a copy.
+pub const COPIED: &str = "copied";
+
+/// Bytes that are passed on at once.
+const PIECE: usize = 256 << 10;
+/// Time limit for the engine to unpack an archive.
+const UNPACK_TIMEOUT: Duration = Duration::from_secs(600);
+/// The bit of folders in the modes that engines report.
+const FOLDER: u32 = 1 << 31;
+/// The most bytes of `/etc/passwd` in which a user is looked up.
+const MAX_USERS: u64 = 256 << 10;
+
+type Answer = (PodAnswer, Box<dyn Stream>);
+
+/// A refusal, with its HTTP status.
+type Refused = (u16, String);
+
+impl Workload {
+    /// Returns a file or a folder of the container with this name in the engine.
+    pub(super) async fn read_files(self: &Arc<Self>, name: String, path: &str) -> Answer {
+        let path = match self.engine.find_path(&name, path).await {
+            Ok((path, _)) => path,
+            Err((status, reason)) => return text_answer(status, reason),
+        };
+        self.transfer(200, async move |workload, mut stream| {
+            let _turn = workload.copying.lock().await;
+            match workload.download(&name, &path).await {
+                Ok(archive) => {
+                    stream.write_all(format!("{COPIED}\n").as_bytes()).await?;
+                    tokio::io::copy_buf(&mut BufReader::with_capacity(PIECE, archive), &mut stream).await.map(drop)
+                }
+                Err(reason) => stream.write_all(format!("{reason}\n").as_bytes()).await,
+            }
+        })
+    }
+
+    /// Unpacks the customer's archive into a folder of the container.
+    pub(super) async fn write_files(self: &Arc<Self>, name: String, path: &str) -> Answer {
+        let destination = match self.destination(&name, path).await {
+            Ok(destination) => destination,
+            Err((status, reason)) => return text_answer(status, reason),
+        };
+        // Only upgraded connections carry bytes towards the pod.
+        self.transfer(101, async move |workload, mut stream| {
+            let _turn = workload.copying.lock().await;
+            let line = workload.upload(&name, destination, &mut stream).await.err();
+            stream.write_all(format!("{}\n", line.as_deref().unwrap_or(COPIED)).as_bytes()).await?;
+            // The customer may still be sending, and must get the line all the same.
+            tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
+        })
+    }
+
+    /// Serves a stream until the pod is gone.
+    fn transfer<F>(self: &Arc<Self>, status: u16, serve: impl FnOnce(Arc<Self>, DuplexStream) -> F) -> Answer
+    where
+        F: Future<Output = io::Result<()>> + Send + 'static,
+    {
+        let (near, far) = duplex(PIECE);
+        tokio::spawn(self.lifecycle.gone.clone().run_until_cancelled_owned(serve(Arc::clone(self), far)));
+        (PodAnswer { status, headers: Vec::new() }, Box::new(near))
+    }
+
+    fn temporary_file(&self) -> Result<std::fs::File, String> {
+        tempfile::tempfile_in(self.folder.parent().unwrap_or(&self.folder)).map_err(|error| not_stored(&error))
+    }
+
+    async fn download(&self, name: &str, path: &Path) -> Result<File, String> {
+        let (mut file, limit) = (File::from_std(self.temporary_file()?), self.spec.disk_bytes());
+        let (mut pieces, mut size) = (std::pin::pin!(self.engine.archive(name, path)), 0);
+        while let Some(piece) = pieces.try_next().await.map_err(|error| refusal(&error))? {
+            size += piece.len() as u64;
+            if size > limit {
+                let limit = Quantity::bytes(limit);
+                return Err(format!("the files exceed the workload's storage of {limit}: copy them in parts"));
+            }
+            file.write_all(&piece).await.map_err(|error| not_stored(&error))?;
+        }
+        file.flush().await.and(file.rewind().await).map_err(|error| not_stored(&error))?;
+        Ok(file)
+    }
+
+    async fn destination(&self, name: &str, path: &str) -> Result<Destination, Refused> {
+        let (folder, is_folder) = self.engine.find_path(name, path).await?;
+        if !is_folder {
+            return Err((404, format!("{path} is no folder")));
+        }
+        let found = self.engine.inspect(name).await.map_err(|error| (503, refusal(&error)))?;
+        let is_writable = !found.host_config.and_then(|host| host.readonly_rootfs).unwrap_or_default();
+        let mounts = found.mounts.into_iter().flatten();
+        let mounts = mounts.filter_map(|mount| Some((mount.destination?.into(), mount.rw == Some(true))));
+        let owner = self.engine.owner(name, &found.config.and_then(|config| config.user).unwrap_or_default()).await;
+        Ok(Destination::new(folder, is_writable, mounts, owner))
+    }
+
+    async fn upload(&self, name: &str, to: Destination, stream: &mut DuplexStream) -> Result<(), String> {
+        let room = self.spec.disk_bytes().saturating_sub(self.engine.disk_use(name).await.unwrap_or_default());
+        let (mut file, mount) = (self.temporary_file()?, to.mount().to_string_lossy().into_owned());
+        let (mut feed, fed) = duplex(PIECE);
+        let runtime = tokio::runtime::Handle::current();
+        let mut checking = tokio::task::spawn_blocking(move || {
+            let entries = uploads::rewrite(Blocking(fed, runtime), &mut file, &to, room)?;
+            file.rewind().map_err(|error| not_stored(&error))?;
+            Ok::<_, String>((entries > 0).then_some(file))
+        });
+        // The thread reads a pipe of its own, which ends with this task.
+        let feeding = async move { tokio::io::copy(stream, &mut feed).await };
+        let checked = tokio::select! {
+            checked = &mut checking => checked,
+            _ = feeding => checking.await,
+        };
+        let Some(file) = checked.map_err(|error| not_stored(&error.into()))?? else { return Ok(()) };
+        // Podman enters the mounts of a container only while that runs.
+        if !self.engine.runs(name).await {
+            return Err("the container doesn't run".to_owned());
+        }
+        let options = UploadToContainerOptionsBuilder::default().path(&mount).no_overwrite_dir_non_dir("true").build();
+        let archive = bollard::body_try_stream(ReaderStream::with_capacity(File::from_std(file), PIECE));
+        let docker = self.engine.docker.clone().with_timeout(UNPACK_TIMEOUT);
+        docker.upload_to_container(name, Some(options), archive).await.map_err(|error| refusal(&error))
+    }
+}
+
+impl Engine {
+    /// Returns a path of a container, or the target if it is a link, and whether that is a folder.
+    async fn find_path(&self, name: &str, text: &str) -> Result<(PathBuf, bool), Refused> {
+        let path: PathBuf = Path::new(text).components().collect();
+        if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
+            return Err((400, "a path in a container must be absolute, and without '..'".to_owned()));
+        }
+        if self.started_at(name).await.is_err() {
+            return Err((503, "the container doesn't run".to_owned()));
+        }
+        let look = async |path: &Path| {
+            let options = ContainerArchiveInfoOptionsBuilder::default().path(&path.to_string_lossy()).build();
+            self.docker.get_container_archive_info(name, Some(options)).await.map_err(|error| {
+                if is_missing(&error) { (404, format!("the container has no {text}")) } else { (503, refusal(&error)) }
+            })
+        };
+        let found = look(&path).await?;
+        if found.link_target.is_empty() {
+            return Ok((path, found.file_mode & FOLDER != 0));
+        }
+        let target = PathBuf::from(found.link_target);
+        let is_folder = look(&target).await?.file_mode & FOLDER != 0;
+        Ok((target, is_folder))
+    }
+
+    fn archive(&self, name: &str, path: &Path) -> impl futures::Stream<Item = Result<Bytes, Error>> + use<> {
+        let options = DownloadFromContainerOptionsBuilder::default().path(&path.to_string_lossy()).build();
+        self.docker.download_from_container(name, Some(options))
+    }
+
+    /// Returns the ids of a container's user. Docker's own option for this looks the user up on this machine.
+    async fn owner(&self, name: &str, user: &str) -> Owner {
+        let mut archive = Vec::new();
+        if !user.is_empty() {
+            let pieces = Box::pin(self.archive(name, Path::new("/etc/passwd")).map_err(io::Error::other));
+            let _ = StreamReader::new(pieces).take(MAX_USERS).read_to_end(&mut archive).await;
+        }
+        // The text lies between the header and the padding, which have zero bytes.
+        Owner::of(user, &String::from_utf8_lossy(&archive).replace('\0', "\n"))
+    }
+}
+
+/// Reads a stream in a thread that may block.
+struct Blocking(DuplexStream, tokio::runtime::Handle);
+
+impl io::Read for Blocking {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.1.block_on(self.0.read(buffer))
+    }
+}
+
+fn not_stored(error: &io::Error) -> String {
+    tracing::warn!(%error, "cannot store the archive of a copy");
+    "the provider cannot store the files".to_owned()
+}
+
+/// Returns the customer's part of an error of the engine.
+fn refusal(error: &Error) -> String {
+    const KNOWN: [(&str, &str); 3] = [
+        ("read-only", "the destination is read-only"),
+        ("no space left", "the destination is full"),
+        ("cannot overwrite", "a file can't replace a folder, nor a folder a file"),
+    ];
+    tracing::debug!(%error, "cannot copy files of a container");
+    let text = message(error);
+    let known = KNOWN.iter().find(|(words, _)| text.contains(words));
+    known.map_or_else(|| public_message(error), |(_, reason)| (*reason).to_owned())
+}

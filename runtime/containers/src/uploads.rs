@@ -1,0 +1,213 @@
+//! Rewrites the archives that customers copy into their containers.
+//!
+//! The engine unpacks as root: it would create devices, set any owner and attribute, and expand compressed data without a limit. So it
+//! gets a new archive with only folders, files and symbolic links, which belong to the container's user.
+
+use std::cell::Cell;
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Component, Path, PathBuf};
+
+use kernel::Quantity;
+use tar::{Archive, Builder, EntryType, Header};
+
+/// The most bytes of the headers of one entry, which the reader keeps in memory.
+const MAX_HEADERS: u64 = 64 << 10;
+/// The space that an entry takes besides its content: a block of usual file systems.
+const ENTRY_BYTES: u64 = 4096;
+/// Bytes that are read and written at once.
+const BUFFER: usize = 256 << 10;
+/// Folders that only the container's own processes see.
+const OF_SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
+
+/// The user and the group of new files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) struct Owner(u32, u32);
+
+impl Owner {
+    /// Returns the ids for `USER[:GROUP]`, with the text of `/etc/passwd`. A group with a name counts as the user's own.
+    pub(super) fn of(user: &str, users: &str) -> Self {
+        let (user, group) = user.split_once(':').unwrap_or((user, ""));
+        let known = users.lines().find_map(|line| match line.split(':').collect::<Vec<_>>()[..] {
+            [name, _, id, group, ..] if name == user || id == user => Some(Self(id.parse().ok()?, group.parse().ok()?)),
+            _ => None,
+        });
+        let known = known.unwrap_or_default();
+        Self(user.parse().unwrap_or(known.0), group.parse().unwrap_or(known.1))
+    }
+}
+
+/// A folder of a container that gets an archive.
+pub(super) struct Destination {
+    folder: PathBuf,
+    /// The container's mounts, each with whether it is writable.
+    mounts: Vec<(PathBuf, bool)>,
+    owner: Owner,
+}
+
+impl Destination {
+    /// `is_writable` is about the container's own layer.
+    pub(super) fn new(
+        folder: PathBuf,
+        is_writable: bool,
+        mounts: impl Iterator<Item = (PathBuf, bool)>,
+        owner: Owner,
+    ) -> Self {
+        let own = OF_SYSTEM.into_iter().map(|path| (path.into(), false)).chain([("/".into(), is_writable)]);
+        Self { folder, mounts: own.chain(mounts).collect(), owner }
+    }
+
+    /// Returns the folder into which the engine must unpack. The container can replace no mount with a link.
+    pub(super) fn mount(&self) -> &Path {
+        self.mount_of(&self.folder).filter(|(_, is_writable)| *is_writable).map_or(Path::new("/"), |(path, _)| path)
+    }
+
+    fn mount_of(&self, path: &Path) -> Option<&(PathBuf, bool)> {
+        let above = self.mounts.iter().filter(|(mount, _)| path.starts_with(mount));
+        above.max_by_key(|(mount, _)| mount.components().count())
+    }
+
+    /// Returns the name of an entry for the engine; `None` for the folder itself.
+    fn name_of(&self, entry: &Path) -> Result<Option<PathBuf>, String> {
+        let parts = entry.components().filter(|part| *part != Component::CurDir);
+        if !parts.clone().all(|part| matches!(part, Component::Normal(_))) {
+            return Err(format!("{entry:?} leads out of the folder"));
+        }
+        let path: PathBuf = self.folder.components().chain(parts).collect();
+        if !self.mount_of(&path).is_some_and(|(_, is_writable)| *is_writable) {
+            return Err(format!("{path:?} is read-only"));
+        }
+        Ok(path.strip_prefix(self.mount()).ok().filter(|_| path != self.folder).map(Path::to_owned))
+    }
+}
+
+/// Reads at most the bytes that are permitted at the moment.
+struct Rationed<'a, R>(R, &'a Cell<u64>);
+
+impl<R: Read> Read for Rationed<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = (&mut self.0).take(self.1.get()).read(buffer)?;
+        // Unlike the end of the bytes, the end of an archive has a mark.
+        if count == 0 && !buffer.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.1.set(self.1.get() - count as u64);
+        Ok(count)
+    }
+}
+
+/// Writes the archive for the engine, and returns the number of its entries, which take at most `room` bytes.
+///
+/// # Errors
+/// A sentence for the customer.
+pub(super) fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room: u64) -> Result<u64, String> {
+    let broken = |error: io::Error| match error.kind() {
+        io::ErrorKind::StorageFull => "the provider cannot store the files".to_owned(),
+        _ => "the archive is invalid or incomplete".to_owned(),
+    };
+    let ration = Cell::new(MAX_HEADERS);
+    let mut archive = Archive::new(Rationed(BufReader::with_capacity(BUFFER, from), &ration));
+    let mut rewritten = Builder::new(BufWriter::with_capacity(BUFFER, to));
+    let (mut entries, mut used) = (0, 0_u64);
+    for entry in archive.entries().map_err(broken)? {
+        let mut entry = entry.map_err(broken)?;
+        let (path, kind) = (entry.path().map_err(broken)?.into_owned(), entry.header().entry_type());
+        if !matches!(kind, EntryType::Regular | EntryType::Directory | EntryType::Symlink) {
+            return Err(format!("{path:?} is no file, folder or symbolic link"));
+        }
+        let size = if kind.is_file() { entry.size() } else { 0 };
+        let link = entry.link_name().map_err(broken)?.unwrap_or_default().into_owned();
+        let names = (path.as_os_str().len() + link.as_os_str().len()) as u64;
+        // The engine creates missing folders, too.
+        let blocks = if kind.is_dir() { path.components().count().max(1) as u64 } else { 1 };
+        used = used.saturating_add(size).saturating_add(blocks * ENTRY_BYTES + names);
+        if used > room {
+            return Err(format!("the files exceed the workload's free storage of {}", Quantity::bytes(room)));
+        }
+        let mut header = Header::new_gnu();
+        header.set_entry_type(kind);
+        header.set_size(size);
+        header.set_mode(entry.header().mode().map_err(broken)? & 0o777);
+        header.set_mtime(entry.header().mtime().unwrap_or_default());
+        header.set_uid(destination.owner.0.into());
+        header.set_gid(destination.owner.1.into());
+        if let Some(name) = destination.name_of(&path)? {
+            ration.set(size);
+            let appended = if kind.is_symlink() {
+                rewritten.append_link(&mut header, name, link)
+            } else {
+                rewritten.append_data(&mut header, name, (&mut entry).take(size))
+            };
+            appended.map_err(broken)?;
+            entries += 1;
+        }
+        ration.set(MAX_HEADERS);
+    }
+    rewritten.into_inner().and_then(|mut to| to.flush()).map_err(broken)?;
+    Ok(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn archive(entries: &[(&str, EntryType, usize)]) -> Vec<u8> {
+        let mut archive = Builder::new(Vec::new());
+        for (name, kind, size) in entries {
+            let mut header = Header::new_gnu();
+            header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+            header.set_entry_type(*kind);
+            header.set_size(*size as u64);
+            header.set_mode(0o4755);
+            header.set_cksum();
+            archive.append(&header, vec![b'x'; *size].as_slice()).unwrap();
+        }
+        archive.into_inner().unwrap()
+    }
+
+    fn rewritten(folder: &str, bytes: &[u8]) -> Result<Vec<u8>, String> {
+        let mounts = [("/data".into(), true), ("/srv/models".into(), false)];
+        let (mut new, to) = (Vec::new(), Destination::new(folder.into(), true, mounts.into_iter(), Owner(7, 8)));
+        rewrite(bytes, &mut new, &to, 1 << 20).map(|_| new)
+    }
+
+    #[test]
+    fn files_belong_to_the_user_and_have_names_from_their_mount() {
+        let bytes = archive(&[("./", EntryType::Directory, 0), ("./a", EntryType::Regular, 100_000)]);
+        for (folder, name) in [("/data/in", "in/a"), ("/srv", "srv/a")] {
+            let bytes = rewritten(folder, &bytes).unwrap();
+            let mut archive = Archive::new(bytes.as_slice());
+            let headers: Vec<_> = archive.entries().unwrap().map(|it| it.unwrap().header().clone()).collect();
+            let [file] = &headers[..] else { panic!("{headers:?}") };
+            assert_eq!(file.path().unwrap(), Path::new(name));
+            let (user, mode, size) = (file.uid().unwrap(), file.mode().unwrap(), file.size().unwrap());
+            assert_eq!((user, mode, size), (7, 0o755, 100_000));
+        }
+    }
+
+    #[test]
+    fn archives_beyond_the_rights_of_the_container_are_refused() {
+        for (entry, reason) in [
+            (("../a", EntryType::Regular, 1), "leads out"),
+            (("/a", EntryType::Regular, 1), "leads out"),
+            (("models/a", EntryType::Regular, 1), "read-only"),
+            (("disk", EntryType::Block, 0), "is no file"),
+            (("a", EntryType::Link, 0), "is no file"),
+            (("a", EntryType::Regular, 1 << 20), "free storage of 1Mi"),
+            (("a", EntryType::GNULongName, 1 << 17), "invalid"),
+        ] {
+            let refusal = rewritten("/srv", &archive(&[entry])).unwrap_err();
+            assert!(refusal.contains(reason), "{entry:?}: {refusal}");
+        }
+        let whole = archive(&[("a", EntryType::Regular, 512)]);
+        for length in [0, 600, 1024] {
+            assert!(rewritten("/srv", &whole[..length]).unwrap_err().contains("incomplete"), "{length}");
+        }
+    }
+
+    #[test]
+    fn users_are_found_by_name_or_number() {
+        let users = "root:x:0:0::/:/bin/sh\nweb:x:101:102::/:/bin/sh\n";
+        let owners = ["", "web", "101", "5", "web:9"].map(|user| Owner::of(user, users));
+        assert_eq!(owners, [Owner(0, 0), Owner(101, 102), Owner(101, 102), Owner(5, 0), Owner(101, 9)]);
+    }
+}
