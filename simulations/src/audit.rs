@@ -15,6 +15,8 @@
 //! | 7 all members learn of removed nodes, and have ended all contracts with them | `removals.rs` | on the news, and each second |
 //! | no data is lost without a command; nothing runs twice that must not | `custody.rs` | on each order to a runtime |
 //! | schedules run; subscribers and partners with HTTP get all news | `recurring.rs` | each second, at the end |
+//! | each task counts once, and is stored before it is confirmed; jobs keep their limit of slots, and end | `tasks.rs` | on changes, each second |
+//! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
 //! | 3 nothing is reserved; 4 both parties have a contract, or neither | `quiet.rs` | at the end |
 //! | an agent's state matches its disk | `memory.rs` | at the end |
 //!
@@ -24,6 +26,7 @@
 mod borders;
 mod custody;
 mod digests;
+mod line;
 mod liveness;
 pub mod memory;
 mod model;
@@ -34,6 +37,7 @@ mod quiet;
 mod recent;
 mod recurring;
 mod removals;
+mod tasks;
 mod votes;
 
 use std::collections::BTreeMap;
@@ -90,6 +94,8 @@ pub struct Auditor {
     operators: Operators,
     votes: Votes,
     schedules: recurring::Schedules,
+    tasks: tasks::Tasks,
+    lines: line::Lines,
     digests: Digests,
     next_sweep: Time,
     turns: TurnTimer,
@@ -139,6 +145,8 @@ impl Auditor {
             operators: Operators::default(),
             votes: Votes::default(),
             schedules: recurring::Schedules::default(),
+            tasks: tasks::Tasks::default(),
+            lines: line::Lines::default(),
             digests: Digests::new(scenario),
             next_sweep: Time::default(),
             turns: TurnTimer::default(),
@@ -162,6 +170,7 @@ impl Auditor {
                 self.custody.check_output(world, *node, output)?;
                 self.borders.check_output(world, *node, output)?;
                 self.votes.check_output(world, *node, output)?;
+                self.tasks.check_output(world, *node, output)?;
             }
             WorldEvent::Submitted { node, intent, taken, .. } => {
                 if *taken {
@@ -183,6 +192,8 @@ impl Auditor {
                 self.parties.record_stop(*node);
                 self.borders.record_stop(*node);
                 self.liveness.record_stop(*node);
+                self.tasks.record_stop(*node);
+                self.lines.record_stop(*node);
             }
             WorldEvent::Struck(act) => {
                 self.promises.record_fault(act);
@@ -200,7 +211,11 @@ impl Auditor {
                 Custody::check_quiet(world)?;
                 return quiet::check(world, &self.parties, &self.model);
             }
-            WorldEvent::Coming { event, .. } => self.custody.record_event(event),
+            WorldEvent::Coming { node, event } => {
+                self.custody.record_event(event);
+                self.tasks.record_event(*node, event);
+                self.lines.record_event(world, *node, event);
+            }
             WorldEvent::Sent { .. } | WorldEvent::Healed => {}
         }
         if self.turns.due(world.now()) {
@@ -217,6 +232,7 @@ impl Auditor {
             self.liveness.sweep(world)?;
             self.removals.sweep(world)?;
             self.schedules.sweep(world)?;
+            self.tasks.sweep(world)?;
         }
         Ok(())
     }
@@ -227,6 +243,8 @@ impl Auditor {
         self.liveness.check_batch(world, node, batch)?;
         self.removals.check_batch(world, node, batch)?;
         self.schedules.record_batch(world, node, batch);
+        self.tasks.check_batch(world, node, batch)?;
+        self.lines.check_batch(world, node, batch)?;
         let touched = |tables: &[Table]| batch.rows.iter().any(|row| tables.contains(&row.table));
         let Some(managers) = world.managers(node) else { return Ok(()) };
         if touched(&[Table::Allocations, Table::Flavours, Table::Interconnect])

@@ -15,6 +15,7 @@ mod acts;
 mod arrivals;
 mod full_plan;
 mod nodes;
+mod tasks;
 mod trim;
 
 use kernel::{Resources, Rng, Span};
@@ -27,6 +28,7 @@ pub use crate::renamed::plan::*;
 pub use arrivals::COMPONENT;
 pub(crate) use arrivals::ENDS;
 pub use nodes::machine;
+pub(crate) use tasks::TaskProgram;
 
 /// A node of a plan: its index in [`Plan::nodes`].
 pub type NodeNo = u32;

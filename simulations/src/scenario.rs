@@ -22,7 +22,7 @@ pub use between::{Draw, Range};
 pub use check::{MAX_DOMAINS, MAX_INTENTS, MAX_LENGTH, MAX_NODES, MAX_RATE, MAX_STRUCK};
 pub use faults::{Fault, FaultKind, FaultTarget, Schedule};
 pub(crate) use invalid::hint;
-pub use load::{Load, Pattern, Placement, Program};
+pub use load::{Load, Pattern, Placement, Program, TaskLoad};
 pub use read::ScenarioError;
 
 pub(crate) use names::{DomainName, ROLES, node_suffix};

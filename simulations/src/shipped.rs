@@ -13,6 +13,7 @@ const TEXTS: &[(&str, &str)] = &[
     ("flapping-node", include_str!("../scenarios/flapping-node.toml")),
     ("sleepers", include_str!("../scenarios/sleepers.toml")),
     ("routines", include_str!("../scenarios/routines.toml")),
+    ("batches", include_str!("../scenarios/batches.toml")),
     ("bad-lines", include_str!("../scenarios/bad-lines.toml")),
     ("churn", include_str!("../scenarios/churn.toml")),
     ("expelled", include_str!("../scenarios/expelled.toml")),
@@ -28,6 +29,7 @@ const TEXTS: &[(&str, &str)] = &[
     ("resellers", include_str!("../scenarios/resellers.toml")),
     ("hundred-domains", include_str!("../scenarios/hundred-domains.toml")),
     ("hundred-votes", include_str!("../scenarios/hundred-votes.toml")),
+    ("hundred-thousand-tasks", include_str!("../scenarios/hundred-thousand-tasks.toml")),
     ("ten-thousand-nodes", include_str!("../scenarios/ten-thousand-nodes.toml")),
 ];
 

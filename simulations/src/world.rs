@@ -17,6 +17,7 @@ mod fault_injection;
 mod genesis;
 mod http_partners;
 mod inspect;
+mod jobs;
 mod libraries;
 mod links;
 mod local_io;
@@ -84,6 +85,7 @@ pub struct World {
     last_conn: u64,
     /// Number of volumes that were created.
     volumes: u64,
+    jobs: jobs::Jobs,
     encodes_messages: bool,
     has_liars: bool,
     /// Partner tokens for the plan's pairs of partners, by the pair's index.
@@ -136,6 +138,7 @@ enum ScheduledEvent {
     Act { number: u32 },
     End { act: u32 },
     Reconnect { one: NodeNo, other: NodeNo },
+    Job(Box<jobs::JobEvent>),
     Heal,
 }
 
@@ -193,6 +196,7 @@ impl World {
             cuts: Vec::new(),
             last_conn: 0,
             volumes: 0,
+            jobs: jobs::Jobs::default(),
             encodes_messages: as_bytes,
             has_liars,
             tokens: BTreeMap::new(),
@@ -304,6 +308,7 @@ impl World {
             ScheduledEvent::Act { number } => self.start_fault(number),
             ScheduledEvent::End { act } => self.end_act(act),
             ScheduledEvent::Reconnect { one, other } => self.reconnect(one, other),
+            ScheduledEvent::Job(event) => self.run_job_event(*event),
             ScheduledEvent::Heal => self.end_all_faults(),
         }
     }

@@ -6,6 +6,7 @@
 //! ```text
 //! cargo test --release -p simulations --features planted --test mutations -- --nocapture
 //! ```
+//! `TOMBOLO_BUGS=drop-tasks,jump-line` searches only for these.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::{
@@ -70,6 +71,9 @@ const HUNTS: &[BugSearch] = &[
     hunt(Bug::FetchOnce, "routines", 4),
     hunt(Bug::StopFollowing, "routines", 4),
     hunt(Bug::NotifyOnce, "routines", 4),
+    hunt(Bug::DropTasks, "batches", 4),
+    hunt(Bug::ForgetTasks, "batches", 4),
+    hunt(Bug::JumpLine, "batches", 4),
 ];
 
 const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> BugSearch {
@@ -107,10 +111,15 @@ fn all_bugs_are_listed() {
 
 #[test]
 fn scenarios_find_all_planted_bugs() {
-    let caught: Vec<Option<FoundBug>> = each(HUNTS, |hunt| hunt.run().unwrap());
+    let chosen = std::env::var("TOMBOLO_BUGS").ok();
+    let is_chosen =
+        |hunt: &BugSearch| chosen.as_ref().is_none_or(|names| names.split(',').any(|it| it == hunt.bug.name()));
+    let hunts: Vec<_> = HUNTS.iter().copied().filter(is_chosen).collect();
+    assert!(!hunts.is_empty(), "TOMBOLO_BUGS must name a bug");
+    let caught: Vec<Option<FoundBug>> = each(&hunts, |hunt| hunt.run().unwrap());
     println!("| bug | effect | scenario | seeds needed | of at most | violation |");
     println!("|---|---|---|---|---|---|");
-    for (BugSearch { bug, scenario, seeds }, caught) in HUNTS.iter().zip(&caught) {
+    for (BugSearch { bug, scenario, seeds }, caught) in hunts.iter().zip(&caught) {
         let (needed, held) = match caught {
             Some(FoundBug { seed, violation }) => (seed.to_string(), violation.what.as_str()),
             None => ("not found".to_owned(), ""),
@@ -121,11 +130,11 @@ fn scenarios_find_all_planted_bugs() {
         println!("| {} | {} | | | | out of reach: {reason} |", bug.name(), bug.what());
     }
     let missed: Vec<&str> =
-        HUNTS.iter().zip(&caught).filter(|(_, caught)| caught.is_none()).map(|(hunt, _)| hunt.bug.name()).collect();
+        hunts.iter().zip(&caught).filter(|(_, caught)| caught.is_none()).map(|(hunt, _)| hunt.bug.name()).collect();
     assert!(missed.is_empty(), "these bugs must be found within their seeds: {missed:?}");
 
     let runs: BTreeSet<(&str, u64)> =
-        HUNTS.iter().zip(caught.iter().flatten()).map(|(hunt, caught)| (hunt.scenario, caught.seed)).collect();
+        hunts.iter().zip(caught.iter().flatten()).map(|(hunt, caught)| (hunt.scenario, caught.seed)).collect();
     let runs: Vec<_> = runs.into_iter().collect();
     let sound = each(&runs, |(scenario, seed)| without(scenario, *seed).unwrap());
     for ((scenario, seed), found) in runs.iter().zip(sound) {

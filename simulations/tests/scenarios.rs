@@ -65,6 +65,7 @@ scenarios! {
     all_holds_when_a_node_flaps: "flapping-node", 200 nodes, 60 min, 3 seeds;
     all_holds_when_machines_sleep: "sleepers", 200 nodes, 60 min, 3 seeds;
     all_holds_for_recurring_work: "routines", 200 nodes, 60 min, 3 seeds;
+    all_holds_for_jobs_with_tasks: "batches", 200 nodes, 60 min, 3 seeds;
     all_holds_on_bad_lines: "bad-lines", 200 nodes, 60 min, 3 seeds;
     all_holds_when_nodes_come_and_go: "churn", 200 nodes, 60 min, 3 seeds;
     all_holds_when_members_are_removed: "expelled", 200 nodes, 60 min, 3 seeds;
@@ -80,5 +81,6 @@ scenarios! {
     all_holds_among_resellers: "resellers", 200 nodes, 60 min, 3 seeds;
     all_holds_among_a_hundred_domains: "hundred-domains", 200 nodes, 5 min, 2 seeds;
     all_holds_when_a_hundred_domains_vote: "hundred-votes", 200 nodes, 60 min, 2 seeds;
+    all_holds_at_the_start_of_a_large_job: "hundred-thousand-tasks", 6 nodes, 2 min, 2 seeds;
     all_holds_among_ten_thousand_nodes: "ten-thousand-nodes", 500 nodes, 5 min, 2 seeds;
 }

@@ -63,7 +63,8 @@ impl Custody {
         match output {
             Output::Runtime(RuntimeCommand::Start { instance, workload, .. }) if self.is_needed => {
                 let name = &instance.workload;
-                if workload.restart == Restart::Never && self.started.contains(name) {
+                // A worker may start again to hand over its results.
+                if workload.restart == Restart::Never && !workload.image.has_worker() && self.started.contains(name) {
                     return failed("twice", node, format!("{name} starts again, though it may run only once"));
                 }
                 Ok(())
@@ -104,7 +105,9 @@ impl Custody {
         let mut seen = BTreeMap::new();
         for customer in (0..world.count()).filter(|node| !world.is_asleep(*node)) {
             let Some(managers) = world.managers(customer) else { continue };
-            for workload in managers.orchestrator.ids().flat_map(|id| managers.orchestrator.workloads(&id)) {
+            // The volume of a slot goes with the slot.
+            let intents = managers.orchestrator.ids().filter(|id| managers.orchestrator.tasks(id).is_none());
+            for workload in intents.flat_map(|id| managers.orchestrator.workloads(&id)) {
                 let Some(volumes) = volumes.get(&*workload.name).filter(|_| workload.status == "Running") else {
                     continue;
                 };

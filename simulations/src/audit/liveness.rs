@@ -148,6 +148,13 @@ impl Liveness {
             let stays = |workload: &WorkloadView| workload.silence.is_some_and(|silence| silence.until.is_none());
             let waits = managers.orchestrator.awaits_data(&intent)
                 || managers.orchestrator.workloads(&intent).iter().any(stays);
+            // Jobs wait for a day in the line, and those with tasks go on waiting after they have run.
+            let is_patient = managers.orchestrator.tasks(&intent).is_some()
+                || managers
+                    .orchestrator
+                    .wait(&intent, world.clock(node))
+                    .is_some_and(|(_, left)| left > Some(Span::ZERO));
+            let waits = waits || is_patient && managers.orchestrator.positions().contains_key(&intent);
             if world.is_asleep(node) || !tracked.deleted && waits {
                 let due = world.now() + self.stated_within;
                 Self::set_deadline(&mut self.due, tracked, intent, Some(due));

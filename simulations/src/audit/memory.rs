@@ -20,7 +20,10 @@ pub fn check_memory(world: &World, node: NodeNo) -> Result<(), String> {
     let restored = world.reborn(node, true).map_err(|error| format!("cannot restore the agent from disk: {error}"))?;
     let now = world.clock(node);
     // While a replica with a silent provider looks for another place, the disk has the old one: it may still have the replica.
-    let silent = |id: &IntentId| managers.orchestrator.workloads(id).iter().any(|it| it.silence.is_some());
+    // The views of a job leave out such a slot.
+    let orchestrator = &managers.orchestrator;
+    let has_lost_slots = |id: &IntentId| orchestrator.tasks(id).is_some() && orchestrator.lost_replicas(id) > 0;
+    let silent = |id: &IntentId| has_lost_slots(id) || orchestrator.workloads(id).iter().any(|it| it.silence.is_some());
     let silent: BTreeSet<_> = managers.orchestrator.ids().filter(silent).collect();
     let (in_memory, on_disk) =
         (durable_state(managers, now, &silent), durable_state(restored.managers(), now, &silent));
@@ -63,7 +66,8 @@ fn durable_state(managers: &Managers, now: Time, silent: &BTreeSet<IntentId>) ->
         let workloads = orchestrator.workloads(&id);
         let places: Vec<_> =
             workloads.iter().map(|workload| workload.contract).filter(|_| !silent.contains(&id)).collect();
-        Some(format!("intent {id} failed: {} on {places:?}", phase == Phase::Failed))
+        let ended = orchestrator.tasks(&id).map(|tasks| (tasks.succeeded, tasks.failed));
+        Some(format!("intent {id} failed: {} on {places:?}, tasks {ended:?}", phase == Phase::Failed))
     });
     let members = managers.federation.members().map(|it| format!("member {}", it.node));
     contracts.chain(holds).chain(allocations).chain(books).chain(intents).chain(members).collect()

@@ -60,7 +60,8 @@ fn stream(scenario: &Scenario, load: &Load, mut rng: Rng, whole: &FullPlan, arri
     // The times and the intents have separate generators: each intent takes one fork.
     let mut clock = rng.fork();
     let mut at = 0.0;
-    loop {
+    let last = if let Pattern::First(count) = load.pattern { arrivals.len() + count as usize } else { usize::MAX };
+    while arrivals.len() < last {
         at += exponential(&mut clock) * 1000.0 / most;
         if at >= end {
             return;
@@ -121,7 +122,7 @@ impl Pattern {
     /// Returns the factor by which the rate differs from the usual one at this time, in milliseconds.
     fn times(&self, at: f64) -> f64 {
         match *self {
-            Self::Steady | Self::Hotspot { .. } => 1.0,
+            Self::Steady | Self::Hotspot { .. } | Self::First(_) => 1.0,
             Self::Burst { at: from, lasts, times } => {
                 let is_on = at >= from.0 as f64 && at < from.plus(lasts).0 as f64;
                 if is_on { times } else { 1.0 }
@@ -144,7 +145,9 @@ impl Pattern {
                 // The first of each hundred nodes, so that worlds with fewer nodes have a hotspot too.
                 100 * rng.below(all.div_ceil(100))
             }
-            Self::Steady | Self::Burst { .. } | Self::Hotspot { .. } | Self::Diurnal { .. } => rng.below(all),
+            Self::Steady | Self::Burst { .. } | Self::Hotspot { .. } | Self::Diurnal { .. } | Self::First(_) => {
+                rng.below(all)
+            }
         };
         usize::try_from(index).ok().and_then(|at| consumers.get(at)).copied().unwrap_or(0)
     }
@@ -192,7 +195,7 @@ impl Arrival {
             Placement::Abroad => (Vec::new(), home()),
         };
         let image = match self.program {
-            Program::Page | Program::Job | Program::Schedule | Program::Client => {
+            Program::Page | Program::Job | Program::Schedule | Program::Client | Program::Tasks(_) => {
                 Image::Wasm { digest, size, mounts: Default::default() }
             }
             Program::Database => Image::Pod(Box::new(database())),
@@ -201,6 +204,7 @@ impl Arrival {
         match self.program {
             Program::Job => workload.restart = Restart::Never,
             Program::Schedule => workload.args = vec![ENDS.to_owned()],
+            Program::Tasks(_) => {}
             Program::Page | Program::Database | Program::Client => {
                 workload.ports = vec![Port::tcp("http", 80)];
             }
@@ -231,6 +235,7 @@ impl Arrival {
                 intent.uses =
                     vec![UsedService { name: SERVICE.to_owned(), service: SERVICE.to_owned(), ceiling: None }];
             }
+            Program::Tasks(tasks) => tasks.apply_to(&mut intent),
             Program::Page | Program::Database | Program::Job => {}
         }
         intent

@@ -8,6 +8,7 @@ use rear::offer::Offer;
 use rear_proto::{
     Currency, Kind, Money, Period, Policies, Price, Properties,
     flavour::{K8Slice, Partitionable},
+    tasks::WORKERS,
 };
 
 use super::{
@@ -23,7 +24,7 @@ const STEP_CPU: u64 = 100;
 const STEP_MEMORY: u64 = 16 << 20;
 /// The most workloads on a node: more than its processor and memory can hold.
 const PODS: u64 = 100;
-/// The storage of a node in a world with databases: enough for a few of them.
+/// The storage of a node in a world with databases or workers: enough for a few of them.
 const STORAGE: u64 = 64 << 20;
 
 /// Creates the domains that the trim keeps.
@@ -32,9 +33,7 @@ pub(super) fn domains(scenario: &Scenario, whole: &FullPlan, kept: &KeptParts) -
         let of = &scenario.domains[domain.kind];
         let mut config = scenario.settings.clone();
         config.discovery.margin = of.margin;
-        if has_databases(scenario) {
-            config.vfabric.runtimes.push("oci".to_owned());
-        }
+        config.vfabric.runtimes.extend(further_runtimes(scenario));
         if of.exposes {
             let rule = Expose { partners: vec!["*".to_owned()], what: Default::default(), resale: of.resells };
             config.discovery.expose.push(rule);
@@ -89,17 +88,22 @@ fn offer(scenario: &Scenario, of: &DomainSpec, rng: &mut Rng) -> Offer {
     let bytes = Range { least: of.memory.least.to_units(), most: of.memory.most.to_units() };
     let memory = part(bytes.draw(rng), STEP_MEMORY);
     let mut offer = machine(Quantity::millis(cpu), Quantity::bytes(memory), Money(of.price.draw(rng)));
-    if has_databases(scenario) {
+    let runtimes = further_runtimes(scenario);
+    if !runtimes.is_empty() {
         offer.base.storage = Quantity::bytes(STORAGE);
         if let Kind::K8Slice(slice) = &mut offer.kind {
-            slice.runtimes.push("oci".to_owned());
+            slice.runtimes.extend(runtimes);
         }
     }
     offer
 }
 
-fn has_databases(scenario: &Scenario) -> bool {
-    scenario.load.iter().any(|load| load.program == Program::Database)
+/// Returns the runtimes that databases and workers need.
+fn further_runtimes(scenario: &Scenario) -> Vec<String> {
+    let programs = || scenario.load.iter().map(|load| load.program);
+    let has_workers = programs().any(|program| matches!(program, Program::Tasks(tasks) if tasks.worker));
+    let has_pods = has_workers || programs().any(|program| program == Program::Database);
+    has_pods.then_some("oci").into_iter().chain(has_workers.then_some(WORKERS)).map(str::to_owned).collect()
 }
 
 /// Returns the offer of a node with this capacity at this price per hour, divisible into parts of 100m and 16Mi.

@@ -3,14 +3,16 @@
 use std::{collections::BTreeSet, fmt};
 
 use kernel::{Quantity, Span};
-use orchestrator::intent::{MAX_REPLICAS, MAX_TERM, MIN_TERM};
+use orchestrator::intent::{MAX_REPLICAS, MAX_RETRIES, MAX_SLOTS, MAX_TERM, MIN_TERM};
 use rear_proto::{
     limits::{MAX_LABEL, MAX_MONEY},
     membership::Role,
+    tasks::MAX_TASKS,
 };
 
 use super::{
-    DomainSpec, Fault, FaultKind, FaultTarget, LinkSpec, Load, Partners, Pattern, Range, Scenario, Schedule,
+    DomainSpec, Fault, FaultKind, FaultTarget, LinkSpec, Load, Partners, Pattern, Program, Range, Scenario, Schedule,
+    TaskLoad,
     invalid::{Invalid, hint},
     names::ROLES,
 };
@@ -144,6 +146,9 @@ impl Scenario {
             format!("{rate} intents per second exceed the maximum of {MAX_RATE}")
         })?;
         load.pattern.check().map_err(|invalid| invalid.within("pattern"))?;
+        if let Program::Tasks(tasks) = &load.program {
+            tasks.check().map_err(|invalid| invalid.within("program.tasks"))?;
+        }
         if let Some(from) = &load.from {
             self.check_name("from", from)?;
         }
@@ -336,10 +341,21 @@ impl LinkSpec {
     }
 }
 
+impl TaskLoad {
+    fn check(&self) -> Checked {
+        within("count", &Range::just(self.count), 1, MAX_TASKS)?;
+        within("duration", &self.duration, Span::millis(1), MAX_LENGTH)?;
+        at_most("failures", self.failures, 1000)?;
+        at_most("retries", self.retries, MAX_RETRIES)?;
+        within("at-once", &Range::just(self.at_once), 1, MAX_SLOTS)
+    }
+}
+
 impl Pattern {
     fn check(&self) -> Checked {
         match self {
             Self::Steady => Ok(()),
+            Self::First(count) => at_least("first", *count, 1),
             Self::Burst { at, lasts, times } => {
                 at_most("burst.at", *at, MAX_LENGTH)?;
                 at_most("burst.lasts", *lasts, MAX_LENGTH)?;

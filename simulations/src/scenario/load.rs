@@ -1,6 +1,7 @@
 //! The load of a world: intents that users submit to nodes and delete again.
 
 use kernel::{Quantity, Span};
+use orchestrator::intent::Priority;
 use serde::Deserialize;
 
 use super::Range;
@@ -75,13 +76,15 @@ pub enum Pattern {
         /// The length of a day.
         day: Span,
     },
+    /// A constant rate, until this number of intents has arrived.
+    First(u32),
 }
 
 impl Pattern {
     /// Returns the factor by which the highest rate exceeds the average.
     pub(crate) const fn most(&self) -> f64 {
         match self {
-            Self::Steady | Self::Hotspot { .. } => 1.0,
+            Self::Steady | Self::Hotspot { .. } | Self::First(_) => 1.0,
             Self::Burst { times, .. } => times.max(1.0),
             Self::Diurnal { .. } => 2.0,
         }
@@ -103,6 +106,45 @@ pub enum Program {
     Schedule,
     /// A server that needs an account at an offered service.
     Client,
+    /// A job with tasks; its slots take the place of replicas.
+    Tasks(TaskLoad),
+}
+
+/// The tasks of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub struct TaskLoad {
+    /// Their number.
+    pub count: u32,
+    /// The time of an attempt.
+    pub duration: Range<Span>,
+    /// The attempts in a thousand that fail.
+    pub failures: u32,
+    /// How often a failed task runs again.
+    pub retries: u32,
+    /// The most slots.
+    pub at_once: u16,
+    /// Whether the tasks of a slot share a worker; otherwise each is a component of its own.
+    pub worker: bool,
+    /// Whether no task may run twice.
+    pub once: bool,
+    /// The priority of the job in the line of its node.
+    pub priority: Priority,
+}
+
+impl Default for TaskLoad {
+    fn default() -> Self {
+        Self {
+            count: 1,
+            duration: Range::just(Span::secs(1)),
+            failures: 0,
+            retries: 0,
+            at_once: 1,
+            worker: true,
+            once: false,
+            priority: Priority::Normal,
+        }
+    }
 }
 
 /// Where intents may run.

@@ -30,6 +30,21 @@ fn scenario_has_its_description() {
 }
 
 #[test]
+fn tasks_of_a_load_are_parsed_and_limited() {
+    let load = |tasks: &str| {
+        let rest =
+            "per-second = 1\npattern = { first = 2 }\ncpu = \"1\"\nmemory = \"1Gi\"\nterm = \"1m\"\nlives = \"1m\"";
+        with(&format!("[[load]]\nprogram = {{ tasks = {{ {tasks} }} }}\n{rest}"))
+    };
+    let scenario = load("count = 9, at-once = 3").unwrap();
+    assert_eq!(scenario.load[0].program, Program::Tasks(TaskLoad { count: 9, at_once: 3, ..TaskLoad::default() }));
+    assert_eq!(Plan::new(&scenario, 1, &Trim::default()).unwrap().arrivals.len(), 2);
+    for (key, value) in [("count", 0), ("count", 100_001), ("at-once", 257), ("failures", 1001), ("retries", 1001)] {
+        assert!(load(&format!("{key} = {value}")).unwrap_err().contains(key), "{key}");
+    }
+}
+
+#[test]
 fn all_kinds_of_faults_are_parsed() {
     let between = |least, most| Range { least: Span::secs(least), most: Span::secs(most) };
     let line = LinkSpec::default();
@@ -102,7 +117,7 @@ fn ranges_are_parsed_from_strings_and_numbers() {
 
 #[test]
 fn errors_name_line_and_key() {
-    let load = "[[load]]\nper-second = 1\ncpu = 1\nmemory = \"64Mi\"\nterm = \"1m\"\nlives = \"1m\"\n";
+    let load = "[[load]]\nper-second = 1\ncpu = \"1\"\nmemory = \"64Mi\"\nterm = \"1m\"\nlives = \"1m\"\n";
     let crash = "[[faults]]\nkind = \"crash\"\nlasts = \"1s\"\n";
     let rows = [
         ("quite = \"1m\"".to_owned(), "line 6, domains[0]: unknown key 'quite': expected one of name, count"),

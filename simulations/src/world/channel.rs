@@ -117,7 +117,11 @@ impl World {
 }
 
 /// Returns the next party for a message at a relay, the contract for it, and the contract that the relay has sold.
-fn next_hop(junction: &RelayRoute, contract: ContractId, from: &NodeId) -> Option<(Party, ContractId, ContractId)> {
+pub(super) fn next_hop(
+    junction: &RelayRoute,
+    contract: ContractId,
+    from: &NodeId,
+) -> Option<(Party, ContractId, ContractId)> {
     let side = if contract == junction.front { Side::Consumer } else { Side::Provider };
     let (party, next, name) = match side {
         Side::Consumer => (&junction.buyer, &junction.seller, junction.back),

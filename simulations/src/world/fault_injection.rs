@@ -216,6 +216,7 @@ impl World {
         let retries: Vec<ScheduledEvent> =
             self.node(node).running.commands.values().filter_map(|setup| setup.and_then(retry_of)).collect();
         self.nodes[node as usize].shut_down(kept, &mut self.shared);
+        self.jobs.shut_down(node);
         retries.into_iter().for_each(|event| self.schedule_after(Span::secs(1), event));
         self.trace.record(super::trace::Mark::Life, self.now, [node, 0], &[]);
         self.notify_observers(&WorldEvent::Died { node });
@@ -277,7 +278,10 @@ const fn retry_of(setup: PendingStep) -> Option<ScheduledEvent> {
     match setup {
         PendingStep::Deleted { number } => Some(ScheduledEvent::Delete { number }),
         PendingStep::Removed { node, tries } => Some(ScheduledEvent::Remove { node, tries }),
-        PendingStep::Invited { .. } | PendingStep::Accepted { .. } | PendingStep::RemovedByTest { .. } => None,
+        PendingStep::Invited { .. }
+        | PendingStep::Accepted { .. }
+        | PendingStep::RemovedByTest { .. }
+        | PendingStep::Reported { .. } => None,
     }
 }
 

@@ -16,6 +16,8 @@ use crate::plan::{ENDS, NodeNo};
 const TRANSFER_TIMEOUT: Span = Span::secs(30);
 /// The shortest and the longest time of a job that ends by itself.
 const JOB_TIME: (Span, Span) = (Span::secs(5), Span::secs(100));
+/// The longest time until a started workload runs.
+const START_TIME: Span = Span::millis(30);
 /// The number of recent responses that lying nodes can choose from.
 const MAX_RESPONSES: usize = 64;
 
@@ -61,7 +63,7 @@ impl World {
                 let within = self.controls.ship_within.unwrap_or(TRANSFER_TIMEOUT);
                 self.send_in_channel(node, id, contract, ChannelRequest::Component(digest), within);
             }
-            Output::Job(_) => {}
+            Output::Job(order) => self.perform_job_order(node, *order),
             Output::Install(route) => {
                 self.node_mut(node).running.routes.insert(route.contract, route);
             }
@@ -104,14 +106,16 @@ impl World {
                     let ended = RuntimeEvent::Status { instance: instance.clone(), status: Status::Succeeded };
                     self.send_local(node, JOB_TIME.0.0, JOB_TIME.1.0, Event::Runtime(ended));
                 }
+                self.start_process(node, &instance, &workload, START_TIME);
                 self.send_local(
                     node,
                     1,
-                    30,
+                    START_TIME.0,
                     Event::Runtime(RuntimeEvent::Status { instance, status: Status::Running }),
                 );
             }
             Output::Runtime(RuntimeCommand::Stop { instance, keeps_data, .. }) => {
+                self.jobs.end_processes(node, |it| *it == instance);
                 let data = self.node(node).volumes.get(&instance).filter(|_| keeps_data).map(|_| 1);
                 self.send_local(node, 1, 8, Event::Runtime(RuntimeEvent::Gone { instance, data }))
             }
@@ -143,6 +147,7 @@ impl World {
             Output::NotifyPartner(news) => self.schedule_call(node, Call::Gateway(news)),
             Output::Block(other) => self.block(node, &other),
             Output::Runtime(RuntimeCommand::Sweep { keep }) => {
+                self.jobs.end_processes(node, |instance| !keep.contains(instance));
                 self.node_mut(node).running.instances.retain(|instance| keep.contains(instance))
             }
             Output::KeepConnected(party) => self.keep_connected(node, &party),
@@ -176,8 +181,10 @@ impl World {
     pub(super) fn apply_local(&mut self, node: NodeNo, event: &Event) {
         if let Event::Runtime(RuntimeEvent::Gone { instance, data }) = event {
             self.node_mut(node).running.instances.remove(instance);
-            if data.is_none() {
-                self.node_mut(node).volumes.remove(instance);
+            if data.is_none()
+                && let Some(volume) = self.node_mut(node).volumes.remove(instance)
+            {
+                self.jobs.remove_volume(volume);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Commands of operators that are retried on failure: making domains partners, and removing nodes.
 
 use agent::{Command, CommandResponse};
-use kernel::Span;
+use kernel::{IntentId, Span};
 use rear_proto::Refusal;
 
 use super::{ScheduledEvent, World, observe::WorldEvent};
@@ -28,6 +28,8 @@ pub(crate) enum PendingStep {
     Removed { node: NodeNo, tries: u32 },
     /// The removal of a node by a test, which does not retry.
     RemovedByTest { node: NodeNo },
+    /// A batch of news from the workers of a job.
+    Reported { node: NodeNo, intent: IntentId, batch: u64 },
 }
 
 impl World {
@@ -71,6 +73,9 @@ impl World {
                 self.notify_observers(&WorldEvent::Struck(&FaultAct::Remove { node }))
             }
             (Some(PendingStep::RemovedByTest { .. }), Err(_)) => {}
+            (Some(PendingStep::Reported { node, intent, batch }), result) => {
+                self.batch_reported((node, intent), batch, &result)
+            }
             (Some(PendingStep::Invited { pair, accepter, tries }), Ok(CommandResponse::PartnerInvited(token))) => {
                 // The operators exchange the token outside the system.
                 self.tokens.insert(pair, token);

@@ -4,8 +4,8 @@ use agent::Config;
 use kernel::{Digest, IntentId, Quantity, Resources, Span};
 use orchestrator::{intent::Intent, parse};
 use rear::offer::Offer;
-use rear_proto::{Money, workload::Restart};
-use simulations::plan::machine;
+use rear_proto::{Kind, Money, tasks::WORKERS, workload::Restart};
+use simulations::{plan::machine, scenario::TaskLoad};
 
 /// Returns resources with room for 100 pods.
 pub(crate) fn resources(cpu: &str, memory: &str) -> Resources {
@@ -45,6 +45,31 @@ pub(crate) fn with_restart(mut intent: Intent, restart: Restart) -> Intent {
         component.workload.restart = restart;
     }
     intent
+}
+
+/// Returns a job with slots of 500m and 64Mi each, whose contracts last for an hour without contact.
+pub(crate) fn with_tasks(name: &str, tasks: &TaskLoad) -> Intent {
+    let mut job = Intent { away: Some(Span::secs(3600)), ..intent(name, 1, Span::secs(3600)) };
+    tasks.apply_to(&mut job);
+    job
+}
+
+/// Returns an offer of these processors that also runs workers.
+pub(crate) fn offer_for_workers(cpu: &str) -> Offer {
+    let mut offer = offer(resources(cpu, "4Gi"));
+    offer.base.storage = Quantity::bytes(64 << 20);
+    if let Kind::K8Slice(slice) = &mut offer.kind {
+        slice.runtimes.extend(["oci", WORKERS].map(str::to_owned));
+    }
+    offer
+}
+
+/// Returns the fast settings for nodes that run workers, and keep their results for this time.
+pub(crate) fn fast_with_workers(keep_data: Span) -> Config {
+    let mut config = fast();
+    config.vfabric.runtimes.extend(["oci", WORKERS].map(str::to_owned));
+    config.rear.keep_data = keep_data;
+    config
 }
 
 /// Returns an intent that waits only briefly for capacity, to keep long runs with many intents short.

@@ -40,9 +40,9 @@ impl Parties {
         self.0.clear();
     }
 
-    /// Compares all nodes that are up, except the lying one.
+    /// Compares all nodes that are up and awake, except the lying one.
     pub(super) fn check(&mut self, world: &Engine, liar: Option<NodeNo>) -> Result<(), String> {
-        let all = (0..world.count()).filter(|node| liar != Some(*node));
+        let all = (0..world.count()).filter(|node| liar != Some(*node) && !world.is_asleep(*node));
         let up: Vec<(NodeNo, &Managers)> = all.filter_map(|node| Some((node, world.managers(node)?))).collect();
         let managers: Vec<&Managers> = up.iter().map(|(_, managers)| *managers).collect();
         invariants::check_agreement(&managers).map_err(|violation| violation.to_string())?;

@@ -1,0 +1,216 @@
+//! Checks jobs with tasks: each end counts once and is stored before a worker may remove it, a job has no more slots than it
+//! may, and it comes to its end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use agent::{Batch, Command, Event, Managers, Output, Watch};
+use kernel::{IntentId, RequestId, Span, Ticket};
+use orchestrator::{
+    Intent,
+    messages::{Control, JobOrder, SlotNews},
+    view::TasksView,
+};
+use rear_proto::tasks::TaskEnd;
+
+use super::{Checked, failed};
+use crate::{
+    plan::{NodeNo, TaskProgram},
+    world::World,
+};
+
+/// The longest time, besides that of its tasks, in which a job that has places may end no task: that of a search for a provider.
+const STALL: Span = Span::secs(180);
+/// How often a task may be lost shortly before its end.
+const LOSSES: u64 = 5;
+
+/// The jobs of the world.
+#[derive(Debug, Default)]
+pub(super) struct Tasks {
+    jobs: BTreeMap<(NodeNo, IntentId), TrackedJob>,
+    /// The reports without a response: the job, and the tasks that have succeeded.
+    reports: BTreeMap<(NodeNo, Ticket), (IntentId, Vec<u32>)>,
+    /// The job of each worker that an executor serves.
+    served: BTreeMap<(NodeNo, RequestId), IntentId>,
+}
+
+#[derive(Debug, Default)]
+struct TrackedJob {
+    at_once: usize,
+    has_workers: bool,
+    /// The tasks with a reported success.
+    reported: BTreeSet<u32>,
+    /// Those that it has confirmed.
+    confirmed: BTreeSet<u32>,
+    /// The seconds in which it could have run and has ended no attempt, and their limit.
+    stalled: u64,
+    stall_limit: u64,
+}
+
+impl TrackedJob {
+    fn of(intent: &Intent) -> Option<Self> {
+        let (component, tasks) = intent.job()?;
+        let longest = TaskProgram::of(&component.workload.clone().into())?.duration.most;
+        let stall_limit = STALL.plus(longest.times(LOSSES)).as_secs();
+        Some(Self {
+            at_once: component.replicas.into(),
+            has_workers: tasks.worker.is_some(),
+            stall_limit,
+            ..Self::default()
+        })
+    }
+}
+
+fn success(end: &TaskEnd) -> Option<u32> {
+    end.failure.is_none().then_some(end.attempt.task)
+}
+
+impl Tasks {
+    /// Notes submissions, and the ends that an agent is about to get.
+    pub(super) fn record_event(&mut self, node: NodeNo, event: &Event) {
+        let Event::Command { ticket, command } = event else { return };
+        match &**command {
+            Command::Submit { id, intent, .. } if !self.jobs.contains_key(&(node, *id)) => {
+                self.jobs.extend(TrackedJob::of(intent).map(|job| ((node, *id), job)));
+            }
+            // Its job may begin again.
+            Command::Update { id, .. } | Command::Delete(id) | Command::DeleteWithData(id) => {
+                self.jobs.remove(&(node, *id));
+            }
+            Command::Control(id, Control::Report(news)) => {
+                let Some(job) = self.jobs.get_mut(&(node, *id)) else { return };
+                let ends =
+                    news.iter().filter_map(|(_, it)| if let SlotNews::Ended(end) = it { Some(end) } else { None });
+                let succeeded: Vec<_> = ends.inspect(|_| job.stalled = 0).filter_map(success).collect();
+                job.reported.extend(&succeeded);
+                self.reports.insert((node, *ticket), (*id, succeeded));
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks the jobs that an event has changed.
+    pub(super) fn check_batch(&mut self, world: &World, node: NodeNo, batch: &Batch) -> Checked {
+        let Some(managers) = world.managers(node).filter(|_| !self.jobs.is_empty()) else { return Ok(()) };
+        let mut changed = BTreeSet::new();
+        for output in &batch.outputs {
+            match output {
+                Output::Job(order) => changed.extend(self.record_order(node, order)),
+                Output::Changed(Watch::Intent(intent)) => changed.extend([*intent]),
+                _ => {}
+            }
+        }
+        changed.into_iter().try_for_each(|intent| self.check_job(world, node, managers, intent))
+    }
+
+    /// Returns the job that an order may have given a further slot.
+    fn record_order(&mut self, node: NodeNo, order: &JobOrder) -> Option<IntentId> {
+        match order {
+            JobOrder::Serve { intent, request, .. } => {
+                self.served.insert((node, *request), *intent);
+                return Some(*intent);
+            }
+            JobOrder::Leave { request } => drop(self.served.remove(&(node, *request))),
+            JobOrder::Record { intent, end, .. } => {
+                let job = self.jobs.get_mut(&(node, *intent))?;
+                job.reported.extend(success(end));
+                job.stalled = 0;
+            }
+            JobOrder::Give { .. } | JobOrder::Forget { .. } => {}
+        }
+        None
+    }
+
+    fn check_job(&self, world: &World, node: NodeNo, managers: &Managers, id: IntentId) -> Checked {
+        let Some(job) = self.jobs.get(&(node, id)) else { return Ok(()) };
+        let Some(TasksView { count, succeeded, failed: given_up, running, .. }) = managers.orchestrator.tasks(&id)
+        else {
+            return Ok(());
+        };
+        let served = self.served.iter().filter(|((at, _), of)| *at == node && **of == id).count();
+        if served.max(running.len()) > job.at_once {
+            let detail = format!("job {id} has {served} workers and runs {} tasks, not {}", running.len(), job.at_once);
+            return failed("slots", node, detail);
+        }
+        let (least, most) = (job.confirmed.len(), job.reported.len());
+        if !(least..=most).contains(&(succeeded as usize)) || succeeded + given_up > count {
+            let detail = format!("job {id} counts {succeeded} successes and {given_up} failures of {count} tasks");
+            return failed(
+                "tasks",
+                node,
+                format!("{detail}, but it has confirmed {least} of {most} reported successes"),
+            );
+        }
+        if job.has_workers && succeeded + given_up == count {
+            let stored: BTreeSet<_> = world.task_ends(node, id).iter().filter_map(success).collect();
+            if stored.len() < succeeded as usize {
+                return failed(
+                    "tasks",
+                    node,
+                    format!("job {id} has {} results for {succeeded} successes", stored.len()),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the confirmations that leave a node.
+    pub(super) fn check_output(&mut self, world: &World, node: NodeNo, output: &Output) -> Checked {
+        let (id, tasks, may_repeat) = match output {
+            Output::Respond { ticket, result } => match self.reports.remove(&(node, *ticket)) {
+                Some((id, tasks)) if result.is_ok() => (id, tasks, true),
+                Some(_) | None => return Ok(()),
+            },
+            Output::Job(order) => match &**order {
+                JobOrder::Record { intent, end, .. } => (*intent, success(end).into_iter().collect(), false),
+                _ => return Ok(()),
+            },
+            _ => return Ok(()),
+        };
+        let Some(job) = self.jobs.get_mut(&(node, id)) else { return Ok(()) };
+        let before = job.confirmed.len();
+        for task in tasks {
+            if !job.confirmed.insert(task) && !may_repeat {
+                return failed("tasks", node, format!("job {id} has stored a second success of task {task}"));
+            }
+        }
+        // Reading the disk takes long, so each doubling does it.
+        let confirmed = job.confirmed.len();
+        if confirmed.checked_ilog2() == before.checked_ilog2() {
+            return Ok(());
+        }
+        let stored = world.reborn(node, false).ok().and_then(|agent| agent.managers().orchestrator.tasks(&id));
+        let stored = stored.map_or(0, |tasks| tasks.succeeded as usize);
+        if stored < confirmed {
+            let detail = format!("job {id} has confirmed {confirmed} successes, but its rows have {stored}");
+            return failed("save, then speak", node, detail);
+        }
+        Ok(())
+    }
+
+    pub(super) fn record_stop(&mut self, node: NodeNo) {
+        self.reports.retain(|(at, _), _| *at != node);
+        self.served.retain(|(at, _), _| *at != node);
+    }
+
+    /// Checks that each job goes on, unless it waits for capacity or for a provider.
+    pub(super) fn sweep(&mut self, world: &World) -> Checked {
+        for (&(node, id), job) in &mut self.jobs {
+            let Some(managers) = world.managers(node).filter(|_| !world.is_asleep(node)) else { continue };
+            let orchestrator = &managers.orchestrator;
+            let Some(tasks) = orchestrator.tasks(&id).filter(|tasks| !tasks.has_ended) else { continue };
+            let waits = orchestrator.positions().contains_key(&id)
+                || orchestrator.awaits_data(&id)
+                || orchestrator.workloads(&id).iter().any(|workload| workload.silence.is_some());
+            job.stalled += u64::from(!waits);
+            if job.stalled > job.stall_limit {
+                let (left, limit) = (tasks.count - tasks.succeeded - tasks.failed, Span::secs(job.stall_limit));
+                return failed(
+                    "tasks",
+                    node,
+                    format!("job {id} has {left} tasks left, and has ended none for {limit}"),
+                );
+            }
+        }
+        Ok(())
+    }
+}
