@@ -98,6 +98,7 @@ impl Manager {
         let cx = &mut kernel::Context::new(now, out);
         for rank in self.intents.values().map(IntentState::rank).collect::<BTreeSet<_>>() {
             self.with(cx, rank.intent, IntentState::resume);
+            self.with(cx, rank.intent, |state, _| state.rejoin_line());
         }
         let bought: BTreeSet<_> = self.intents.values().filter_map(|state| state.intent().within).collect();
         let gone: Vec<_> = bought.into_iter().filter(|capacity| !self.intents.contains_key(capacity)).collect();

@@ -122,6 +122,15 @@ impl IntentState {
         context.line.note_refusal(need, refusal);
     }
 
+    /// Puts an intent that has not run into the line after a restart, before its search has ended: its equals must not search, too.
+    pub(crate) fn rejoin_line(&mut self) {
+        let seeks = |index: &usize| self.replicas[*index].needs_place() && !self.is_exempt(*index);
+        let index = (0..self.replicas.len()).find(seeks).filter(|_| self.in_line.is_none() && !self.has_run);
+        if let Some(index) = index {
+            self.in_line = Some(InLine { need: self.need(index), since: None });
+        }
+    }
+
     pub(super) const fn is_in_line(&self) -> bool {
         self.in_line.is_some()
     }

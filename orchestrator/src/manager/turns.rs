@@ -32,6 +32,11 @@ const MAX_AHEAD: usize = 8;
 /// The slots that each job gives up; none for an intent that ends by itself.
 type Donors = BTreeMap<IntentId, Vec<usize>>;
 
+/// Returns whether the provider of a place for one runtime probably has another. Nearly all run components.
+fn also_runs(runtime: &str, other: &str) -> bool {
+    runtime == other || other == "wasm"
+}
+
 impl Manager {
     /// Ends a turn that is over, and lets the intents search that have become the first with their need.
     pub(super) fn move_line(&mut self, cx: &mut kernel::Context<'_, Effect>) {
@@ -111,8 +116,9 @@ impl Manager {
         let (runtime, _, need) = state.lacking()?;
         let has_none = state.rank().claim != Claim::MoreSlots;
         let gives = |job: &IntentState| job.intent().priority < state.intent().priority || has_none && job.can_lend();
-        let fits =
-            |job: &IntentState| job.passing_places().any(|(_, of, size)| of == runtime && size.holds(&need).is_ok());
+        let fits = |job: &IntentState| {
+            job.passing_places().any(|(_, of, size)| also_runs(of, runtime) && size.holds(&need).is_ok())
+        };
         let jobs = self.behind(state).filter(|(_, job)| gives(job) && fits(job));
         let slots = jobs.filter_map(|(id, job)| Some((job.rank(), id, job.working_slots().last()?.0)));
         slots.max().map(|(_, id, slot)| Donors::from([(id, vec![slot])]))
@@ -126,7 +132,7 @@ impl Manager {
         let (runtime, need, _) = state.lacking()?;
         let mut taken = BTreeMap::<NodeId, Resources>::new();
         let places = self.behind(state).flat_map(|(_, other)| other.passing_places());
-        for (node, _, size) in places.filter(|(_, of, _)| *of == runtime) {
+        for (node, _, size) in places.filter(|(_, of, _)| also_runs(of, runtime)) {
             let sum = taken.entry(node).or_default();
             *sum = sum.saturating_add(&size);
         }
