@@ -204,7 +204,9 @@ mod tests {
         let end = async |stream| run(stream, mpsc::channel(1).1, watch::channel(None).1, |_| Ok(())).await.unwrap();
         let refusing = connect(false, async |_| Err("no shell".to_owned()));
         assert_eq!(end(refusing).await, End::Refused("no shell".to_owned()));
-        assert_eq!(end(duplex(1).0).await, End::Lost);
+        let (stream, pod) = duplex(1);
+        drop(pod);
+        assert_eq!(end(stream).await, End::Lost);
     }
 
     #[tokio::test(start_paused = true)]
