@@ -222,7 +222,7 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
             "runtime/memory-cluster/src/clock.rs",
         ],
     ),
-    ("SystemTime::now", &["daemon/host/src/clock.rs"]),
+    ("SystemTime::now", &["daemon/host/src/clock.rs", "runtime/worker/src/clock.rs"]),
     // Signatures that prove nothing. Code that uses them has to name the module in one of these ways.
     ("cheap::", NAME_CHEAP),
     ("::cheap", NAME_CHEAP),

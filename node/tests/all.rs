@@ -20,6 +20,7 @@ mod id_resolution;
 mod init;
 mod inside;
 mod interconnect;
+mod jobs;
 mod library;
 mod library_http;
 mod library_workloads;

@@ -87,6 +87,11 @@ impl Requests {
         Self { last: 0, open: BTreeMap::new() }
     }
 
+    /// Returns the latest request.
+    pub(crate) const fn last(&self) -> RequestId {
+        RequestId(self.last)
+    }
+
     pub(crate) fn owner(&self, request: RequestId) -> Option<Owner> {
         self.open.get(&request).copied()
     }

@@ -1,4 +1,4 @@
-//! The line of intents that wait for capacity: their order, and who may search.
+//! The line of intents that wait for capacity: their order, and the ones that may search.
 //!
 //! Of the intents with the same need, only the first one searches: its equals would find nothing either. Intents with other needs
 //! may pass it, until it gets a [`Turn`].
@@ -85,15 +85,15 @@ impl Rebase for Line {
 }
 
 impl Line {
-    /// Returns the refusal for which an intent must wait without a search, if it must.
-    pub(crate) fn holds(&self, rank: Rank, need: Key) -> Option<Option<&Refusal>> {
+    /// Returns the refusal for which an intent must wait without a search, if it must. A turn holds no intent that would fail
+    /// meanwhile, at `end_of_wait`.
+    pub(crate) fn holds(&self, rank: Rank, need: Key, end_of_wait: Time) -> Option<Option<&Refusal>> {
         let queue = self.queues.get(&need);
-        let is_behind = queue
-            .and_then(|queue| queue.ranks.first())
-            .is_some_and(|first| *first < rank && first.intent != rank.intent);
+        let first = queue.and_then(|queue| queue.ranks.iter().find(|other| other.intent != rank.intent));
+        let is_behind = first.is_some_and(|first| *first < rank);
         let gives_way = self.turn.as_ref().is_some_and(|turn| {
-            turn.rank.intent != rank.intent
-                && (turn.donors.contains(&rank.intent) || turn.holds_line && turn.rank < rank)
+            let is_passing = turn.holds_line && turn.rank < rank && turn.until < end_of_wait;
+            turn.rank.intent != rank.intent && (turn.donors.contains(&rank.intent) || is_passing)
         });
         let is_held = is_behind && !planted::is(Bug::JumpLine) || gives_way;
         is_held.then(|| queue.and_then(|queue| queue.refusal.as_ref()))
@@ -113,7 +113,10 @@ impl Line {
             return;
         }
         if let Some((rank, need)) = entry {
-            self.queues.entry(need).or_default().ranks.insert(rank);
+            let ranks = &mut self.queues.entry(need).or_default().ranks;
+            // One that has moved to the front may have no timer.
+            self.due.extend((before.is_some() && ranks.first().is_none_or(|first| rank < *first)).then_some(need));
+            ranks.insert(rank);
         }
         let Some((rank, need)) = before else { return };
         let Some(queue) = self.queues.get_mut(&need) else { return };

@@ -377,7 +377,7 @@ fn read_price(at: &ValueReader<'_>) -> Result<Rate, ParseError> {
 
 impl Workload {
     /// Adds files of the library, by their folders. A container becomes a pod; the daemon makes it a component if its image is one.
-    fn mount(&mut self, files: BTreeMap<String, String>) {
+    pub fn mount(&mut self, files: BTreeMap<String, String>) {
         if let Image::Wasm { mounts, .. } = &mut self.image {
             return *mounts = files;
         }

@@ -108,7 +108,7 @@ impl Share {
     }
 }
 
-/// The tasks that a worker has begun, and whose results the customer has not stored yet.
+/// The tasks that a worker has begun, until the customer has stored their results.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Progress {
     /// The task that runs.

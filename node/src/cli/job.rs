@@ -4,18 +4,20 @@
 //! |---|---|
 //! | `run.rs`, `defaults.rs` | makes an intent of the arguments; its name and image, unless the user names them |
 //! | `input.rs`, `packing.rs`, `values.rs` | finds the files that travel; uploads them; reads the values of the tasks |
-//! | `follow.rs`, `progress.rs` | follows a job to its end; tells the user about it |
-//! | `output.rs`, `results.rs`, `destinations.rs` | prints the output of tasks; writes their files; decides where these go |
+//! | `follow.rs`, `progress.rs`, `interrupts.rs` | follows a job to its end; tells the user about it; Ctrl-C |
+//! | `unpacking.rs`, `output.rs`, `results.rs`, `destinations.rs` | reads results; prints their output; writes their files; decides where these go |
 
 mod defaults;
 mod destinations;
 mod follow;
 mod input;
+mod interrupts;
 mod output;
 mod packing;
 mod progress;
 mod results;
 mod run;
+mod unpacking;
 mod values;
 
 use std::{ops::RangeInclusive, str::FromStr};
@@ -23,7 +25,7 @@ use std::{ops::RangeInclusive, str::FromStr};
 use clap::Subcommand;
 use daemon::api::schema::Intent;
 
-use self::follow::{Follow, Interrupt};
+use self::{follow::Follow, interrupts::Interrupt};
 pub(super) use self::{packing::upload_for_document, progress::state};
 use super::{Global, TableArgs, client::Client, complete, exit::OwnError, intents, response::read, tables, terminal};
 
@@ -170,7 +172,7 @@ pub(super) async fn logs(global: &Global, selection: Selection, waits: bool) -> 
 
 async fn retry(global: &Global, name: &str, follow: Option<Follow>) -> anyhow::Result<()> {
     let client = Client::find(global)?;
-    let printed = follow::end_of_results(&client, name).await?;
+    let printed = follow::count_results(&client, name).await?;
     let response = client.post_empty(intents::path(name)?.push("retry")).await?;
     match follow {
         Some(follow) => Follow { printed, ..follow }.run(global).await,

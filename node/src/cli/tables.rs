@@ -7,7 +7,7 @@ use daemon::api::schema::{
     IntroducedDomain, KeptAllocation, LibrarySubscription, Member, OwnFederator, Partner, PartnershipRequest, Peer,
     Proposal, Rating, Reservation, Revision, Router, SignedDecision, Status, Subscription, Token, Zone,
 };
-use kernel::Span;
+use kernel::{Span, Time};
 use rear_proto::selector::SERVICE;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -45,12 +45,21 @@ pub(crate) struct Table<T: 'static> {
     warning: fn(&T) -> Option<&str>,
     /// Returns a line about a row that has no column, since it seldom applies.
     note: fn(&T) -> Option<String>,
+    /// Returns the key by which rows are sorted; those with the same key keep the daemon's order.
+    order: fn(&T) -> (u32, Option<Time>),
 }
 
 impl<T: 'static> Table<T> {
     /// Defaults for the fields that most tables share.
-    const PLAIN: Self =
-        Self { path: "", empty: NOTHING, columns: &[], elastic: &[], warning: |_| None, note: |_| None };
+    const PLAIN: Self = Self {
+        path: "",
+        empty: NOTHING,
+        columns: &[],
+        elastic: &[],
+        warning: |_| None,
+        note: |_| None,
+        order: |_| (0, None),
+    };
 }
 
 const NOTHING: EmptyTable = EmptyTable { text: "", remedy: None, kept: EntriesAt::Everywhere };
@@ -433,6 +442,7 @@ pub(crate) const INTENTS: Table<Intent> = Table {
         ("REASON", intent_reason),
     ],
     elastic: &[ShrinkableColumn { column: 4, min_width: 12 }, ShrinkableColumn { column: 1, min_width: 16 }],
+    order: in_order,
     ..Table::PLAIN
 };
 
@@ -446,8 +456,14 @@ pub(crate) const JOBS: Table<Intent> = Table {
         ("STATE", job::state),
     ],
     elastic: &[ShrinkableColumn { column: 3, min_width: 12 }],
+    order: in_order,
     ..Table::PLAIN
 };
+
+/// Sorts intents by their age, with the line of waiting ones at the end.
+fn in_order(intent: &Intent) -> (u32, Option<Time>) {
+    (intent.position.map_or(0, |position| position.number), intent.created_at)
+}
 
 /// Describes the data that a node keeps on an allocation.
 fn kept_data(KeptAllocation { customer, workloads, bytes, left_s, .. }: &KeptAllocation) -> String {
@@ -549,7 +565,9 @@ async fn follow_rows(
 pub(crate) fn print<T: 'static>(table: &Table<T>, rows: &[T]) -> anyhow::Result<()> {
     let headings: Vec<_> = table.columns.iter().map(|(heading, _)| *heading).collect();
     let cells = |row| table.columns.iter().map(|(_, cell)| cell(row)).collect();
-    terminal::table(&headings, &rows.iter().map(cells).collect::<Vec<_>>(), table.elastic, terminal::width())?;
+    let mut sorted: Vec<_> = rows.iter().collect();
+    sorted.sort_by_key(|row| (table.order)(row));
+    terminal::table(&headings, &sorted.into_iter().map(cells).collect::<Vec<_>>(), table.elastic, terminal::width())?;
     rows.iter().filter_map(table.note).try_for_each(|note| terminal::print_line(&note))?;
     let warnings = rows.iter().filter_map(table.warning).map(terminal::escape_controls);
     warnings.into_iter().try_for_each(|warning| Ok(terminal::print_line(&format!("warning: {warning}"))?))

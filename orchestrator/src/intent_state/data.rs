@@ -155,6 +155,7 @@ impl IntentState {
         };
         if !replica.has_own_data(&data) && !replica.runs_once() {
             replica.data = None;
+            self.free_slot(context, index);
             return false;
         }
         self.release(context, index);

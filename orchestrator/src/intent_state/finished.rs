@@ -61,7 +61,7 @@ impl IntentState {
             return self.lose_capacity(index, why);
         }
         if self.replicas[index].slot.is_some() {
-            return self.replace(context, index, why);
+            return self.lose_slot(context, index, why);
         }
         let replica = &self.replicas[index];
         // A replica that claims a place after a restart had used it before, if all replicas had one.

@@ -34,7 +34,7 @@ impl Replica {
     }
 
     /// Returns whether it waits for the intents ahead, without a search of its own.
-    fn is_held(&self) -> bool {
+    pub(super) fn is_held(&self) -> bool {
         matches!(self.state, State::Waiting { until: Time::MAX }) && self.needs_place()
     }
 }
@@ -89,7 +89,10 @@ impl IntentState {
         }
         let known = self.in_line.as_ref().map(|in_line| in_line.need).filter(|_| !self.was_placed);
         let (rank, need) = (self.rank(), known.unwrap_or_else(|| self.need(index)));
-        let Some(refusal) = context.line.holds(rank, need).map(Option::<&Refusal>::cloned) else { return false };
+        let end_of_wait = if self.has_run { Time::MAX } else { self.end_of_wait() };
+        let Some(refusal) = context.line.holds(rank, need, end_of_wait).map(Option::<&Refusal>::cloned) else {
+            return false;
+        };
         if self.in_line.is_none() && rank.claim == Claim::FirstPlace {
             // The refusal may be out of date.
             context.line.nudge(need);

@@ -14,7 +14,7 @@ mod workers;
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, Span, Time};
+use kernel::{NodeId, RequestId, Span, Time};
 use rear_proto::{
     Code, Refusal,
     tasks::{TaskEnd, describe},
@@ -65,6 +65,8 @@ pub(super) struct Job {
     has_lent: bool,
     /// Whether the job's own row is out of date.
     is_unsaved: bool,
+    /// The requests up to this one belong to the job before a change of the intent.
+    last_of_former: RequestId,
 }
 
 kernel::rebase!(Job: began, waits_for_reports);
@@ -88,6 +90,7 @@ impl Job {
             waits_for_reports: Time::default(),
             has_lent: false,
             is_unsaved: false,
+            last_of_former: RequestId(0),
         })
     }
 
@@ -148,7 +151,7 @@ impl IntentState {
         self.free_lost_slots(context);
         let Some(job) = &self.job else { return };
         let due = match &job.end {
-            Some((at, _)) => job.has_workers().then(|| *at + RESULTS_KEPT),
+            Some((at, _)) => (job.has_workers() && !self.is_deleting()).then(|| *at + RESULTS_KEPT),
             None => job.began.zip(job.limits.deadline).map(|(began, limit)| began + limit),
         };
         if let Some(due) = due.filter(|due| *due > context.now || job.end.is_some() && self.has_ended()) {
@@ -240,7 +243,7 @@ impl IntentState {
         self.stop_replaced(context, |replaced| replaced.is_slot);
         self.free_lost_slots(context);
         self.drop_job(context);
-        self.job = new;
+        self.job = new.map(|job| Job { last_of_former: context.requests.last(), ..job });
     }
 
     /// Tells the table where the slots are among the replicas of a changed intent.

@@ -112,9 +112,11 @@ impl IntentState {
 
     pub(crate) fn ended(&mut self, context: &mut Context<'_>, index: usize, reason: EndReason, text: String) {
         // A provider that has ended the contract on purpose won't sell another one soon.
-        let least = if self.replicas[index].slot.is_some() { SLOT_RETRIES } else { 0 };
-        self.replicas[index].result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
-        self.handle_loss(context, index, text);
+        let replica = &mut self.replicas[index];
+        let least = if replica.slot.is_some() { SLOT_RETRIES } else { 0 };
+        replica.result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
+        let has_results = reason == EndReason::Released && replica.slot.is_some() && replica.data.is_some();
+        self.handle_loss(context, index, if has_results { "fetching the results that wait".to_owned() } else { text });
     }
 
     pub(crate) fn status(&mut self, context: &mut Context<'_>, index: usize, status: Status) {
@@ -135,6 +137,9 @@ impl IntentState {
         };
         // Another provider may be able to run it.
         if let Some(reason) = reason {
+            if self.replicas[index].slot.is_some() {
+                return self.slot_unstarted(context, index, reason);
+            }
             if let Some(request) = self.replicas[index].request() {
                 context.emit(Effect::Rear(ToRear::Avoid { request }));
             }

@@ -93,8 +93,9 @@ impl IntentState {
 
     /// Handles the silence of a provider, which has lasted for this time.
     pub(crate) fn silent(&mut self, context: &mut Context<'_>, index: usize, request: RequestId, lasts: Span) {
-        let ends_by_itself = self.away(index) == Span::ZERO;
-        let is_meant = self.is_current(index, request) && self.target == TargetState::Live && !ends_by_itself;
+        // With no time away, the contract ends by itself.
+        let is_meant =
+            self.is_current(index, request) && self.target == TargetState::Live && self.away(index) > Span::ZERO;
         if !is_meant || lasts < context.config.lease {
             return;
         }

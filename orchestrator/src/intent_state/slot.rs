@@ -26,6 +26,8 @@ pub(crate) struct Slot {
     pub(super) connection: Option<u64>,
     /// Whether its worker may have run tasks of which this node doesn't know.
     pub(super) is_unreported: bool,
+    /// Whether its worker has reported in its present place, or may have.
+    pub(super) has_reported: bool,
     /// Whether its worker needs a new plan.
     pub(super) needs_plan: bool,
     /// The share in its latest plan.

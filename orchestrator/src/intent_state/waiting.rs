@@ -51,7 +51,7 @@ impl Search {
 }
 
 impl IntentState {
-    fn end_of_wait(&self) -> Time {
+    pub(super) fn end_of_wait(&self) -> Time {
         self.arrived + self.intent.wait_limit()
     }
 

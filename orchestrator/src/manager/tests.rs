@@ -14,6 +14,7 @@ mod restart;
 mod running;
 mod schedules;
 mod stories;
+mod tasks;
 mod updates;
 mod uses;
 mod waiting;
@@ -115,8 +116,12 @@ impl Harness {
     pub(super) fn restart(&mut self) -> Vec<Effect> {
         self.manager = Manager::new(Config::default(), ME);
         for (key, value) in &self.rows {
-            // The manager reads table by table; only rows of intents have the bare id as their key.
-            let table = if key.len() == ID.0.len() { Table::Intents } else { Table::Ended };
+            // The key of a row is the id of its intent, and a number with a length for each table.
+            let table = match key.len() - ID.0.len() {
+                0 => Table::Intents,
+                4 => Table::Tasks,
+                _ => Table::Ended,
+            };
             self.manager.restore(table, key, value).unwrap();
         }
         let mut out = Vec::new();
@@ -212,7 +217,7 @@ fn short(effect: &Effect) -> Option<String> {
             Ok(_) => format!("respond {}", ticket.0),
             Err(refusal) => format!("respond {} {refusal}", ticket.0),
         },
-        Effect::Changed { .. } | Effect::Keep(_) | Effect::StepDone(..) => return None,
+        Effect::Changed { .. } | Effect::Keep(_) | Effect::StepDone(..) | Effect::Job(_) => return None,
         other => panic!("unexpected effect: {other:?}"),
     })
 }

@@ -463,3 +463,29 @@ fn too_many_documents_are_refused_with_their_limit() {
     let error = parse(&"---\na: 1\n".repeat(MAX_DOCUMENTS + 1)).unwrap_err();
     assert!(error.to_string().contains("a file can have 64 documents"), "{error}");
 }
+
+const RESOURCES: &str = "      resources:";
+
+#[test]
+fn keys_of_tasks_make_a_job_with_workers() {
+    let keys = "      out: [results, '*.csv']\n      tasks: { count: 200, atOnce: 4, retries: 2, maxFailures: 5 }\n      resources:";
+    let text = LEAST.replace("wasm: ./hello.wasm", "image: box").replace(RESOURCES, keys);
+    let intent = resolved(&text);
+    let (component, tasks) = intent.job().unwrap();
+    assert_eq!((component.replicas, component.workload.retries), (4, Some(2)));
+    assert_eq!((tasks.count, tasks.max_failures, tasks.worker.as_ref().unwrap().out.len()), (200, Some(5), 2));
+}
+
+#[test]
+fn wrong_tasks_are_refused() {
+    for (keys, expected) in [
+        ("tasks: { count: 100001 }", "100000"),
+        ("tasks: { atOnce: 4 }", "tasks need either 'count' or 'each'"),
+        ("tasks: { count: 4, each: a.txt }", "tasks need either 'count' or 'each'"),
+        ("tasks: { count: 4 }\n      replicas: 2", "a workload with tasks or files has no replicas"),
+        ("out: ../results", "../results"),
+    ] {
+        let error = parse(&LEAST.replace(RESOURCES, &format!("      {keys}\n{RESOURCES}"))).unwrap_err().to_string();
+        assert!(error.contains(expected), "{keys}: {error}");
+    }
+}

@@ -6,6 +6,8 @@ use std::path::Path;
 
 use rear_proto::tasks::NUMBER_PLACEHOLDER;
 
+const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "zsh"];
+
 /// A program to start.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Invocation {
@@ -50,8 +52,10 @@ impl Task<'_> {
         let mut invocation = Invocation::default();
         for (at, word) in command.iter().enumerate() {
             if script == Some(at) {
-                let script =
-                    if appends && command.len() == at + 1 { format!("{} {{}}", word.trim_end()) } else { word.clone() };
+                // After these, the value would be a command.
+                let takes_value = !word.trim_end().ends_with([';', '&', '|']) && !word.trim().is_empty();
+                let is_last = appends && takes_value && command.len() == at + 1;
+                let script = if is_last { format!("{} {{}}", word.trim_end()) } else { word.clone() };
                 let script = self.script(&script, &mut invocation.variables);
                 invocation.words.push(script);
             } else if let Some((_, words)) = self.placeholder(word).filter(|(length, _)| *length == word.len()) {
@@ -105,20 +109,30 @@ impl Task<'_> {
     }
 }
 
-/// Returns the index of the script, if the command is a shell with one.
+/// Returns the index of the script, if the command has a shell with one, also behind a program such as `env` or `timeout`.
 fn script_of(command: &[String]) -> Option<usize> {
-    let shell = Path::new(command.first()?).file_name()?.to_str()?;
-    let is_option = |word: &String| word.starts_with('-') && !word.starts_with("--") && word.ends_with('c');
-    let at = command.iter().position(is_option)? + 1;
-    (matches!(shell, "sh" | "bash" | "dash" | "ash" | "zsh") && at < command.len()).then_some(at)
+    let is_shell =
+        |word: &String| Path::new(word).file_name().is_some_and(|name| SHELLS.iter().any(|shell| name == *shell));
+    let (mut at, mut has_script) = (command.iter().position(is_shell)? + 1, false);
+    while let Some(option) = command.get(at)?.strip_prefix(['-', '+']) {
+        let is_short = !option.starts_with('-');
+        has_script |= is_short && option.contains('c');
+        // `-o` has a value.
+        at += if is_short && option.ends_with('o') { 2 } else { 1 };
+    }
+    has_script.then_some(at)
 }
 
 /// Returns the quotation mark that is open at the end of a script.
 fn open_quote(script: &str) -> Option<char> {
-    let (mut open, mut letters) = (None, script.chars());
+    // Quotes begin anew between parentheses.
+    let (mut open, mut outer, mut letters) = (None, Vec::new(), script.chars().peekable());
     while let Some(letter) = letters.next() {
         match (open, letter) {
             (None | Some('"'), '\\') => drop(letters.next()),
+            (Some('"'), '$') if letters.next_if_eq(&'(').is_some() => outer.push(open.take()),
+            (None, '(') => outer.push(None),
+            (None, ')') => open = outer.pop().flatten(),
             (None, '"' | '\'') => open = Some(letter),
             (Some(quote), _) if quote == letter => open = None,
             _ => {}
@@ -155,6 +169,7 @@ mod tests {
         let values = [(Some("lr"), "0.1"), (Some("depth"), "{#}")];
         assert_eq!(invocation(&["x", "--lr={lr}", "{depth}"], &values).words, ["x", "--lr=0.1", "{#}"]);
         assert_eq!(invocation(&["x"], &values).words, ["x", "0.1", "{#}"]);
+        assert_eq!(invocation(&["sh", "run.sh", "-c", "{}"], &[(None, "a")]).words, ["sh", "run.sh", "-c", "a"]);
         assert_eq!(invocation(&["find", "{}", "{#}"], &[]).words, ["find", "{}", "7"]);
     }
 
@@ -163,10 +178,12 @@ mod tests {
         let value = "a  'b' \"c\" $(echo d) `e` *";
         for (script, expected) in [
             ("printf '<%s>'", format!("<{value}>")),
+            ("printf '<%s>' x;", "<x>".to_owned()),
+            (r#"echo "$(printf '<%s>' {}) {}""#, format!("<{value}> {value}\n")),
             (r#"printf '<%s>' {} "-{}-" '-{}-' $(({#} + 1)) "${#}""#, format!("<{value}><-{value}-><-{value}-><8><0>")),
         ] {
-            let Invocation { words, variables } = invocation(&["sh", "-c", script], &[(None, value)]);
-            let output = std::process::Command::new("sh").args(&words[1..]).envs(variables).output().unwrap();
+            let Invocation { words, variables } = invocation(&["env", "sh", "-ec", script], &[(None, value)]);
+            let output = std::process::Command::new("env").args(&words[1..]).envs(variables).output().unwrap();
             assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
         }
     }

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, Metadata},
     io,
-    os::unix::fs::MetadataExt as _,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
 };
 
@@ -40,13 +40,15 @@ enum Wanted {
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
     wanted: Vec<Wanted>,
+    /// The folders that exist when a task starts.
+    created: Vec<PathBuf>,
     /// The wanted files before the task.
     before: Listing,
 }
 
 impl Folder {
     /// Unpacks the input into a new folder; `None` if the job has no files, and runs in the folder of its image.
-    pub(crate) fn create(path: PathBuf, input: &Path, out: &[String]) -> io::Result<Option<Self>> {
+    pub(crate) fn create(path: PathBuf, input: &Path, out: &[String], command: &[String]) -> io::Result<Option<Self>> {
         let files = fs::read_dir(input).into_iter().flatten().flatten().map(|entry| entry.path());
         let mut archives: Vec<_> = files.filter(|file| file.to_string_lossy().ends_with(ARCHIVE_ENDING)).collect();
         if archives.is_empty() && out.is_empty() {
@@ -62,14 +64,13 @@ impl Folder {
         };
         // New files are never lost, also if nobody has asked for them.
         let wanted = if out.is_empty() { vec![Wanted::All] } else { out.iter().map(wanted).collect() };
-        Ok(Some(Self { path, wanted, before: Listing::new() }))
+        let created = out.iter().filter(|text| !is_pattern(text)).map(|text| folder_for(text, command)).collect();
+        Ok(Some(Self { path, wanted, created, before: Listing::new() }))
     }
 
-    /// Creates the wanted folders, and notes the files that are there before the first task. A name with a dot is that of a file.
+    /// Creates the wanted folders, and notes the files that are there before a task.
     pub(crate) fn prepare(&mut self) -> io::Result<()> {
-        for wanted in &self.wanted {
-            let Wanted::Path(path) = wanted else { continue };
-            let folder = if path.extension().is_some() { path.parent().unwrap_or(path) } else { path };
+        for folder in &self.created {
             if fs::symlink_metadata(self.path.join(folder)).is_err() {
                 fs::create_dir_all(self.path.join(folder))?;
             }
@@ -82,7 +83,9 @@ impl Folder {
         let mut listing = Listing::new();
         let has_patterns = self.wanted.iter().any(|wanted| !matches!(wanted, Wanted::Path(_)));
         if has_patterns {
-            let is_skipped = |path: &Path| is_hidden(path) || path.is_dir() && is_cache(path);
+            // A pattern may name the output of a compiler, which is marked as a cache.
+            let wants_all = self.wanted.iter().all(|wanted| !matches!(wanted, Wanted::Pattern(_)));
+            let is_skipped = |path: &Path| is_hidden(path) || wants_all && path.is_dir() && is_cache(path);
             list(&self.path, Path::new(""), &is_skipped, &mut listing);
             listing.retain(|path, stamp| {
                 self.wanted.iter().any(|wanted| match wanted {
@@ -120,6 +123,16 @@ impl Folder {
     }
 }
 
+/// Returns the folder that a task needs for a wanted path: that itself, unless it has an ending or the command creates it.
+fn folder_for(wanted: &str, command: &[String]) -> PathBuf {
+    let words: Vec<_> =
+        command.iter().flat_map(|word| word.split([' ', '\n', ';'])).filter(|word| !word.is_empty()).collect();
+    let creates = |words: &[&str]| matches!(words, ["-o" | ">" | ">>" | "mkdir", name] if *name == wanted);
+    let is_created = words.windows(2).any(creates) || words.iter().any(|word| word.strip_prefix('>') == Some(wanted));
+    let path = Path::new(wanted);
+    if is_created || path.extension().is_some() { path.parent().unwrap_or(path) } else { path }.to_owned()
+}
+
 fn is_hidden(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
@@ -149,7 +162,17 @@ pub(crate) fn list(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> b
 pub(crate) fn empty(path: &Path) -> io::Result<()> {
     match fs::read_dir(path).map(|mut entries| entries.next().is_some()) {
         Ok(false) => Ok(()),
-        Ok(true) => fs::remove_dir_all(path).and_then(|()| fs::create_dir(path)),
+        Ok(true) => {
+            fs::remove_dir_all(path).or_else(|_| unlock(path).and_then(|()| fs::remove_dir_all(path)))?;
+            fs::create_dir(path)
+        }
         Err(_) => fs::create_dir_all(path),
     }
+}
+
+/// Makes a folder and those below it writable: some programs leave folders that only root could empty.
+fn unlock(folder: &Path) -> io::Result<()> {
+    fs::set_permissions(folder, fs::Permissions::from_mode(0o700))?;
+    let mut inner = fs::read_dir(folder)?.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    inner.try_for_each(|entry| unlock(&entry.path()))
 }

@@ -23,6 +23,8 @@ use crate::{
     values::{VALUES_FILE, Values},
 };
 
+/// The variable with the number of a task's attempt.
+const ATTEMPT_VARIABLE: &str = "TOMBOLO_ATTEMPT";
 /// The variable with the values of a task.
 const VALUE_VARIABLE: &str = "TOMBOLO_VALUE";
 /// The variable with the folder for its checkpoint.
@@ -80,7 +82,8 @@ impl Runner<'_> {
         let prepared = self.prepare();
         let (started, began) = (clock::time(), clock::now());
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
-        let ran = prepared.and_then(|failure| if failure.is_some() { Ok(failure) } else { self.run_task(&task) });
+        let ran = prepared
+            .and_then(|failure| if failure.is_some() { Ok(failure) } else { self.run_task(&task, attempt.number) });
         let mut failure = ran.or_else(|error| note(&output, &error.to_string()).map(|()| Some(cause_of(&error))))?;
         let (duration, value) = (Span::from_std(clock::now() - began), task.value());
         let written = self.folder.as_ref().filter(|_| self.is_prepared).map(Folder::written).unwrap_or_default();
@@ -111,7 +114,12 @@ impl Runner<'_> {
         if self.is_prepared {
             return Ok(None);
         }
-        self.folder = Folder::create(self.shared.path("work"), &self.shared.settings.input, &self.brief.out)?;
+        self.folder = Folder::create(
+            self.shared.path("work"),
+            &self.shared.settings.input,
+            &self.brief.out,
+            &self.shared.settings.command,
+        )?;
         if let Some(setup) = &self.brief.setup {
             let words = ["sh", "-c", setup].map(str::to_owned).into();
             if let Some(failure) = self.start(Invocation { words, variables: Vec::new() }, true)? {
@@ -123,7 +131,7 @@ impl Runner<'_> {
         Ok(None)
     }
 
-    fn run_task(&self, task: &Task<'_>) -> io::Result<Option<Cause>> {
+    fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Option<Cause>> {
         let (checkpoint, restored) = (self.shared.path("checkpoint"), self.shared.restored(task.number));
         if restored.exists() {
             archive::unpack(&restored, &checkpoint)?;
@@ -133,6 +141,7 @@ impl Runner<'_> {
         let variables = [
             (TASK_VARIABLE, task.number.to_string()),
             (COUNT_VARIABLE, self.brief.count.to_string()),
+            (ATTEMPT_VARIABLE, attempt.to_string()),
             (VALUE_VARIABLE, task.value()),
             (CHECKPOINT_VARIABLE, checkpoint.to_string_lossy().into_owned()),
         ];

@@ -48,6 +48,7 @@ pub(crate) struct State {
     pub(crate) results: VecDeque<Outcome>,
     /// The bytes of their archives.
     bytes: u64,
+    input_bytes: u64,
     /// How many of them the present connection has got.
     pub(crate) reported: usize,
     journal: Journal,
@@ -68,6 +69,13 @@ impl Shared {
             running: None,
             done: results.iter().map(|outcome| outcome.end.attempt).collect(),
             bytes: results.iter().map(size).sum(),
+            input_bytes: fs::read_dir(&settings.input)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .flat_map(|file| file.metadata())
+                .map(|file| file.len())
+                .sum(),
             results,
             reported: 0,
             journal,
@@ -139,9 +147,9 @@ impl State {
         self.share = share;
     }
 
-    /// Removes and returns the next task. There is none while results take half of the storage.
+    /// Removes and returns the next task. There is none while results take half of the storage that the input leaves.
     pub(crate) fn next(&mut self) -> Option<Attempt> {
-        self.brief.as_ref().filter(|brief| self.bytes <= brief.storage / 2)?;
+        self.brief.as_ref().filter(|brief| self.bytes <= brief.storage.saturating_sub(self.input_bytes) / 2)?;
         // A customer that closes the slot disconnects a moment before.
         let is_away = self.alone_for() >= heartbeat(self.lease());
         loop {

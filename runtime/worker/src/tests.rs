@@ -1,1 +1,194 @@
+//! The worker as its customer sees it, with real programs.
+#![allow(clippy::unwrap_used, clippy::panic)]
 
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{Read as _, Write as _},
+    net::{SocketAddr, TcpStream},
+    thread::JoinHandle,
+};
+
+use kernel::Span;
+use rear_proto::{
+    tasks::{Attempt, Brief, Plan, Progress, Share},
+    workload::Cause,
+};
+use tempfile::TempDir;
+
+use super::*;
+use crate::messages::{Call, Opening, Order, Outcome, Report, read, write};
+
+const KEY: Key = Key([7; 16]);
+
+struct Worker {
+    folder: TempDir,
+    script: String,
+    address: SocketAddr,
+    thread: JoinHandle<io::Result<()>>,
+}
+
+impl Worker {
+    fn start(script: &str) -> Self {
+        Self::start_in(tempfile::tempdir().unwrap(), script.to_owned())
+    }
+
+    fn start_in(folder: TempDir, script: String) -> Self {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let command = vec!["sh".to_owned(), "-c".to_owned(), script.clone()];
+        let settings =
+            Settings { folder: folder.path().join("job"), input: folder.path().join("input"), key: KEY, command };
+        let address = listener.local_addr().unwrap();
+        Self { folder, script, address, thread: thread::spawn(move || serve(settings, listener)) }
+    }
+
+    fn call(&self, key: Key, call: Call) -> TcpStream {
+        let mut stream = TcpStream::connect(self.address).unwrap();
+        write(&mut stream, &Opening { key, call }).unwrap();
+        stream
+    }
+
+    /// Returns a connection for plans, and the first report.
+    fn connect(&self, brief: Brief) -> (Customer, Progress) {
+        let mut stream = self.call(KEY, Call::Control(brief));
+        let Report::Progress(progress) = read(&mut stream).unwrap() else {
+            panic!("the first report must be of progress")
+        };
+        (Customer(stream), progress)
+    }
+}
+
+fn brief(out: &[&str]) -> Brief {
+    let out = out.iter().map(|path| (*path).to_owned()).collect();
+    Brief { key: KEY, count: 9, out, setup: None, time: None, storage: 1 << 30, lease: Span::secs(60) }
+}
+
+struct Customer(TcpStream);
+
+impl Customer {
+    fn plan(&mut self, tasks: &[u32], share: Share) {
+        write(&mut self.0, &Order::Plan(Plan { tasks: tasks.iter().copied().map(Attempt::first).collect(), share }))
+            .unwrap();
+    }
+
+    /// Returns the first report that `pick` takes.
+    fn report<T>(&mut self, pick: impl Fn(Report) -> Option<T>) -> T {
+        loop {
+            if let Some(picked) = pick(read(&mut self.0).unwrap()) {
+                return picked;
+            }
+            write(&mut self.0, &Order::Alive).unwrap();
+        }
+    }
+
+    fn wait_for_start(&mut self, task: u32) {
+        self.report(|report| {
+            matches!(report, Report::Progress(it) if it.running == Some(Attempt::first(task))).then_some(())
+        });
+    }
+
+    /// Returns the next result, with its files if they follow the report.
+    fn result(&mut self) -> (Outcome, BTreeMap<String, String>) {
+        let outcome = self.report(|report| if let Report::Ended(outcome) = report { Some(outcome) } else { None });
+        let mut bytes = vec![0; usize::try_from(outcome.inline().unwrap_or(0)).unwrap()];
+        self.0.read_exact(&mut bytes).unwrap();
+        let mut archive = tar::Archive::new(&bytes[..]);
+        let file = |mut entry: tar::Entry<'_, _>| {
+            (entry.path().unwrap().display().to_string(), io::read_to_string(&mut entry).unwrap())
+        };
+        let files = archive.entries().unwrap().map(|entry| file(entry.unwrap())).collect();
+        (outcome, files)
+    }
+}
+
+fn files(entries: &[(&str, &str)]) -> BTreeMap<String, String> {
+    entries.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
+}
+
+#[test]
+fn each_result_has_only_the_output_and_the_wanted_files_of_its_task() {
+    let worker = Worker::start(
+        "cat made; ls out >/dev/stderr; echo {#} >out/{#}; echo {#} > app; touch other; exit $(({#} - 1))",
+    );
+    let (mut customer, _) =
+        worker.connect(Brief { setup: Some("echo once >>made".to_owned()), ..brief(&["out", "app"]) });
+    customer.plan(&[1, 2], Share::default());
+    for (task, failure) in [("1", None), ("2", Some(Cause::Exited(1)))] {
+        let ((outcome, found), line) = (customer.result(), format!("{task}\n"));
+        assert_eq!(outcome.end.failure, failure);
+        assert_eq!(found, files(&[("stdout", "once\n"), ("files/app", &line), (&format!("files/out/{task}"), &line)]));
+    }
+}
+
+#[test]
+fn plan_without_the_running_task_kills_it_and_no_task_runs_twice() {
+    let worker = Worker::start("[ {#} != 1 ] || sleep 600");
+    let (mut customer, _) = worker.connect(brief(&[]));
+    customer.plan(&[1], Share::default());
+    customer.wait_for_start(1);
+    customer.plan(&[2], Share::default());
+    assert_eq!(customer.result().0.end.attempt.task, 2);
+    customer.plan(&[2, 3], Share::default());
+    assert_eq!(customer.result().0.end.attempt.task, 3);
+}
+
+#[test]
+fn task_ends_at_its_time_limit_with_all_its_children() {
+    let worker = Worker::start("sleep 600 & sleep 600");
+    let (mut customer, _) = worker.connect(Brief { time: Some(Span::millis(50)), ..brief(&[]) });
+    customer.plan(&[1], Share::default());
+    assert_eq!(customer.result().0.end.failure, Some(Cause::TimeLimit));
+}
+
+#[test]
+fn worker_runs_its_share_alone_ends_and_hands_over_the_results_after_a_restart() {
+    let worker = Worker::start("echo {#}");
+    let (mut customer, _) = worker.connect(Brief { lease: Span::secs(1), ..brief(&[]) });
+    customer.plan(&[1], Share { step: 3, ranges: vec![(2, 9)] });
+    customer.result();
+    drop(customer);
+    let Worker { folder, script, thread, .. } = worker;
+    thread.join().unwrap().unwrap();
+
+    let worker = Worker::start_in(folder, script);
+    let (mut customer, progress) = worker.connect(brief(&[]));
+    assert_eq!(progress.finished, [1, 2, 5, 8].map(Attempt::first));
+    let printed: Vec<_> = (0..4).map(|_| customer.result().1["stdout"].clone()).collect();
+    assert_eq!(printed, ["1\n", "2\n", "5\n", "8\n"]);
+}
+
+#[test]
+fn large_result_is_fetched_from_any_offset_and_only_with_the_key() {
+    let worker = Worker::start("head -c 300000 /dev/zero");
+    let (mut customer, _) = worker.connect(brief(&[]));
+    customer.plan(&[1], Share::default());
+    let Outcome { run: id, archive, .. } = customer.result().0;
+    let fetch = |key, from| {
+        let mut bytes = Vec::new();
+        let _ = worker.call(key, Call::Fetch { id, from }).read_to_end(&mut bytes);
+        bytes
+    };
+    let whole = [&fetch(KEY, 0)[..1000], &fetch(KEY, 1000)].concat();
+    assert_eq!(kernel::Digest::of(&whole), archive.unwrap().digest);
+    assert!(fetch(Key([8; 16]), 0).is_empty());
+}
+
+#[test]
+fn task_starts_elsewhere_from_its_checkpoint() {
+    let script = "cat $TOMBOLO_CHECKPOINT/state 2>/dev/null || { echo half >$TOMBOLO_CHECKPOINT/state; sleep 600; }";
+    let (first, second) = (Worker::start(script), Worker::start(script));
+    let (mut customer, _) = first.connect(brief(&[]));
+    customer.plan(&[4], Share::default());
+    let id =
+        customer.report(|report| if let Report::Checkpoint { task: 4, id, .. } = report { Some(id) } else { None });
+    let bytes = fs::read(first.folder.path().join(format!("job/results/{id}"))).unwrap();
+    customer.plan(&[], Share::default());
+    customer.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
+
+    let (mut customer, _) = second.connect(brief(&[]));
+    let mut stream = second.call(KEY, Call::Restore { task: 4, size: bytes.len() as u64 });
+    stream.write_all(&bytes).unwrap();
+    assert!(read::<bool>(&mut stream).unwrap());
+    customer.plan(&[4], Share::default());
+    assert_eq!(customer.result().1, files(&[("stdout", "half\n")]));
+}

@@ -22,6 +22,8 @@ pub(super) struct Destination {
     pub(super) name: PathBuf,
     /// Whether it may replace a file from before the job.
     pub(super) replaces: bool,
+    /// Whether it may be a link. Only below a named folder, no link can lead to the user's other files.
+    pub(super) may_link: bool,
 }
 
 /// The places for the results of one job.
@@ -82,7 +84,7 @@ impl Destinations {
     /// Returns the place of `stdout` or `stderr`, if these become files.
     pub(super) fn of_output(&self, task: u32, has_failed: bool, name: &Path) -> Option<Destination> {
         let folder = Self::own(&self.outs.first().filter(|_| self.has_many)?.0, task, has_failed)?;
-        Some(Destination { folder, is_own: true, name: name.to_owned(), replaces: true })
+        Some(Destination { folder, is_own: true, name: name.to_owned(), replaces: true, may_link: false })
     }
 
     /// Returns the place of a file of the working folder; `None` if nobody has asked for it.
@@ -96,14 +98,13 @@ impl Destinations {
             };
             is_plain(below).then_some(())?;
             let name = if below.as_os_str().is_empty() { Path::new(path.file_name()?) } else { below };
-            let (own, replaces) = (Self::own(out, task, has_failed).filter(|_| self.has_many), !is_all);
-            Some(match (own, &out.shared) {
-                (Some(folder), _) => Destination { folder, is_own: true, name: name.to_owned(), replaces: true },
-                (None, Some(shared)) => {
-                    Destination { folder: shared.into(), is_own: false, name: name.to_owned(), replaces }
-                }
-                (None, None) => Destination { folder: PathBuf::new(), is_own: false, name: path.to_owned(), replaces },
-            })
+            let may_link = !is_all && glob.is_none() && !below.as_os_str().is_empty();
+            let own = Self::own(out, task, has_failed).filter(|_| self.has_many);
+            let (is_own, replaces) = (own.is_some(), own.is_some() || !is_all);
+            let (folder, name) = own
+                .or_else(|| out.shared.as_ref().map(PathBuf::from))
+                .map_or((PathBuf::new(), path), |folder| (folder, name));
+            Some(Destination { folder, is_own, name: name.to_owned(), replaces, may_link })
         })
     }
 }
@@ -134,6 +135,19 @@ mod tests {
             );
         }
         assert_eq!(place("*.mp4:small", true, true, "b.mp4").unwrap(), "small/failed/17/b.mp4");
+    }
+
+    #[test]
+    fn links_come_back_only_below_a_named_folder() {
+        let may_link = |out: &str, path| {
+            Destinations::new(vec![out.parse().unwrap()], false).of_file(1, false, Path::new(path)).unwrap().may_link
+        };
+        assert!(
+            may_link("frames", "frames/last")
+                && !may_link("frames", "frames")
+                && !may_link(".", "a")
+                && !may_link("*s", "as")
+        );
     }
 
     #[test]

@@ -49,6 +49,8 @@ pub(super) struct Writer {
     job: String,
     /// Files that have changed since then are the user's, or those of this job.
     began: SystemTime,
+    /// Whether the folders of tasks are those of an earlier job, and not the user's own with the same names.
+    has_old_results: bool,
     /// The folders of the present task: each with the one that will replace it, unless its files are added one by one.
     staged: BTreeMap<PathBuf, Option<TempDir>>,
     /// The line of each task in the table.
@@ -59,8 +61,16 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new(destinations: Destinations, job: String, began: Time) -> Self {
-        let began = SystemTime::UNIX_EPOCH + Duration::from_millis(began.0);
-        Self { destinations, job, began, staged: BTreeMap::new(), lines: BTreeMap::new(), beside: Vec::new() }
+        let has_old_results = destinations.main().is_some_and(|folder| folder.join(TABLE).exists());
+        Self {
+            destinations,
+            job,
+            began: system_time(began),
+            has_old_results,
+            staged: BTreeMap::new(),
+            lines: BTreeMap::new(),
+            beside: Vec::new(),
+        }
     }
 
     /// Returns whether a file, or anything in a folder, has changed since the start of the job.
@@ -70,13 +80,27 @@ impl Writer {
         metadata.modified().is_ok_and(|time| time >= self.began) || inside.any(|entry| self.is_recent(&entry.path()))
     }
 
+    /// Returns whether a new result of a task takes the place of its folder. Otherwise its files are added to that.
+    fn replaces(&self, folder: &Path, has_failed: bool) -> bool {
+        let is_ours = if has_failed {
+            self.has_old_results || self.is_recent(folder)
+        } else {
+            self.has_old_results && !self.is_recent(folder)
+        };
+        is_ours || !folder.exists()
+    }
+
     /// Writes one entry of a task's result.
     pub(super) fn write(&mut self, result: &TaskResult, to: &Destination, content: Content<'_>) -> anyhow::Result<()> {
+        if result.attempt > 1 && self.destinations.main().is_none() {
+            // The files of the attempts before are not the user's.
+            self.began = self.began.max(system_time(result.started_at));
+        }
         let writing = || {
             if to.is_own && !self.staged.contains_key(&to.folder) {
                 let parent = parent(&to.folder);
                 fs::create_dir_all(parent)?;
-                let is_kept = result.failure.is_none() && self.is_recent(&to.folder);
+                let is_kept = !self.replaces(&to.folder, result.failure.is_some());
                 let staging =
                     || Builder::new().prefix(TEMPORARY).permissions(Permissions::from_mode(0o777)).tempdir_in(parent);
                 self.staged.insert(to.folder.clone(), (!is_kept).then(staging).transpose()?);
@@ -122,8 +146,11 @@ impl Writer {
         if self.destinations.main().is_none() {
             return Ok(());
         }
-        let outdated = self.destinations.folders(result.task, false).filter(|folder| !self.is_recent(folder));
-        for folder in outdated.chain(self.destinations.folders(result.task, true)).filter(|folder| folder.is_dir()) {
+        let kinds = [Some(true), result.failure.is_none().then_some(false)].into_iter().flatten();
+        let folders = kinds
+            .flat_map(|has_failed| self.destinations.folders(result.task, has_failed).map(move |it| (it, has_failed)));
+        for (folder, _) in folders.filter(|(folder, has_failed)| folder.is_dir() && self.replaces(folder, *has_failed))
+        {
             // Nobody sees a part of it.
             let removing = || {
                 let trash = Builder::new().prefix(TEMPORARY).tempdir_in(parent(&folder))?;
@@ -161,6 +188,10 @@ impl Writer {
     }
 }
 
+fn system_time(time: Time) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_millis(time.0)
+}
+
 fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
@@ -187,4 +218,62 @@ fn line(result: &TaskResult) -> String {
         .unwrap_or_default();
     let provider = node.as_ref().map(short_node_id).unwrap_or_default();
     format!("{task}\t{value}\t{exit}\t{provider}\t{start:.0}\t{}.{:03}\n", duration_ms / 1000, duration_ms % 1000)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use daemon::api::schema::Failure;
+
+    use super::*;
+
+    /// Writes a file as the result of task 1, in a job that has begun at `began`.
+    fn write(folder: &Path, began: Time, has_failed: bool, text: &str) -> Writer {
+        let out = orchestrator::intent::Out { path: folder.display().to_string(), shared: None };
+        let mut writer = Writer::new(Destinations::new(vec![out], true), "job".to_owned(), began);
+        let failure = has_failed.then(|| Failure { cause: "Exited".into(), exit_code: Some(2), reason: String::new() });
+        let (value, started_at) = (String::new(), Time(0));
+        let result = TaskResult {
+            task: 1,
+            attempt: 1,
+            run: 1,
+            value,
+            failure,
+            node: None,
+            started_at,
+            duration_ms: 0,
+            archive: None,
+        };
+        let to = writer.destinations.of_file(1, has_failed, &folder.join("new")).unwrap();
+        writer.write(&result, &to, Content::File { bytes: &mut text.as_bytes(), is_executable: false }).unwrap();
+        writer.finish(&result).unwrap();
+        writer.write_table().unwrap();
+        writer
+    }
+
+    #[test]
+    fn only_a_success_replaces_the_folder_of_an_earlier_job_and_never_one_of_the_user() {
+        let directory = tempfile::Builder::new().prefix("results").tempdir().unwrap();
+        let (folder, later) = (directory.path(), Time(u64::from(u32::MAX) * 1000));
+        fs::create_dir(folder.join("1")).unwrap();
+        fs::write(folder.join("1/own"), "").unwrap();
+        write(folder, later, false, "a");
+        assert!(folder.join("1/own").exists() && folder.join("1/new").exists());
+        write(folder, later, true, "b");
+        assert!(folder.join("1/own").exists() && folder.join("failed/1/new").exists());
+        write(folder, later, false, "c");
+        assert!(!folder.join("1/own").exists() && !folder.join("failed").exists());
+    }
+
+    #[test]
+    fn file_that_has_changed_since_the_start_stays() {
+        let directory = tempfile::Builder::new().prefix("results").tempdir().unwrap();
+        let folder = directory.path();
+        write(folder, Time(0), false, "a");
+        assert!(write(folder, Time(0), false, "a").beside.is_empty());
+        fs::write(folder.join("1/new"), "edited").unwrap();
+        assert_eq!(write(folder, Time(0), false, "a").beside, [folder.join("1/new.job-1")]);
+        assert_eq!(fs::read_to_string(folder.join("1/new")).unwrap(), "edited");
+    }
 }

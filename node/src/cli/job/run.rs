@@ -18,15 +18,12 @@ use orchestrator::intent::{
 };
 use rear_proto::{
     Rate, Selector,
+    library::Reference,
     selector::{Bounds, Field, Filter, WordTest},
     tasks::MAX_TASKS,
 };
 
-use super::{
-    Selection, defaults,
-    follow::{Follow, Interrupt},
-    packing::Input,
-};
+use super::{Selection, defaults, follow::Follow, interrupts::Interrupt, packing::Input};
 use crate::cli::{Global, client::Client, paths, response::read, terminal};
 
 /// The most bytes of a file with variables.
@@ -55,6 +52,9 @@ pub(crate) struct RunArgs {
     /// A file, folder or pattern of the working folder that comes back, or . for all new files; with :DIR, all tasks write to DIR
     #[arg(long, value_name = "PATH[:DIR]")]
     out: Vec<Out>,
+    /// A folder in which the program sees files of the library, such as /models=library.internal/smollm2:1
+    #[arg(long, value_name = "DIR=REFERENCE", value_parser = mount)]
+    mount: Vec<(String, String)>,
     /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; several make all
     /// combinations
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
@@ -141,6 +141,12 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     Follow { prints: true, writes: true, waits: true, keep_order, interrupt, ..all }.run(global).await
 }
 
+fn mount(text: &str) -> anyhow::Result<(String, String)> {
+    let (folder, reference) = text.split_once('=').context("write DIR=REFERENCE")?;
+    reference.parse::<Reference>().map_err(|refusal| anyhow::anyhow!("{}", refusal.text()))?;
+    Ok((folder.to_owned(), reference.to_owned()))
+}
+
 /// Returns the option that sets a field of the intent.
 fn option_of(path: &str) -> String {
     let field = path.trim_start_matches("spec.").trim_start_matches("workloads[0]").trim_start_matches('.');
@@ -149,6 +155,7 @@ fn option_of(path: &str) -> String {
         "" | "pod" | "args" => "the command".to_owned(),
         "metadata" => "--name".to_owned(),
         "storage" => "--disk".to_owned(),
+        "mounts" => "--mount".to_owned(),
         "wall" => "--time".to_owned(),
         "ports" => "--port".to_owned(),
         "price" => "--max-price".to_owned(),
@@ -201,6 +208,9 @@ impl RunArgs {
     }
 
     fn intent(&self, name: &str, mut workload: Workload) -> anyhow::Result<Intent> {
+        if !self.mount.is_empty() {
+            workload.mount(self.mount.iter().cloned().collect());
+        }
         let has_files = self.folder.is_some() || !self.each.is_empty() || !self.out.is_empty() || self.setup.is_some();
         let has_worker = has_files || !matches!(workload.image, Image::Wasm { .. });
         if has_worker && self.disk.is_none() {

@@ -15,6 +15,9 @@ use crate::{
     messages::Effect,
 };
 
+/// A worker that ends this often before its first report can't run at its provider.
+const FALSE_STARTS: u32 = 3;
+
 impl IntentState {
     /// Deploys a task in each slot that has a place, or closes the slot.
     pub(super) fn run_instances(&mut self, context: &mut Context<'_>) {
@@ -56,10 +59,36 @@ impl IntentState {
             Some(Cause::DiskLimit) if self.job.as_ref().is_some_and(super::Job::has_workers) => {
                 self.end_running(context, index, reason.cause, Vec::new());
             }
+            _ if run.failures >= FALSE_STARTS
+                && self.replicas[index].slot.as_ref().is_some_and(|slot| !slot.has_reported) =>
+            {
+                self.slot_unstarted(context, index, &reason.clone());
+            }
             // The report of the restarted worker shows which task is lost.
             _ if self.job.as_ref().is_some_and(super::Job::has_workers) => {}
             _ => context.emit(Effect::Vfabric(ToVfabric::GiveUp { request: *request, reason: reason.clone() })),
         }
+    }
+
+    fn count_instance(&mut self, context: &mut Context<'_>, index: usize, status: &Status, lines: Vec<LogLine>) {
+        let failure = (*status != Status::Succeeded).then(|| status.cause().unwrap_or(Cause::Crashed));
+        match (self.slot(index).and_then(|slot| slot.running), failure) {
+            (Some(task), Some(Cause::Lost | Cause::NotStarted | Cause::TooLarge)) => {
+                self.lose_task(context, index, task)
+            }
+            _ => self.end_running(context, index, failure, lines),
+        }
+    }
+
+    /// Handles the loss of a slot's place. A task that has ended there counts, although its output is lost.
+    pub(in crate::intent_state) fn lose_slot(&mut self, context: &mut Context<'_>, index: usize, why: String) {
+        if let State::Deployed { run, .. } = &self.replicas[index].state
+            && run.status.is_final()
+            && self.job.as_ref().is_some_and(|job| !job.has_workers())
+        {
+            self.count_instance(context, index, &run.status.clone(), Vec::new());
+        }
+        self.replace(context, index, why);
     }
 
     /// Counts the end of a task, and has its pod or component removed.
@@ -70,11 +99,7 @@ impl IntentState {
         status: &Status,
         lines: Vec<LogLine>,
     ) {
-        let failure = (*status != Status::Succeeded).then(|| status.cause().unwrap_or(Cause::Crashed));
-        match self.slot(index).and_then(|slot| slot.running) {
-            Some(task) if failure == Some(Cause::Lost) => self.lose_task(context, index, task),
-            Some(_) | None => self.end_running(context, index, failure, lines),
-        }
+        self.count_instance(context, index, status, lines);
         self.slot_started(index);
         self.job.iter_mut().for_each(|job| job.is_unsaved = true);
         self.redeploy(context, index, Keep::Nothing);

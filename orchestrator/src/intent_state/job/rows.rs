@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     context::{Context, TimerKind},
-    intent_state::IntentState,
+    intent_state::{IntentState, data::RESULT_RETRIES},
     messages::{Effect, JobOrder},
 };
 
@@ -119,6 +119,7 @@ impl IntentState {
         for replica in &mut self.replicas {
             let had_place = replica.on().is_some() || replica.awaits_data();
             let Some(slot) = &mut replica.slot else { continue };
+            (replica.result_retries, slot.has_reported) = (RESULT_RETRIES, had_place);
             (slot.has_searched, slot.is_unreported, slot.since) = (true, had_place, Some(context.now));
         }
         self.await_reports(context);

@@ -42,7 +42,13 @@ impl Replica {
     /// Returns the task that it runs.
     pub(in crate::intent_state) fn running_task(&self) -> Option<RunningTask> {
         let slot = self.slot.as_ref()?;
-        Some(RunningTask { task: slot.running?, workload: self.workload.name.clone(), node: self.place()?.node })
+        // Also between two tasks, and while a result is on its way.
+        let next = || slot.queue.front().filter(|_| slot.connection.is_some()).or(slot.finished.first()).copied();
+        Some(RunningTask {
+            task: slot.running.or_else(next)?,
+            workload: self.workload.name.clone(),
+            node: self.place()?.node,
+        })
     }
 }
 
@@ -84,9 +90,12 @@ impl IntentState {
         let mut seeking: Vec<_> = self.slots().filter(|index| seeks(&self.replicas[*index])).collect();
         let open = self.slots().filter(|index| !self.replicas[*index].is_closed_slot()).count();
         let is_waiting = |index: &usize| matches!(self.replicas[*index].state, State::Waiting { .. });
-        let (left, waiting) = (job.table.left() as usize, seeking.iter().filter(|index| is_waiting(index)).count());
-        // Those that wait go first. One with a silent provider remembers that place.
-        seeking.sort_by_key(|index| (!is_waiting(index), std::cmp::Reverse(*index)));
+        let waiting = seeking.iter().filter(|index| is_waiting(index)).count();
+        let finished: usize =
+            self.replicas.iter().flat_map(|replica| &replica.slot).map(|slot| slot.finished.len()).sum();
+        let left = (job.table.left() as usize).saturating_sub(finished);
+        // Those that wait close first, and of these the ones without a timer.
+        seeking.sort_by_key(|index| (!is_waiting(index), !self.replicas[*index].is_held(), std::cmp::Reverse(*index)));
         let surplus = open.saturating_sub(left).max(waiting.saturating_sub(1));
         let allowed = if self.is_in_line() && !seeking.is_empty() || waiting > 0 {
             0
@@ -115,6 +124,7 @@ impl IntentState {
         let (Some((component, _)), replica) = (self.intent.job(), &mut self.replicas[index]) else { return };
         let Some(slot) = &mut replica.slot else { return };
         (slot.is_retiring, slot.only_collects, slot.is_unreported, slot.instance) = (false, false, false, None);
+        slot.has_reported = false;
         (replica.workload, replica.data, replica.silence) = (component.slot(self.id, slot.number), None, None);
     }
 
@@ -138,6 +148,7 @@ impl IntentState {
                 (slot.connection, slot.is_unreported) = (None, true);
                 context.emit(Effect::Job(JobOrder::Leave { request }));
             }
+            slot.has_reported &= !is_lost;
             if is_lost && (!slot.is_idle() || slot.instance.is_some() || slot.is_unreported || slot.only_collects) {
                 self.free_slot(context, index);
                 self.reset_slot(index);
@@ -145,7 +156,8 @@ impl IntentState {
         }
     }
 
-    fn free_slot(&mut self, context: &mut Context<'_>, index: usize) {
+    /// Takes all tasks from a slot.
+    pub(in crate::intent_state) fn free_slot(&mut self, context: &mut Context<'_>, index: usize) {
         let is_over = self.target != TargetState::Live;
         let (Some(job), Some(slot)) = (&mut self.job, &mut self.replicas[index].slot) else { return };
         let (tasks, running) = (slot.tasks().collect::<Vec<_>>(), slot.running);
@@ -213,9 +225,15 @@ impl IntentState {
     }
 
     /// Leaves a provider that can't start a slot. The job fails if none can.
-    fn slot_unstarted(&mut self, context: &mut Context<'_>, index: usize, reason: &Reason) {
+    pub(in crate::intent_state) fn slot_unstarted(&mut self, context: &mut Context<'_>, index: usize, reason: &Reason) {
         let is_any_running = self.slots().any(|other| self.replicas[other].is_running());
-        for task in self.slot(index).map(|slot| slot.tasks().collect::<Vec<_>>()).unwrap_or_default() {
+        // A worker that comes back for its results may have begun its tasks.
+        for task in self
+            .slot(index)
+            .filter(|slot| !slot.has_reported)
+            .map(|slot| slot.tasks().collect::<Vec<_>>())
+            .unwrap_or_default()
+        {
             self.take_back(index, task);
         }
         let Some(job) = &mut self.job else { return };

@@ -160,6 +160,9 @@ impl IntentState {
 
     /// Handles news of a worker. A stored result counts even if its slot is gone.
     pub(crate) fn slot_news(&mut self, context: &mut Context<'_>, request: RequestId, news: SlotNews) {
+        if self.job.as_ref().is_none_or(|job| request <= job.last_of_former) {
+            return;
+        }
         let index = self.slots_with(|slot| slot.served == Some(request)).first().copied();
         match (news, index) {
             (SlotNews::Ended(end), _) => {
@@ -184,14 +187,15 @@ impl IntentState {
     fn connected(&mut self, context: &mut Context<'_>, index: usize, connection: u64, progress: &Progress) {
         let Some(slot) = self.slot(index) else { return };
         let was_away = std::mem::take(&mut slot.is_unreported);
-        (slot.connection, slot.needs_plan) = (Some(connection), true);
-        let known = || progress.finished.iter().chain(&progress.running).map(|attempt| attempt.task);
+        (slot.connection, slot.needs_plan, slot.has_reported) = (Some(connection), true, true);
         let (running, finished) = (slot.running, slot.finished.clone());
         // A worker that has restarted no longer has them.
-        for task in running.into_iter().chain(finished).filter(|task| !known().any(|known| known == *task)) {
+        for task in running.into_iter().chain(finished).filter(|task| !names(progress, *task)) {
             self.lose_task(context, index, task);
         }
         self.follow(context, index, progress);
+        let queued = self.slot(index).filter(|slot| slot.only_collects).map(|slot| slot.queue.clone());
+        queued.into_iter().flatten().for_each(|task| self.take_back(index, task));
         self.slot_started(index);
         if was_away {
             self.await_reports(context);
@@ -206,6 +210,10 @@ impl IntentState {
 
     /// Notes which tasks a worker has begun. It keeps them, unless another worker is further with one.
     fn follow(&mut self, context: &Context<'_>, index: usize, progress: &Progress) {
+        // The report of its start has crossed a plan that took it away. Its end would have come before this report.
+        if let Some(task) = self.slot(index).and_then(|slot| slot.running).filter(|task| !names(progress, *task)) {
+            self.take_back(index, task);
+        }
         let finished = progress.finished.iter().map(|attempt| (*attempt, true));
         for (attempt, is_finished) in finished.chain(progress.running.map(|attempt| (attempt, false))) {
             let (Some(job), task) = (&mut self.job, attempt.task) else { return };
@@ -229,7 +237,8 @@ impl IntentState {
                 slot.finished.insert(task);
                 continue;
             }
-            // The report of its result is on the way.
+            // Its latest plan may lack the task.
+            slot.needs_plan |= holder != Some(index);
             slot.finished.extend(slot.running.replace(task));
             slot.since = slot.since.filter(|_| was_running).or(Some(context.now));
             self.changed |= !was_running;
@@ -239,10 +248,18 @@ impl IntentState {
     /// Handles the end of a worker. One that had no work while this node was away starts again, with its results.
     pub(super) fn worker_finished(&mut self, context: &mut Context<'_>, index: usize, status: &Status) {
         let Status::Failed { reason } = status else { return self.redeploy(context, index, Keep::Data) };
+        if self.slot(index).is_some_and(|slot| !slot.has_reported) {
+            return self.slot_unstarted(context, index, reason);
+        }
         if reason.cause == Some(Cause::DiskLimit) {
             self.end_running(context, index, reason.cause, Vec::new());
         }
         self.replicas[index].data = None;
         self.replace(context, index, reason.to_string());
     }
+}
+
+/// Returns whether a task runs at a worker, or has finished there.
+fn names(progress: &Progress, task: u32) -> bool {
+    progress.finished.iter().chain(&progress.running).any(|attempt| attempt.task == task)
 }

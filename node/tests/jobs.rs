@@ -1,0 +1,156 @@
+//! `tombolo job` with real daemons and a real engine. Without Docker and a static busybox, these tests only say so.
+
+use std::{fs, path::PathBuf, process::Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader},
+    process::Command,
+};
+use tombolo::sandbox::Output;
+
+use crate::{
+    containers::{IMAGE, SETTINGS, container_offer, create_image, leftovers},
+    support::{FAST, Pair, available, intent, lasting, resources, restored},
+};
+
+/// Two nodes, and the folder in which the consumer's user works.
+struct Lab {
+    pair: Pair,
+    folder: PathBuf,
+}
+
+impl Lab {
+    async fn new(settings: &str) -> Option<Self> {
+        if !create_image() {
+            return None;
+        }
+        let offer = container_offer("2", 8).replacen("memory =", "storage = \"8Gi\", memory =", 1);
+        let pair = Pair::new(&offer, settings).await;
+        let folder = pair.sandbox.path().join("my project");
+        fs::create_dir(&folder).unwrap();
+        Some(Self { pair, folder })
+    }
+
+    fn program(&self, args: &[&str]) -> Command {
+        let mut command = self.pair.consumer.program();
+        command.current_dir(&self.folder).args(args);
+        command
+    }
+
+    /// Returns `job run` with these options and a script.
+    fn run(&self, options: &str, script: &str) -> Command {
+        let mut command = self.program(&["job", "run", "--name", "batch", "--image", IMAGE]);
+        command.args("--cpu 100m --memory 256Mi --disk 64Mi".split(' ').chain(options.split_whitespace()));
+        command.args(["--", "/bin/sh", "-c", script]);
+        command
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.folder.join(file), text).unwrap();
+    }
+
+    fn read(&self, file: &str) -> String {
+        fs::read_to_string(self.folder.join(file)).unwrap()
+    }
+
+    async fn until(&self, mut condition: impl FnMut(&Value) -> bool) {
+        self.pair.consumer.until("/v1/intents", |all| condition(&all[0]["tasks"])).await.unwrap();
+    }
+}
+
+async fn finish(mut command: Command) -> Output {
+    let done = command.output().await.unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    Output { code: done.status.code(), stdout: text(done.stdout), stderr: text(done.stderr) }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn folder_goes_there_and_files_output_and_exit_code_come_back() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let before = available(&lab.pair.provider).await;
+    lab.write("data.txt", "42 apples\n");
+    lab.write(".env", "secret");
+    let script = "cat data.txt >results/copy; busybox ls -A; echo '$(HOME) warns' >&2; exit 3";
+    let output = finish(lab.run("--in . --out results", script)).await;
+    assert_eq!((output.code, &*output.stdout), (Some(3), "data.txt\nresults\n"), "{output:?}");
+    assert!(output.stderr.contains("$(HOME) warns\n"), "{output:?}");
+    assert_eq!(lab.read("results/copy"), "42 apples\n");
+    assert_eq!(finish(lab.program(&["job", "logs", "batch"])).await.stdout, output.stdout);
+    assert_eq!(finish(lab.program(&["job", "wait", "batch"])).await.code, Some(3));
+    restored(&lab.pair.provider, &before).await;
+    lab.pair.audited().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_line_is_a_task_and_retry_runs_only_the_failed_one() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    // As a spreadsheet program on Windows saves it.
+    lab.write("prompts.txt", "\u{feff}one\r\ntwo words\r\n'; exit 9 #\r\n");
+    let script = "[ {#}$TOMBOLO_ATTEMPT != 21 ] && echo {} >results/answer && echo {#}";
+    let output = finish(lab.run("--each prompts.txt --at-once 2 --keep-order --out results", script)).await;
+    assert_eq!((output.code, &*output.stdout), (Some(1), "1\n3\n"), "{output:?}");
+    assert!(output.stderr.contains("2 succeeded, 1 failed (2: exited with code 1)"), "{output:?}");
+
+    let output = finish(lab.program(&["job", "retry", "batch", "--failed"])).await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "2\n"), "{output:?}");
+    let answers = [1, 2, 3].map(|task| lab.read(&format!("results/{task}/answer")));
+    assert_eq!(answers, ["one\n", "two words\n", "'; exit 9 #\n"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn intent_file_has_the_same_files_and_tasks() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("a.csv", "1");
+    lab.write("b.csv", "2");
+    let spec = format!(
+        "  workloads:
+    - name: copy
+      image: {IMAGE}
+      command: [/bin/sh, -c, 'cat {{}} >results/{{.}}.txt']
+      resources: {{ cpu: 100m, memory: 256Mi, storage: 64Mi }}
+      in: my project
+      out: results
+      tasks: {{ each: '*.csv' }}
+"
+    );
+    lab.pair.consumer.expect(&["submit", intent(&lab.pair.sandbox, "batch", &spec).to_str().unwrap()]).await.unwrap();
+    let output = finish(lab.program(&["job", "attach", "batch"])).await;
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!([lab.read("results/1/a.txt"), lab.read("results/2/b.txt")], ["1", "2"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn output_comes_live_and_an_interrupt_without_a_terminal_stops_the_job() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let before = available(&lab.pair.provider).await;
+    let mut child = lab.run("", "echo begun; busybox sleep 600").stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next_line().await.unwrap().as_deref(), Some("begun"));
+    kill_process(Pid::from_raw(child.id().unwrap().cast_signed()).unwrap(), Signal::INT).unwrap();
+    assert_eq!(child.wait().await.unwrap().code(), Some(130));
+    restored(&lab.pair.provider, &before).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn provider_runs_the_waiting_tasks_of_a_customer_that_is_off_and_then_frees_its_cores() {
+    let fast = lasting(FAST, "1h").replace("[vfabric]\n", SETTINGS);
+    let Some(mut lab) = Lab::new(&fast).await else { return };
+    let before = available(&lab.pair.provider).await;
+    // The tasks that a worker has in advance are not all.
+    let script = "busybox sleep 0.5; busybox hostname >results/host; echo {#}";
+    assert_eq!(finish(lab.run("--detach --tasks 24 --at-once 2 --out results", script)).await.stdout, "batch\n");
+    lab.until(|tasks| tasks["succeeded"].as_u64() >= Some(4) && tasks["running"][1].is_object()).await;
+    lab.pair.consumer.kill().await.unwrap();
+    lab.pair.provider.until("/v1/flavours", |all| resources(&all[0]["available"]).cpu == before.cpu).await.unwrap();
+
+    lab.pair.consumer.start().await.unwrap();
+    let output = finish(lab.program(&["job", "attach", "batch"])).await;
+    let mut printed: Vec<u32> = output.stdout.lines().map(|line| line.parse().unwrap()).collect();
+    printed.sort_unstable();
+    assert_eq!((output.code, printed), (Some(0), (1..=24).collect()), "{output:?}");
+    assert!((1..=24).all(|task| !lab.read(&format!("results/{task}/host")).is_empty()));
+    restored(&lab.pair.provider, &before).await;
+    lab.pair.provider.until("/v1/status", |_| leftovers(lab.pair.provider.id()).is_empty()).await.unwrap();
+}

@@ -1,0 +1,154 @@
+//! Jobs with workers: the plans that answer their reports, also when the two cross on the way.
+
+use rear_proto::{
+    tasks::{Attempt, Progress, TaskEnd},
+    workload::Cause,
+};
+
+use super::{waiting::looked_up, *};
+use crate::messages::{Control, JobOrder, SlotNews};
+
+/// A job whose slots all find a place, and the latest plan of each.
+struct Batch {
+    harness: Harness,
+    slots: Vec<RequestId>,
+    plans: BTreeMap<RequestId, Vec<u32>>,
+    closed: Vec<RequestId>,
+}
+
+impl Batch {
+    fn new(tasks: &str) -> Self {
+        let workload = format!("{{name: a, image: box, resources: {{cpu: 1, memory: 1Gi}}, tasks: {{{tasks}}}}}");
+        let text = format!(
+            "{{apiVersion: tombolo/v1, kind: Intent, metadata: {{name: test}}, spec: {{workloads: [{workload}]}}}}"
+        );
+        let intent = parse(&text).unwrap().resolve(|_| Err(())).unwrap();
+        let mut batch = Self { harness: Harness::new(), slots: Vec::new(), plans: BTreeMap::new(), closed: Vec::new() };
+        batch.handle(Input::Submit { ticket: Ticket(1), id: ID, intent, contract: None });
+        batch
+    }
+
+    fn handle(&mut self, input: Input) {
+        let out = self.harness.handle(input);
+        for effect in &out {
+            match effect {
+                Effect::Job(JobOrder::Give { request, plan, .. }) => {
+                    self.plans.insert(*request, plan.tasks.iter().map(|attempt| attempt.task).collect());
+                }
+                Effect::Vfabric(ToVfabric::Undeploy { request, .. }) => self.closed.push(*request),
+                _ => {}
+            }
+        }
+        for request in looked_up(&out) {
+            self.slots.push(request);
+            self.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+            self.handle(ready(request, u8::try_from(request.0).unwrap()));
+            self.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+        }
+    }
+
+    fn control(&mut self, control: Control) {
+        self.handle(Input::Control { ticket: Ticket(2), id: ID, control });
+    }
+
+    fn report(&mut self, slot: usize, news: SlotNews) {
+        self.control(Control::Report(vec![(self.slots[slot], news)]));
+    }
+
+    fn connect(&mut self, slot: usize) {
+        self.report(slot, SlotNews::Connected { connection: 1, progress: Progress::default() });
+    }
+
+    fn begin(&mut self, slot: usize, task: Option<u32>) {
+        self.report(slot, SlotNews::Progress(Progress { running: task.map(Attempt::first), finished: Vec::new() }));
+    }
+
+    fn end(&mut self, slot: usize, attempt: (u32, u32), code: i32) {
+        let failure = (code != 0).then_some(Cause::Exited(code));
+        self.report(slot, SlotNews::Ended(TaskEnd { attempt: attempt.into(), failure, duration: Span::secs(60) }));
+    }
+
+    fn plan(&self, slot: usize) -> &[u32] {
+        &self.plans[&self.slots[slot]]
+    }
+
+    /// Returns the tasks that have succeeded, and those that have failed.
+    fn counts(&self) -> (u32, u32) {
+        let tasks = self.harness.view().tasks.unwrap();
+        (tasks.succeeded, tasks.failed)
+    }
+}
+
+#[test]
+fn slots_get_the_tasks_in_order_and_close_when_none_is_left() {
+    let mut batch = Batch::new("count: 3, atOnce: 2");
+    (0..2).for_each(|slot| batch.connect(slot));
+    assert_eq!((batch.slots.len(), batch.plan(0), batch.plan(1)), (2, &[1][..], &[2][..]));
+    batch.end(1, (2, 1), 0);
+    assert_eq!(batch.plan(1), [3]);
+    batch.end(0, (1, 1), 0);
+    assert_eq!((batch.harness.view().phase, &batch.closed[..]), (Phase::Running, &batch.slots[..1]));
+    batch.end(1, (3, 1), 0);
+    assert_eq!((batch.harness.view().phase, &batch.closed), (Phase::Succeeded, &batch.slots));
+}
+
+#[test]
+fn repeated_and_late_results_count_once() {
+    let mut batch = Batch::new("count: 9, atOnce: 2");
+    (0..2).for_each(|slot| batch.connect(slot));
+    for (slot, code) in [(0, 0), (0, 0), (1, 0), (1, 3)] {
+        batch.end(slot, (1, 1), code);
+    }
+    assert_eq!(batch.counts(), (1, 0));
+}
+
+#[test]
+fn task_that_a_worker_has_begun_on_its_own_is_not_given_again() {
+    let mut batch = Batch::new("count: 9, atOnce: 2");
+    (0..2).for_each(|slot| batch.connect(slot));
+    batch.report(1, SlotNews::Disconnected);
+    let progress = Progress { running: Some(Attempt::first(4)), finished: vec![Attempt::first(2)] };
+    batch.report(1, SlotNews::Connected { connection: 2, progress });
+    batch.end(0, (1, 1), 0);
+    batch.end(0, (3, 1), 0);
+    assert_eq!((batch.plan(0), batch.plan(1)), (&[5][..], &[4][..]));
+}
+
+#[test]
+fn task_that_a_crossed_plan_has_killed_runs_again() {
+    let mut batch = Batch::new("count: 2, atOnce: 1");
+    batch.connect(0);
+    // The worker has begun a task of its share, and kills it when it reads the plan.
+    batch.begin(0, Some(2));
+    batch.begin(0, None);
+    batch.end(0, (1, 1), 0);
+    assert_eq!(batch.plan(0), [2]);
+    batch.end(0, (2, 1), 0);
+    assert_eq!(batch.harness.view().phase, Phase::Succeeded);
+}
+
+#[test]
+fn job_stops_when_its_first_ten_tasks_fail() {
+    let mut batch = Batch::new("count: 500, atOnce: 1, retries: 0");
+    batch.connect(0);
+    (1..=10).for_each(|task| batch.end(0, (task, 1), 127));
+    let view = batch.harness.view();
+    let why = "workload 'a' failed: its first 10 tasks all failed (task 1: exited with code 127)";
+    assert_eq!((view.phase, view.reason.as_deref(), &batch.closed), (Phase::Failed, Some(why), &batch.slots));
+}
+
+#[test]
+fn retry_after_a_restart_runs_only_the_failed_tasks() {
+    let mut batch = Batch::new("count: 3, atOnce: 1, retries: 0");
+    batch.connect(0);
+    (1..=3).for_each(|task| batch.end(0, (task, 1), i32::from(task == 2)));
+    batch.harness.restart();
+    assert_eq!((batch.harness.view().phase, batch.counts()), (Phase::Failed, (2, 1)));
+    batch.control(Control::RetryTasks);
+    batch.connect(1);
+    assert_eq!(batch.plan(1), [2]);
+    // The old failure is no failure of the new attempt.
+    batch.end(1, (2, 1), 1);
+    batch.end(1, (2, 2), 0);
+    assert_eq!((batch.harness.view().phase, batch.counts()), (Phase::Succeeded, (3, 0)));
+}
