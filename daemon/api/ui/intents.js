@@ -6,7 +6,7 @@ import { UsedGpus } from "./gpus.js";
 import { useNames, Words } from "./names.js";
 import { Age, Copy, newestFirst, Section, State, Table } from "./parts.js";
 import { Story } from "./story.js";
-import { count, price, span, withText } from "./values.js";
+import { count, price, relative, span, withText } from "./values.js";
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 
 /** Colours in a log, as the API's calls return them. */
@@ -17,6 +17,23 @@ const MOST_LINES = 2000;
 const RETRY_PAUSE = 1000;
 
 export const Phase = ({ intent }) => html`<${State} name=${intent.phase} />`;
+
+/** Writes the position of an intent in the line, or else the counts of its tasks. */
+function progress({ position, tasks }) {
+  if (position) {
+    const start = position.startsAt > Date.now() ? `, starts ${relative(position.startsAt)}` : "";
+    return `number ${position.number} in line${start}`;
+  }
+  if (!(tasks?.count > 1)) return "";
+  return [
+    `${tasks.succeeded} of ${count(tasks.count, "task")} succeeded`,
+    tasks.failed > 0 && `${tasks.failed} failed`,
+    tasks.running.length > 0 && `${tasks.running.length} running`,
+    tasks.remainingMs >= 1000 && `about ${span(tasks.remainingMs / 1000)} left`,
+  ]
+    .filter(Boolean)
+    .join(", ");
+}
 
 /** Only web addresses may become links. */
 const isWeb = (address) => /^https?:\/\//.test(address ?? "");
@@ -93,7 +110,7 @@ export function Intents() {
       (it) =>
         html`<a href=${`#/intents/${it.id}`}>${it.name}</a>${names.get(it.name).length > 1 && html` <small>${it.id.slice(0, 8)}</small>`}`,
     ],
-    ["Phase", (it) => html`<${Phase} intent=${it} />`],
+    ["Phase", (it) => html`<${Phase} intent=${it} />${progress(it) && html` <small>${progress(it)}</small>`}`],
     ["Submitted", (it) => html`<${Age} at=${it.createdAt} />`],
     ["Reason", (it) => html`<${Words} text=${it.reason} />`],
     ["Pages", (it) => html`<${Pages} intent=${it} />`],
@@ -258,6 +275,7 @@ export function Intent({ id }) {
   ];
   return html`
     <${Section} title=${html`${intent.name} <${Phase} intent=${intent} />`} actions=${intent.phase !== "Deleted" && html`<${Delete} intent=${intent} />`}>
+      ${progress(intent) && html`<p>${progress(intent)}</p>`}
       ${intent.reason && html`<p><${Words} text=${intent.reason} /></p>`}
       <${Table} data=${{ value: intent.workloads }} columns=${columns} label="Workloads" id=${(it) => it.name} empty="It has no workloads." />
       <${Explanation} intent=${intent} nameOf=${nameOf} />
