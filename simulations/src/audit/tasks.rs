@@ -10,7 +10,7 @@ use orchestrator::{
     messages::{Control, JobOrder, SlotNews},
     view::TasksView,
 };
-use rear_proto::tasks::TaskEnd;
+use rear_proto::{Table, tasks::TaskEnd};
 
 use super::{Checked, failed};
 use crate::{
@@ -22,6 +22,8 @@ use crate::{
 const STALL: Span = Span::secs(180);
 /// How often a task may be lost shortly before its end.
 const LOSSES: u64 = 5;
+/// How often a job that runs no task may write its row, in all and for each slot: enough to open each slot several times.
+const IDLE_WRITES: (usize, usize) = (60, 10);
 
 /// The jobs of the world.
 #[derive(Debug, Default)]
@@ -44,6 +46,8 @@ struct TrackedJob {
     /// The seconds in which it could have run and has ended no attempt, and their limit.
     stalled: u64,
     stall_limit: u64,
+    /// How often it has written its row since it has run a task, or waited.
+    idle_writes: usize,
 }
 
 impl TrackedJob {
@@ -80,7 +84,8 @@ impl Tasks {
                 let Some(job) = self.jobs.get_mut(&(node, *id)) else { return };
                 let ends =
                     news.iter().filter_map(|(_, it)| if let SlotNews::Ended(end) = it { Some(end) } else { None });
-                let succeeded: Vec<_> = ends.inspect(|_| job.stalled = 0).filter_map(success).collect();
+                let succeeded: Vec<_> =
+                    ends.inspect(|_| (job.stalled, job.idle_writes) = (0, 0)).filter_map(success).collect();
                 job.reported.extend(&succeeded);
                 self.reports.insert((node, *ticket), (*id, succeeded));
             }
@@ -91,6 +96,10 @@ impl Tasks {
     /// Checks the jobs that an event has changed.
     pub(super) fn check_batch(&mut self, world: &World, node: NodeNo, batch: &Batch) -> Checked {
         let Some(managers) = world.managers(node).filter(|_| !self.jobs.is_empty()) else { return Ok(()) };
+        for row in batch.rows.iter().filter(|row| row.table == Table::Intents) {
+            let job = row.key[..].try_into().ok().and_then(|id| self.jobs.get_mut(&(node, IntentId(id))));
+            job.into_iter().for_each(|job| job.idle_writes += 1);
+        }
         let mut changed = BTreeSet::new();
         for output in &batch.outputs {
             match output {
@@ -113,7 +122,7 @@ impl Tasks {
             JobOrder::Record { intent, end, .. } => {
                 let job = self.jobs.get_mut(&(node, *intent))?;
                 job.reported.extend(success(end));
-                job.stalled = 0;
+                (job.stalled, job.idle_writes) = (0, 0);
             }
             JobOrder::Give { .. } | JobOrder::Forget { .. } => {}
         }
@@ -202,6 +211,12 @@ impl Tasks {
                 || orchestrator.awaits_data(&id)
                 || orchestrator.workloads(&id).iter().any(|workload| workload.silence.is_some());
             job.stalled += u64::from(!waits);
+            if waits || !tasks.running.is_empty() {
+                job.idle_writes = 0;
+            }
+            if job.idle_writes > IDLE_WRITES.0 + IDLE_WRITES.1 * job.at_once {
+                return failed("tasks", node, format!("job {id} opens slots again and again, but gives them no task"));
+            }
             if job.stalled > job.stall_limit {
                 let (left, limit) = (tasks.count - tasks.succeeded - tasks.failed, Span::secs(job.stall_limit));
                 return failed(
