@@ -96,6 +96,11 @@ chaos faults="100" *args:
     cargo build
     .ci/chaos target/debug/tombolo {{ faults }} {{ args }}
 
+# Runs jobs at three providers with Docker: faults, overhead (wants root, parallel and sshd) or many
+jobs part="faults":
+    cargo build
+    .ci/jobs target/debug/tombolo {{ part }}
+
 # Sells made-up GPUs with the Podman in a folder of conda-forge (wants root)
 gpus prefix:
     cargo build
