@@ -9,6 +9,7 @@
 use std::io::{self, Seek as _};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bollard::errors::Error;
@@ -124,7 +125,8 @@ impl Workload {
     }
 
     async fn upload(&self, name: &str, to: Destination, stream: &mut DuplexStream) -> Result<(), String> {
-        let room = self.spec.disk_bytes().saturating_sub(self.engine.disk_use(name).await.unwrap_or_default());
+        let used = self.engine.disk_use(name).await.unwrap_or_default().max(self.disk_use.load(Ordering::Relaxed));
+        let room = self.spec.disk_bytes().saturating_sub(used);
         let (mut file, mount) = (self.temporary_file()?, to.mount().to_string_lossy().into_owned());
         let (mut feed, fed) = duplex(PIECE);
         let runtime = tokio::runtime::Handle::current();

@@ -69,13 +69,14 @@ impl Images {
     /// Reads the images that earlier runs have pulled.
     pub(super) fn open(docker: Docker, folder: &Path) -> Self {
         let file = folder.join(FILE);
-        let pulled = Mutex::new(pulled::read(&fs::read_to_string(&file).unwrap_or_default()));
+        let stored = pulled::read(&fs::read_to_string(&file).unwrap_or_default());
+        let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
         Self { docker, limit: AtomicU64::new(DEFAULT_LIMIT), pulled, file, turns: Mutex::default() }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
     pub(super) async fn hold(&self, image: &str) {
-        let image = &*name_in_engine(image);
+        let image = &*listed_name(image);
         let mut pulled = self.pulled.lock().await;
         if let Some(known) = pulled.get_mut(image) {
             known.users += 1;
@@ -90,15 +91,28 @@ impl Images {
 
     /// Counts the end of a workload that has used an image.
     pub(super) async fn release(&self, image: &str) {
-        let image = &*name_in_engine(image);
+        let image = &*listed_name(image);
         let mut pulled = self.pulled.lock().await;
         let Some(known) = pulled.get_mut(image) else { return };
         known.users = known.users.saturating_sub(1);
-        known.is_stale |= known.users == 0;
-        // After a failed pull, the operator may get the image by hand, and that one must stay.
-        if known.users == 0 && known.ids.is_empty() {
-            self.remove(image, &mut pulled).await;
+        if known.users > 0 {
+            return;
         }
+        known.is_stale = true;
+        if known.ids.is_empty() {
+            // After a failed pull, the operator may get the image by hand, and that one must stay.
+            pulled.remove(image);
+        } else if known.ids.len() > 1
+            && let Ok(Some(present)) = self.find(image).await
+            && known.ids.contains(&present.id)
+        {
+            // A tag that is used every hour never expires.
+            self.remove_former(image, known, Some(&present.id)).await;
+            known.ids = [present.id].into();
+        } else {
+            return;
+        }
+        self.save(&pulled);
     }
 
     /// Removes the images that no workload has used for a while, also those of earlier runs. `now` is in milliseconds.
@@ -113,16 +127,11 @@ impl Images {
     }
 
     async fn remove(&self, image: &str, pulled: &mut List) {
-        let ids = pulled.get(image).map(|known| known.ids.clone()).unwrap_or_default();
-        let present = self.find(image).await.ok().flatten().map(|found| found.id);
+        let (Some(known), Ok(present)) = (pulled.get(image), self.find(image).await) else { return };
+        let present = present.map(|found| found.id);
         // The operator may have given the name to an image of its own.
-        let is_ours = ids.is_empty() || present.as_ref().is_none_or(|id| ids.contains(id));
-        // The present one goes with its name, unless it has another one by now.
-        for id in ids.iter().filter(|id| present.as_ref() != Some(id)) {
-            if let Err(error) = self.docker.remove_image(id, None::<RemoveImageOptions>, None).await {
-                tracing::debug!(image, id, %error, "cannot remove a former image of a tag");
-            }
-        }
+        let is_ours = known.ids.is_empty() || present.as_ref().is_none_or(|id| known.ids.contains(id));
+        self.remove_former(image, known, present.as_ref()).await;
         if is_ours
             && let Err(error) = self.docker.remove_image(image, None::<RemoveImageOptions>, None).await
             && !is_missing(&error)
@@ -133,10 +142,19 @@ impl Images {
         self.save(pulled);
     }
 
+    /// Removes the images that a tag no longer means.
+    async fn remove_former(&self, image: &str, known: &Pulled, present: Option<&String>) {
+        for id in known.ids.iter().filter(|id| present != Some(id)) {
+            if let Err(error) = self.docker.remove_image(id, None::<RemoveImageOptions>, None).await {
+                tracing::debug!(image, id, %error, "cannot remove a former image of a tag");
+            }
+        }
+    }
+
     /// Notes which image a pulled reference means now.
     async fn note(&self, image: &str, id: &str) {
         let mut pulled = self.pulled.lock().await;
-        let Some(known) = pulled.get_mut(image) else { return };
+        let Some(known) = pulled.get_mut(&listed_name(image)) else { return };
         known.is_stale = false;
         if known.ids.insert(id.to_owned()) {
             self.save(&pulled);
@@ -147,7 +165,7 @@ impl Images {
     async fn turn(&self, image: &str) -> OwnedMutexGuard<()> {
         let mut turns = self.turns.lock().await;
         turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-        let turn = Arc::clone(turns.entry(image.to_owned()).or_default());
+        let turn = Arc::clone(turns.entry(listed_name(image)).or_default());
         drop(turns);
         turn.lock_owned().await
     }
@@ -190,7 +208,8 @@ impl Images {
     /// Returns an image that a workload may use without asking its registry.
     async fn usable(&self, image: &str, pull: Pull) -> Result<Option<Image>, Error> {
         let (Pull::IfMissing, Some(found)) = (pull, self.find(image).await?) else { return Ok(None) };
-        let is_stale = self.pulled.lock().await.get(image).is_some_and(|it| it.is_stale && it.ids.contains(&found.id));
+        let pulled = self.pulled.lock().await;
+        let is_stale = pulled.get(&listed_name(image)).is_some_and(|it| it.is_stale && it.ids.contains(&found.id));
         Ok((!is_stale).then_some(found))
     }
 
@@ -284,11 +303,29 @@ fn with_tag(image: &str) -> String {
     if name.contains([':', '@']) { image.to_owned() } else { format!("{image}:latest") }
 }
 
+/// Returns the same name for all spellings of a reference.
+fn listed_name(image: &str) -> String {
+    let name = with_tag(&name_in_engine(image));
+    let is_host = |first: &str| first.contains(['.', ':']) || first == "localhost";
+    let has_host = |name: &str| name.split_once('/').is_some_and(|(first, _)| is_host(first));
+    let short = name.strip_prefix("docker.io/").filter(|rest| !has_host(rest)).unwrap_or(&name);
+    short.strip_prefix("library/").filter(|rest| !rest.contains('/')).unwrap_or(short).to_owned()
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
+
+    #[test]
+    fn spellings_of_one_image_have_one_name() {
+        let spellings = ["nginx", "nginx:latest", "library/nginx", "docker.io/nginx", "docker.io/library/nginx:latest"];
+        assert_eq!(spellings.map(listed_name), ["nginx:latest"; 5]);
+        for other in ["docker.io/ghcr.io/web:1", "ghcr.io/library/web:1", "library/a/web:1"] {
+            assert_eq!(listed_name(other), other);
+        }
+    }
 
     #[test]
     fn images_without_tag_or_digest_mean_the_latest() {

@@ -269,6 +269,7 @@ impl Driver for Containers {
             kept_volumes: OnceLock::new(),
             keeps_data: AtomicBool::new(false),
             kept_bytes: AtomicU64::new(0),
+            disk_use: AtomicU64::new(0),
             copying: tokio::sync::Mutex::default(),
         });
         self.workloads.insert(&id, &workload)?;

@@ -466,6 +466,7 @@ impl PodTask {
                 let measured = sockets::send(folder, Command::Measure(on_disk.clone())).await;
                 used = used.saturating_add(measured.unwrap_or_default());
             }
+            self.workload.disk_use.store(used, Ordering::Relaxed);
             if used > limit {
                 return limit;
             }

@@ -107,7 +107,7 @@ pub(super) fn rewrite(from: impl Read, to: impl Write, destination: &Destination
     let ration = Cell::new(MAX_HEADERS);
     let mut archive = Archive::new(Rationed(BufReader::with_capacity(BUFFER, from), &ration));
     let mut rewritten = Builder::new(BufWriter::with_capacity(BUFFER, to));
-    let (mut entries, mut used) = (0, 0_u64);
+    let (mut entries, mut used, mut previous) = (0, 0_u64, PathBuf::new());
     for entry in archive.entries().map_err(broken)? {
         let mut entry = entry.map_err(broken)?;
         let (path, kind) = (entry.path().map_err(broken)?.into_owned(), entry.header().entry_type());
@@ -118,7 +118,9 @@ pub(super) fn rewrite(from: impl Read, to: impl Write, destination: &Destination
         let link = entry.link_name().map_err(broken)?.unwrap_or_default().into_owned();
         let names = (path.as_os_str().len() + link.as_os_str().len()) as u64;
         // The engine creates missing folders, too.
-        let blocks = if kind.is_dir() { path.components().count().max(1) as u64 } else { 1 };
+        let shared = path.components().zip(previous.components()).take_while(|(new, old)| new == old).count();
+        let blocks = (path.components().count() - shared).max(1) as u64;
+        previous.clone_from(&path);
         used = used.saturating_add(size).saturating_add(blocks * ENTRY_BYTES + names);
         if used > room {
             return Err(format!("the files exceed the workload's free storage of {}", Quantity::bytes(room)));
@@ -202,6 +204,16 @@ mod tests {
         for length in [0, 600, 1024] {
             assert!(rewritten("/srv", &whole[..length]).unwrap_err().contains("incomplete"), "{length}");
         }
+    }
+
+    #[test]
+    fn folders_that_only_the_names_of_files_imply_take_storage() {
+        let deep = |name: fn(usize) -> String| {
+            let names: Vec<_> = (0..20).map(name).collect();
+            rewritten("/srv", &archive(&names.iter().map(|name| (&**name, EntryType::Regular, 0)).collect::<Vec<_>>()))
+        };
+        assert!(deep(|number| format!("{}{number}", "a/".repeat(40))).is_ok());
+        assert!(deep(|number| format!("{number}{}", "/a".repeat(40))).unwrap_err().contains("free storage"));
     }
 
     #[test]

@@ -38,6 +38,8 @@ pub(super) struct Workload {
     pub(super) keeps_data: AtomicBool,
     /// Their bytes when the pod ended.
     pub(super) kept_bytes: AtomicU64,
+    /// The bytes of all its containers and volumes at their latest measurement.
+    pub(super) disk_use: AtomicU64,
     /// Held while files are copied from or into a container.
     pub(super) copying: Mutex<()>,
 }
