@@ -115,7 +115,9 @@ impl IntentState {
         let replica = &mut self.replicas[index];
         let least = if replica.slot.is_some() { SLOT_RETRIES } else { 0 };
         replica.result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
-        let has_results = reason == EndReason::Released && replica.slot.is_some() && replica.data.is_some();
+        let has_results = matches!(reason, EndReason::Released | EndReason::Forgotten)
+            && replica.slot.is_some()
+            && replica.data.is_some();
         self.handle_loss(context, index, if has_results { "fetching the results that wait".to_owned() } else { text });
     }
 
