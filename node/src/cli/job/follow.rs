@@ -355,8 +355,10 @@ impl<'a> Follower<'a> {
                 count(*skipped, "new file"),
                 size(*bytes)
             )),
-            (Some(_), 0) => (*written == 0 && tasks.succeeded > 0)
-                .then(|| format!("no task has written {}", or_any(&tasks.out).cell())),
+            (Some(_), 0) => (*written == 0 && tasks.succeeded > 0).then(|| {
+                let rest = if tasks.count > 1 { ": the folders of the tasks have only their output" } else { "" };
+                format!("no task has written {}{rest}", or_any(&tasks.out).cell())
+            }),
             (Some(_), _) => {
                 Some(format!("left out {}: hidden names, and links that may lead out", count(*skipped, "file")))
             }
