@@ -154,6 +154,8 @@ impl Liveness {
                     .orchestrator
                     .wait(&intent, world.clock(node))
                     .is_some_and(|(_, left)| left > Some(Span::ZERO));
+            // A scenario's shorter limit also holds for the line.
+            let is_patient = is_patient && self.stated_within >= STATED_WITHIN;
             let waits = waits || is_patient && managers.orchestrator.positions().contains_key(&intent);
             if world.is_asleep(node) || !tracked.deleted && waits {
                 let due = world.now() + self.stated_within;
