@@ -101,6 +101,10 @@ jobs part="faults":
     cargo build
     .ci/jobs target/debug/tombolo {{ part }}
 
+# Simulates 100,000 tasks, and prints their time and their rows
+simulated-tasks:
+    cargo test -p simulations --release --test agents -- --ignored --nocapture hundred_thousand
+
 # Sells made-up GPUs with the Podman in a folder of conda-forge (wants root)
 gpus prefix:
     cargo build
