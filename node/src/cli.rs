@@ -5,6 +5,7 @@ mod client;
 mod complete;
 mod cp;
 mod debug;
+mod delete;
 mod doctor;
 mod domain;
 mod drain;
@@ -52,7 +53,7 @@ use domain::DomainCommand;
 pub use exit::{Exit, WrongUsage};
 pub use global::Global;
 pub(crate) use global::{RoleArg, TableArgs, paths};
-use intents::{DeleteArgs, IntentsArgs};
+use intents::IntentsArgs;
 use logs::LogsArgs;
 use market::{DiscoverArgs, FlavoursArgs, ReserveArgs};
 use node::{InitArgs, NodeCommand, RunArgs, RunOnly};
@@ -242,7 +243,7 @@ enum Command {
     /// Wait until the jobs of an intent have ended, and end with their exit code
     Wait(WaitArgs),
     /// Delete an intent and stop its workloads
-    Delete(DeleteArgs),
+    Delete(delete::DeleteArgs),
     /// Verify the ledger, alone or against another node's
     Audit(maintenance::AuditArgs),
     /// Rebuild the tables from the ledger; the daemon must not be running
@@ -367,7 +368,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Cp(args) => cp::cp(&global, args).await,
         Command::Restart(args) => restart::restart(&global, args).await,
         Command::Wait(args) => wait::wait(&global, args).await,
-        Command::Delete(args) => intents::delete(&global, &args).await,
+        Command::Delete(args) => delete::delete(&global, &args).await,
         Command::Audit(args) => maintenance::audit(&global, args.against.as_deref()),
         Command::Repair => maintenance::repair(&global),
         Command::Backup { dir, library } => maintenance::backup(&global, &dir, library),
