@@ -1,5 +1,7 @@
 //! `/v1/intents` and `/v1/modules`: users' workloads and their state.
 
+use std::collections::BTreeMap;
+
 use kernel::{ContractId, Digest, IntentId, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -26,6 +28,9 @@ pub struct Intent {
     pub created_at: Option<Time>,
     /// Its replicas.
     pub workloads: Vec<Workload>,
+    /// One address for each port of each workload, which spreads connections over the ready replicas.
+    #[serde(default)]
+    pub addresses: Vec<Address>,
     /// The data of its replicas that providers keep after its end; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
@@ -114,6 +119,28 @@ pub struct Endpoint {
     /// Its address for browsers, which keep other programs' cookies from it.
     #[serde(default)]
     pub page: Option<String>,
+}
+
+/// The address of a workload's port, for all its replicas.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Address {
+    /// The workload's name, without the number of a replica.
+    pub workload: String,
+    /// The port's name.
+    pub name: String,
+    /// The address.
+    pub url: String,
+    /// The address for browsers, which keep other programs' cookies from it.
+    #[serde(default)]
+    pub page: Option<String>,
+}
+
+/// The body of `POST /v1/intents/{id}/scale`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ScaleBody {
+    /// The new numbers of replicas, by the names of workloads. The other workloads keep theirs.
+    pub replicas: BTreeMap<String, u16>,
 }
 
 /// The duration of each phase in milliseconds; `null` until it is complete.

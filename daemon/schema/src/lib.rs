@@ -78,8 +78,8 @@ pub use federator::{Federator, FederatorBody, OwnFederator, Secret};
 pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, Partitionable, Policies, Properties};
 pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
-    ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, KeptData, Phases, PlannedWorkload, Silent, Step,
-    SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
+    Address, ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, KeptData, Phases, PlannedWorkload, ScaleBody,
+    Silent, Step, SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
     FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RunningTask, TaskOutput, TaskResult,

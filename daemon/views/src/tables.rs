@@ -417,6 +417,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         story: view.story,
         created_at: Some(view.arrived),
         workloads: workloads.collect(),
+        addresses: Vec::new(),
         kept: kept.collect(),
         tasks: view.tasks.as_ref().map(crate::jobs::tasks),
         position: view.position.map(crate::jobs::position),
