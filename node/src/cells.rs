@@ -3,16 +3,19 @@
 use std::borrow::Cow;
 
 use daemon::{
-    api::schema::{Amounts, FederationState, Intent, KeptData, Limits, OwnZone, Position, Rate, Silent, ZoneUser},
+    api::schema::{
+        Address, Amounts, Endpoint, FederationState, Intent, KeptData, Limits, OwnZone, Position, Rate, Silent,
+        Workload, ZoneUser,
+    },
     clock,
 };
 use kernel::{AllocationId, ContractId, Digest, DomainKey, FederationId, FlavourId, IntentId, Key, NodeId};
 use serde_json::Value;
 
-use crate::{names, terminal};
-
-/// Number of characters shown of an id.
-const START: usize = 12;
+use crate::{
+    names,
+    terminal::{self, BAD, DIM, GOOD, UNSETTLED},
+};
 
 /// Returns a number with its noun, in the singular or the plural.
 pub(crate) fn count(number: usize, noun: &str) -> String {
@@ -35,7 +38,6 @@ macro_rules! printed {
 }
 
 printed!(
-    bool,
     u8,
     u32,
     u64,
@@ -51,6 +53,12 @@ printed!(
     Key,
     NodeId
 );
+
+impl Cell for bool {
+    fn cell(&self) -> String {
+        if *self { "yes" } else { "no" }.to_owned()
+    }
+}
 
 impl Cell for str {
     fn cell(&self) -> String {
@@ -119,9 +127,21 @@ pub(crate) fn size(bytes: u64) -> String {
     }
 }
 
+/// Returns a number of seconds in the largest unit that it reaches twice, such as `90s` or `3d`.
+pub(crate) fn duration(seconds: u64) -> String {
+    let units = [("d", 86_400), ("h", 3600), ("m", 60)];
+    let (name, unit) = units.into_iter().find(|(_, unit)| seconds >= 2 * unit).unwrap_or(("s", 1));
+    format!("{}{name}", seconds.saturating_add(unit / 2) / unit)
+}
+
+/// Returns a time in the past, such as `5m ago`.
+pub(crate) fn ago(seconds: impl Into<Option<u64>>) -> String {
+    seconds.into().map_or_else(none, |seconds| format!("{} ago", duration(seconds)))
+}
+
 /// Returns the first characters of an id.
 pub(crate) fn short_id(id: &impl Cell) -> String {
-    id.cell().chars().take(START).collect()
+    id.cell().chars().take(terminal::SHORT_ID).collect()
 }
 
 /// Returns the name of a node, or the last characters of its id if it has none.
@@ -191,8 +211,42 @@ pub(crate) fn position(Position { number, starts_at }: &Position) -> String {
 
 /// Says where a waiting intent is in the line, and why it waits.
 pub(crate) fn waiting(intent: &Intent) -> Option<String> {
-    let reason = intent.reason.as_ref().map(|reason| format!(": {}", names::in_text(&reason.cell())));
+    let reason = problem(intent).map(|problem| format!(": {problem}"));
     Some(position(intent.position.as_ref()?) + &reason.unwrap_or_default())
+}
+
+/// Returns the addresses of an intent's ports. Earlier daemons have only those of single replicas.
+pub(crate) fn addresses(intent: &Intent) -> Vec<Address> {
+    if !intent.addresses.is_empty() {
+        return intent.addresses.clone();
+    }
+    let endpoints =
+        intent.workloads.iter().flat_map(|it| it.endpoints.iter().map(|endpoint| (&it.name, endpoint.clone())));
+    endpoints
+        .map(|(workload, Endpoint { name, url, page })| Address { workload: workload.clone(), name, url, page })
+        .collect()
+}
+
+/// Returns the state of an intent or a replica in its colour. Earlier daemons have only the `phase`.
+pub(crate) fn state(state: &str, phase: &str) -> String {
+    let style = match state {
+        "running" | "done" => GOOD,
+        "failed" | "restarting" | "silent" => BAD,
+        "stopped" | "deleted" => DIM,
+        _ => UNSETTLED,
+    };
+    let word = if state.is_empty() { phase.to_lowercase() } else { state.to_owned() };
+    format!("{style}{}{style:#}", word.cell())
+}
+
+/// Returns the sentence about the trouble of an intent, if it has any.
+pub(crate) fn problem(intent: &Intent) -> Option<String> {
+    intent.problem.as_ref().or(intent.reason.as_ref()).map(|text| names::in_text(&text.cell()))
+}
+
+/// Returns the name of the node or the partner that runs a replica.
+pub(crate) fn provider(replica: &Workload) -> Option<String> {
+    replica.provider.as_ref().map(Cell::cell).or_else(|| replica.node.as_ref().map(short_node_id))
 }
 
 /// Says where the data of an ended intent is.

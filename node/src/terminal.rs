@@ -18,7 +18,8 @@ mod progress;
 mod table;
 
 pub(crate) use progress::transfer;
-pub use table::{ShrinkableColumn, table};
+pub(crate) use table::SHORT_ID;
+pub use table::{Narrowing, table};
 
 /// The style of a heading.
 pub const HEADING: Style = Style::new().bold();
@@ -26,6 +27,8 @@ pub const HEADING: Style = Style::new().bold();
 pub const GOOD: Style = AnsiColor::Green.on_default();
 /// The style of errors.
 pub const BAD: Style = AnsiColor::Red.on_default();
+/// The style of states that need patience or attention.
+pub const UNSETTLED: Style = AnsiColor::Yellow.on_default();
 /// The style of secondary text.
 pub const DIM: Style = Style::new().dimmed();
 
@@ -51,6 +54,16 @@ pub fn print_line(text: &str) -> io::Result<()> {
         Some(yaml) => writeln!(anstream::stdout().lock(), "---\n{}", yaml.trim_end()),
         None => writeln!(anstream::stdout().lock(), "{text}"),
     }
+}
+
+/// Returns a value as JSON or YAML, with its fields in their own order.
+pub fn serialise(value: &impl serde::Serialize) -> anyhow::Result<String> {
+    let is_yaml = IS_YAML.load(Ordering::Relaxed);
+    Ok(if is_yaml {
+        serde_saphyr::to_string(value)?.trim_end().to_owned()
+    } else {
+        serde_json::to_string_pretty(value)?
+    })
 }
 
 /// Prints a line on standard error; ignores errors, as there is no other place to report them.

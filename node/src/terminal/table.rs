@@ -2,70 +2,110 @@
 
 use std::io;
 
-use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr};
 
 use super::{DIM, HEADING, print_line};
 
-/// A column that may be cut, and its minimum width.
+/// A way to make a table narrower. Each names its column by the heading.
 #[derive(Debug, Clone, Copy)]
-pub struct ShrinkableColumn {
-    /// The number of the column, from 0.
-    pub column: usize,
-    /// Its minimum width.
-    pub min_width: usize,
+pub enum Narrowing {
+    /// Shows only the start of the ids in a column, which commands accept, too.
+    Shorten(&'static str),
+    /// Cuts the texts of a column as far as needed, but not below this width.
+    Cut(&'static str, usize),
+    /// Leaves out a column.
+    Hide(&'static str),
 }
 
+/// Number of characters shown of an id.
+pub(crate) const SHORT_ID: usize = 12;
 /// The space between two columns.
 const GAP: usize = 2;
 
 /// Prints rows below a heading, each column as wide as its widest cell.
 ///
-/// To fit `width`, cuts the `elastic` columns, in their order. If that is not enough, prints a single row as a list, and of several rows
+/// To fit `width`, applies the `narrowings` in their order. If they are not enough, prints a single row as a list, and of several rows
 /// the first columns.
-pub fn table(heading: &[&str], rows: &[Vec<String>], elastic: &[ShrinkableColumn], width: usize) -> io::Result<()> {
-    lines(heading, rows, elastic, width).iter().try_for_each(|line| print_line(line))
+pub fn table(heading: &[&str], rows: &[Vec<String>], narrowings: &[Narrowing], width: usize) -> io::Result<()> {
+    lines(heading, rows, narrowings, width).iter().try_for_each(|line| print_line(line))
 }
 
-fn lines(heading: &[&str], rows: &[Vec<String>], elastic: &[ShrinkableColumn], width: usize) -> Vec<String> {
-    let mut widths = widths(heading, rows);
-    for ShrinkableColumn { column, min_width: least } in elastic {
-        let excess = total(&widths).saturating_sub(width);
-        if let Some(width) = widths.get_mut(*column) {
-            *width -= excess.min(width.saturating_sub(*least));
+/// A column with its cells.
+struct Column<'a> {
+    heading: &'a str,
+    cells: Vec<String>,
+    /// The width down to which its texts may be cut, if they may.
+    least: Option<usize>,
+}
+
+impl Column<'_> {
+    fn width(&self) -> usize {
+        self.cells.iter().map(|cell| shown_width(cell)).fold(self.heading.width(), usize::max)
+    }
+
+    fn least_width(&self) -> usize {
+        self.least.map_or_else(|| self.width(), |least| least.max(self.heading.width()).min(self.width()))
+    }
+}
+
+fn lines(heading: &[&str], rows: &[Vec<String>], narrowings: &[Narrowing], width: usize) -> Vec<String> {
+    let cells = |at: usize| rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();
+    let mut columns: Vec<_> =
+        heading.iter().enumerate().map(|(at, heading)| Column { heading, cells: cells(at), least: None }).collect();
+    let fits = |columns: &[Column<'_>]| total(columns.iter().map(Column::least_width)) <= width;
+    for narrowing in narrowings {
+        if fits(&columns) {
+            break;
         }
+        narrowing.apply(&mut columns);
     }
     if let [row] = rows
-        && total(&widths) > width
+        && !fits(&columns)
     {
         return list(heading, row);
     }
-    let (shown, hidden) = heading.split_at(fitting(&widths, width));
-    let mut lines = vec![format!("{HEADING}{}{HEADING:#}", line(shown.iter().copied(), &widths))];
-    lines.extend(rows.iter().map(|row| line(row.iter().take(shown.len()).map(String::as_str), &widths)));
+    while columns.len() > 1 && !fits(&columns) {
+        columns.pop();
+    }
+    let mut widths: Vec<_> = columns.iter().map(Column::width).collect();
+    for narrowing in narrowings {
+        let Narrowing::Cut(name, _) = narrowing else { continue };
+        let excess = total(widths.iter().copied()).saturating_sub(width);
+        for (column, width) in columns.iter().zip(&mut widths).filter(|(column, _)| column.heading == *name) {
+            *width = width.saturating_sub(excess).max(column.least_width());
+        }
+    }
+    let mut lines = vec![format!("{HEADING}{}{HEADING:#}", line(columns.iter().map(|it| it.heading), &widths))];
+    lines.extend((0..rows.len()).map(|row| line(columns.iter().map(|it| it.cells[row].as_str()), &widths)));
+    let hidden: Vec<_> = heading.iter().copied().filter(|name| columns.iter().all(|it| it.heading != *name)).collect();
     if !hidden.is_empty() {
         lines.push(format!("{DIM}`-o wide` also shows {}{DIM:#}", hidden.join(", ")));
     }
     lines
 }
 
-/// Returns the width of each column.
-fn widths(heading: &[&str], rows: &[Vec<String>]) -> Vec<usize> {
-    let mut widths: Vec<usize> = heading.iter().map(|cell| cell.width()).collect();
-    for row in rows {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = (*width).max(cell.width());
+impl Narrowing {
+    fn apply(self, columns: &mut Vec<Column<'_>>) {
+        match self {
+            Self::Shorten(name) => {
+                let cells = columns.iter_mut().filter(|it| it.heading == name).flat_map(|it| &mut it.cells);
+                cells.for_each(|id| *id = id.chars().take(SHORT_ID).collect());
+            }
+            Self::Cut(name, least) => {
+                columns.iter_mut().filter(|it| it.heading == name).for_each(|it| it.least = Some(least));
+            }
+            Self::Hide(name) => columns.retain(|it| it.heading != name),
         }
     }
-    widths
 }
 
-fn total(widths: &[usize]) -> usize {
-    widths.iter().sum::<usize>() + GAP * widths.len().saturating_sub(1)
+/// Returns the width of a text without its colours. Some letters take two columns.
+fn shown_width(text: &str) -> usize {
+    anstream::adapter::strip_str(text).map(UnicodeWidthStr::width).sum()
 }
 
-/// Returns how many columns fit; at least one.
-fn fitting(widths: &[usize], width: usize) -> usize {
-    (1..=widths.len()).rev().find(|count| total(&widths[..*count]) <= width).unwrap_or(1)
+fn total(widths: impl ExactSizeIterator<Item = usize>) -> usize {
+    GAP * widths.len().saturating_sub(1) + widths.sum::<usize>()
 }
 
 fn line<'a>(cells: impl Iterator<Item = &'a str>, widths: &[usize]) -> String {
@@ -73,9 +113,9 @@ fn line<'a>(cells: impl Iterator<Item = &'a str>, widths: &[usize]) -> String {
     padded.join(&" ".repeat(GAP)).trim_end().to_owned()
 }
 
-/// Fills a text with spaces. Some letters take two columns.
+/// Fills a text with spaces.
 fn padded(mut text: String, width: usize) -> String {
-    let missing = width.saturating_sub(text.width());
+    let missing = width.saturating_sub(shown_width(&text));
     text.extend(std::iter::repeat_n(' ', missing));
     text
 }
@@ -88,7 +128,7 @@ fn list(heading: &[&str], row: &[String]) -> Vec<String> {
 
 /// Shortens a text to at most `width` columns; an ellipsis marks the cut.
 fn cut(text: &str, width: usize) -> String {
-    if text.width() <= width {
+    if shown_width(text) <= width {
         return text.to_owned();
     }
     let mut left = width.saturating_sub(1);
@@ -106,8 +146,11 @@ mod tests {
     use super::*;
 
     fn shown(rows: &[Vec<String>], width: usize) -> Vec<String> {
-        let elastic = [ShrinkableColumn { column: 1, min_width: 5 }, ShrinkableColumn { column: 0, min_width: 4 }];
-        let lines = lines(&["A", "B", "CITY"], rows, &elastic, width);
+        narrowed(rows, &[Narrowing::Cut("B", 5), Narrowing::Cut("A", 4)], width)
+    }
+
+    fn narrowed(rows: &[Vec<String>], narrowings: &[Narrowing], width: usize) -> Vec<String> {
+        let lines = lines(&["A", "B", "CITY"], rows, narrowings, width);
         lines.iter().map(|line| anstream::adapter::strip_str(line).to_string()).collect()
     }
 
@@ -116,12 +159,29 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_cut_in_elastic_columns_until_it_fits() {
+    fn a_row_is_cut_until_it_fits() {
         let long = [row("0123456789", "abcdefghij")];
         assert_eq!(shown(&long, 28)[1], "0123456789  abcdefghij  Z");
         assert_eq!(shown(&long, 25)[1], "0123456789  abcdef…  Z");
         assert_eq!(shown(&long, 20)[1], "012345…  abcd…  Z");
         assert_eq!(shown(&[row("x", "y")], 80), ["A  B  CITY", "x  y  Z"]);
+    }
+
+    #[test]
+    fn a_table_gives_up_only_as_much_as_it_must() {
+        let rows = [row("0123456789abcdef", "abcdefghij")];
+        let narrowings = [Narrowing::Shorten("A"), Narrowing::Cut("B", 8), Narrowing::Hide("A")];
+        let at = |width| narrowed(&rows, &narrowings, width)[1..].to_vec();
+        assert_eq!(at(34), ["0123456789abcdef  abcdefghij  Z"]);
+        assert_eq!(at(30), ["0123456789ab  abcdefghij  Z"]);
+        assert_eq!(at(28), ["0123456789ab  abcdefg…  Z"]);
+        assert_eq!(at(27), ["abcdefghij  Z", "`-o wide` also shows A"], "the cut column gets the free space");
+    }
+
+    #[test]
+    fn colours_shift_nothing() {
+        let rows = [row(&format!("{HEADING}up{HEADING:#}"), "1"), row("down", "2")];
+        assert_eq!(shown(&rows, 80), ["A     B  CITY", "up    1  Z", "down  2  Z"]);
     }
 
     #[test]

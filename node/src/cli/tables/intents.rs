@@ -1,0 +1,66 @@
+//! The tables of intents and jobs.
+
+use daemon::{api::schema::Intent, clock};
+use kernel::Time;
+
+use super::{NOTHING, Table};
+use crate::{
+    cells::{Cell, addresses, duration, places_of_kept, problem, short_id, silence, state, waiting},
+    cli::{empty::EmptyTable, job},
+    terminal::Narrowing::{Cut, Hide},
+};
+
+pub(crate) const INTENTS: Table<Intent> = Table {
+    path: "/v1/intents",
+    empty: EmptyTable {
+        text: "there are no intents",
+        remedy: Some("tombolo submit --image nginx --port 80"),
+        ..NOTHING
+    },
+    columns: &[
+        ("INTENT", |it| short_id(&it.id)),
+        ("NAME", |it| it.name.cell()),
+        ("PHASE", |it| it.phase.cell()),
+        ("STATE", |it| state(&it.state, &it.phase)),
+        ("READY", ready),
+        ("AGE", |it| it.created_at.map(|at| duration(clock::wall().since(at).as_secs())).cell()),
+        ("DETAILS", details),
+    ],
+    narrowings: &[Hide("PHASE"), Cut("DETAILS", 40), Hide("INTENT"), Cut("NAME", 16), Cut("DETAILS", 12)],
+    order: in_order,
+    ..Table::PLAIN
+};
+
+pub(crate) const JOBS: Table<Intent> = Table {
+    path: "/v1/intents",
+    empty: EmptyTable { text: "there are no jobs with tasks", ..NOTHING },
+    columns: &[
+        ("NAME", |it| it.name.cell()),
+        ("PHASE", |it| it.phase.cell()),
+        ("TASKS", |it| it.tasks.as_ref().map(|tasks| tasks.count).cell()),
+        ("STATE", job::state),
+    ],
+    narrowings: &[Cut("STATE", 12)],
+    order: in_order,
+    ..Table::PLAIN
+};
+
+/// Sorts intents by their age, with the line of waiting ones at the end.
+fn in_order(intent: &Intent) -> (u32, Option<Time>) {
+    (intent.position.map_or(0, |position| position.number), intent.created_at)
+}
+
+/// Returns how many replicas run, such as `2/3`.
+fn ready(intent: &Intent) -> String {
+    let running = intent.workloads.iter().filter(|replica| replica.status == "Running").count();
+    format!("{running}/{}", intent.workloads.len())
+}
+
+/// Returns the trouble of an intent, else its tasks, its kept data or its addresses.
+fn details(intent: &Intent) -> String {
+    let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
+    let tasks = || intent.tasks.is_some().then(|| job::state(intent));
+    let kept = || (!intent.kept.is_empty()).then(|| places_of_kept(intent).join("; "));
+    let urls = || addresses(intent).into_iter().map(|address| address.url).collect::<Vec<_>>().cell();
+    waiting(intent).or_else(|| problem(intent)).or_else(tasks).or_else(silent).or_else(kept).unwrap_or_else(urls)
+}
