@@ -1,6 +1,7 @@
 //! The command line: arguments, and the function that runs each command.
 
 mod api_path;
+mod background;
 mod client;
 mod complete;
 mod cp;
@@ -15,13 +16,19 @@ mod explain;
 mod federation;
 mod global;
 mod gpus;
+mod greeting;
+mod habits;
+mod help;
 mod intents;
 mod job;
+mod join;
+mod lend;
 mod library;
 mod logs;
 mod maintenance;
 mod market;
 mod node;
+mod options;
 mod partner;
 mod patient;
 #[cfg(test)]
@@ -29,6 +36,8 @@ mod reference;
 mod replica;
 mod response;
 mod restart;
+mod scale;
+mod setup;
 mod shell;
 mod sim;
 mod submit;
@@ -40,10 +49,10 @@ mod ui;
 mod wait;
 mod zone;
 
-use std::{io::Write as _, path::PathBuf, process::ExitCode};
+use std::{ffi::OsString, io::Write as _, path::PathBuf, process::ExitCode};
 
 use anyhow::Context as _;
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use daemon::documents::EXAMPLE;
 use rear_proto::membership::Role;
 
@@ -86,11 +95,22 @@ enum IntentCommand {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a demonstration on this machine: real daemons run a workload and then clean up
+    /// Show Tombolo at work on this machine
+    ///
+    /// Real daemons run a workload, and then clean up.
     Demo(DemoArgs),
-    /// Create a node: its key and configuration, and a new domain or membership of an existing one
+    /// Lend this machine to another organisation, by one invitation
+    ///
+    /// Creates and starts a node if necessary, with containers if Docker or Podman is there. Repeat the command to change the
+    /// limit, or to replace a lost invitation. In a pipe, it prints only the invitation.
+    Lend(lend::LendArgs),
+    /// Accept an invitation: borrow a machine, or join a domain
+    ///
+    /// Creates and starts a node if necessary.
+    Join(join::JoinArgs),
+    /// Create a node, in a new domain or an existing one
     Init(InitArgs),
-    /// Run the daemon
+    /// Run this node's daemon
     Run(RunArgs),
     /// Serve the sockets of a container's network namespace; the daemon starts this there
     #[command(name = "serve-sockets", hide = true)]
@@ -131,7 +151,7 @@ enum Command {
     ServeTier,
     /// Open the dashboard of this node in a browser
     Ui(UiArgs),
-    /// Run as an ordinary node, or drain this one before maintenance
+    /// Start, stop or drain this node
     #[command(subcommand)]
     Node(NodeCommand),
     /// Run as a supernode (`tombolo supernode run`)
@@ -140,28 +160,38 @@ enum Command {
     /// Run as a catalogue (`tombolo catalogue run`)
     #[command(subcommand)]
     Catalogue(RunOnly),
-    /// Manage this domain's members: list, invite or remove nodes
+    /// List, invite or remove the nodes of this domain
     #[command(subcommand)]
     Domain(DomainCommand),
     /// Create, list or revoke tokens with limited rights for the API
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Manage partners, the other domains that this one trades with; run at a supernode
+    /// Manage the domains that this one trades with
+    ///
+    /// Run these commands at a supernode.
     #[command(subcommand)]
     Partner(PartnerCommand),
-    /// Manage how this domain, as an operator, describes itself to partners; run at a supernode
+    /// Describe this domain to partners, as an operator
+    ///
+    /// Run these commands at a supernode.
     #[command(subcommand)]
     Federator(zone::FederatorCommand),
-    /// Manage zones, the named sets of nodes that can be shared with partners; run at a supernode
+    /// Share named sets of nodes with partners
+    ///
+    /// Run these commands at a supernode.
     #[command(subcommand)]
     Zone(zone::ZoneCommand),
-    /// Manage subscriptions, which fetch partners' offers regularly without registering there; run at a supernode
+    /// Fetch partners' offers regularly, without registering there
+    ///
+    /// Run these commands at a supernode.
     #[command(subcommand)]
     Subscription(subscription::SubscriptionCommand),
-    /// Publish models, images and other files, and share them with partners
+    /// Publish models, images and other files, and share them
     #[command(subcommand)]
     Library(library::LibraryCommand),
-    /// Manage federations of domains: members, proposals and votes; run at a supernode
+    /// Manage federations of domains: members, proposals and votes
+    ///
+    /// Run these commands at a supernode.
     #[command(subcommand)]
     Federation(federation::FederationCommand),
     /// Show this node's identity and state
@@ -176,7 +206,7 @@ enum Command {
     Reservations(TableArgs),
     /// List contracts, as provider and as consumer
     Contracts(TableArgs),
-    /// List this node's resources that contracts and local workloads use
+    /// List this node's resources that are in use
     Allocations(TableArgs),
     /// List the virtual routers, one per contract
     Routers(TableArgs),
@@ -206,9 +236,9 @@ enum Command {
         #[arg(long)]
         delete_data: bool,
     },
-    /// Submit intents or Kubernetes manifests, which describe workloads to run
+    /// Run an image, a compose file, Kubernetes manifests or intents
     Submit(SubmitArgs),
-    /// Run programs on other machines, once or for each of many values, with files there and back
+    /// Run a program once or many times, with files there and back
     #[command(subcommand)]
     Job(job::JobCommand),
     /// Write the manual pages to a folder; for packages
@@ -220,13 +250,17 @@ enum Command {
     /// Print an intent to begin with
     #[command(subcommand)]
     Intent(IntentCommand),
-    /// List the intents, or show one of them
+    /// List the submitted workloads (intents), or show one of them
     Intents(IntentsArgs),
-    /// Write an archive for a bug report, without keys, tokens and data of workloads
+    /// Write an archive for a bug report
+    ///
+    /// It contains no keys, tokens or data of workloads.
     Debug(DebugArgs),
-    /// Check this node and its surroundings, with a remedy for each problem; works without a daemon, too
+    /// Check this node, with a remedy for each problem
+    ///
+    /// It works without a daemon, too.
     Doctor(DoctorArgs),
-    /// Explain why an intent waits, and which changes would let it run
+    /// Explain why an intent waits, and which change would help
     Explain {
         /// The intent's id, its start, or the intent's name
         #[arg(add = complete::intents())]
@@ -234,21 +268,31 @@ enum Command {
     },
     /// Print a workload's log
     Logs(LogsArgs),
-    /// Run a command in a container of a workload, and end with its exit code
+    /// Run a command in a workload's container
+    ///
+    /// It ends with the command's exit code.
     Exec(exec::ExecArgs),
-    /// Copy a file or a folder from a container of a workload, or into one
+    /// Copy files from a workload's container, or into one
     Cp(cp::CpArgs),
-    /// Stop the running workloads of an intent, and start them again in their places
+    /// Stop workloads, and start them again in their places
     Restart(restart::RestartArgs),
-    /// Wait until the jobs of an intent have ended, and end with their exit code
+    /// Change the number of replicas of an intent's workloads
+    Scale(scale::ScaleArgs),
+    /// Wait until the jobs of an intent have ended
+    ///
+    /// It ends with their exit code.
     Wait(WaitArgs),
-    /// Delete an intent and stop its workloads
+    /// Delete intents and stop their workloads
     Delete(delete::DeleteArgs),
     /// Verify the ledger, alone or against another node's
     Audit(maintenance::AuditArgs),
-    /// Rebuild the tables from the ledger; the daemon must not be running
+    /// Rebuild the tables from the ledger
+    ///
+    /// The daemon must not be running.
     Repair,
-    /// Copy the node to a new directory: its ledger, keys, configuration and components; the daemon may be running
+    /// Copy the node to a new directory
+    ///
+    /// The copy has its ledger, keys, configuration and components. The daemon may be running.
     Backup {
         /// The directory to create
         #[arg(value_parser = paths())]
@@ -266,7 +310,7 @@ enum Command {
         #[arg(long, conflicts_with = "data_dir")]
         system: bool,
     },
-    /// Simulate thousands of nodes and their faults, reproducibly from a seed
+    /// Simulate thousands of nodes and their faults, from a seed
     Sim(SimArgs),
     /// Print shell completions
     Completions {
@@ -278,10 +322,13 @@ enum Command {
 /// Runs the program `tombolo`.
 pub fn main() -> ExitCode {
     complete::answer();
-    let cli = match Cli::try_parse() {
+    let arguments: Vec<_> = std::env::args_os().collect();
+    let cli = match parse(&arguments) {
         Ok(cli) => cli,
         // A program may end with the usual code for wrong arguments, too.
-        Err(error) if error.use_stderr() && (runs_job() || runs_command()) => {
+        Err(error)
+            if error.use_stderr() && (runs_job(&arguments) || command_name(&arguments).as_deref() == Some("exec")) =>
+        {
             let _ = error.print();
             return ExitCode::from(exit::OWN_ERROR);
         }
@@ -300,26 +347,37 @@ pub fn main() -> ExitCode {
         cli.command,
         Command::Run(_) | Command::Node(NodeCommand::Run(_)) | Command::Supernode(_) | Command::Catalogue(_)
     );
-    let level = cli.global.log_level(if is_daemon { "info" } else { "warn" });
+    let level = cli.global.log_level(if is_daemon && !node::has_reader() { "info" } else { "warn" });
     cli.global.colour();
     program::run(level, Box::pin(dispatch(cli)))
 }
 
-/// Returns whether the arguments are those of `job run`.
-fn runs_job() -> bool {
-    std::env::args_os().collect::<Vec<_>>().windows(2).any(|words| words == ["job", "run"])
+/// Parses the arguments, with advice for habits from other programs.
+fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    let parse = |arguments: &[OsString]| Cli::from_arg_matches(&help::command().try_get_matches_from(arguments)?);
+    parse(arguments).or_else(|error| match habits::without_list(arguments) {
+        Some(shorter) => parse(&shorter),
+        None => Err(habits::advise(error, command_name(arguments).as_deref())),
+    })
 }
 
-/// Returns whether the arguments are those of `exec`.
-fn runs_command() -> bool {
-    let matches = Cli::command().ignore_errors(true).try_get_matches();
-    matches.is_ok_and(|matches| matches.subcommand_name() == Some("exec"))
+/// Returns whether the arguments are those of `job run`.
+fn runs_job(arguments: &[OsString]) -> bool {
+    arguments.windows(2).any(|words| words == ["job", "run"])
+}
+
+/// Returns the command that the arguments name, even if they are wrong otherwise.
+fn command_name(arguments: &[OsString]) -> Option<String> {
+    let matches = Cli::command().ignore_errors(true).try_get_matches_from(arguments).ok()?;
+    matches.subcommand_name().map(str::to_owned)
 }
 
 async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     let Cli { global, command } = cli;
     match command {
-        Command::Demo(args) => crate::demo::run(&args, global.json()).await,
+        Command::Demo(args) => crate::demo::run(&global, &args).await,
+        Command::Lend(args) => lend::lend(&global, args).await,
+        Command::Join(args) => join::join(&global, args).await,
         Command::Init(args) => node::init(&global, args).await,
         Command::Run(args) => node::run(&global, args, None).await,
         // `main` runs it.
@@ -330,6 +388,8 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::ServeNetworkTest { target } => Ok(runtime::serve_network_test(target).await?),
         Command::ServeTier => crate::demo::tier::serve().await,
         Command::Node(NodeCommand::Run(args)) => node::run(&global, args, Some(Role::Node)).await,
+        Command::Node(NodeCommand::Start) => background::start_command(&global).await,
+        Command::Node(NodeCommand::Stop) => background::stop_command(&global).await,
         Command::Node(NodeCommand::Drain(args)) => drain::drain(&global, args).await,
         Command::Supernode(RunOnly::Run(args)) => node::run(&global, args, Some(Role::Supernode)).await,
         Command::Catalogue(RunOnly::Run(args)) => node::run(&global, args, Some(Role::Catalogue)).await,
@@ -366,6 +426,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Logs(args) => logs::logs(&global, &args).await,
         Command::Exec(args) => exec::exec(&global, args).await,
         Command::Cp(args) => cp::cp(&global, args).await,
+        Command::Scale(args) => scale::scale(&global, args).await,
         Command::Restart(args) => restart::restart(&global, args).await,
         Command::Wait(args) => wait::wait(&global, args).await,
         Command::Delete(args) => delete::delete(&global, &args).await,

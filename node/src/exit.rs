@@ -1,6 +1,11 @@
 //! How a command ends: the exit code, and the error message on standard error.
 
-use std::process::ExitCode;
+use std::{
+    io::{self, IsTerminal as _},
+    process::ExitCode,
+};
+
+use daemon::api::schema::ApiError;
 
 /// The exit code for errors of Tombolo itself, in commands that otherwise end with the code of a program.
 pub(crate) const OWN_ERROR: u8 = 125;
@@ -57,8 +62,8 @@ impl OwnError {
 
 /// Returns whether the reader of the output has closed it.
 pub(crate) fn is_closed(error: &anyhow::Error) -> bool {
-    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
-    causes.any(|cause| cause.kind() == std::io::ErrorKind::BrokenPipe)
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes.any(|cause| cause.kind() == io::ErrorKind::BrokenPipe)
 }
 
 impl Exit {
@@ -104,7 +109,13 @@ impl Exit {
 fn one_line(error: &anyhow::Error) -> String {
     let mut text = String::new();
     for cause in error.chain() {
-        let cause = cause.to_string();
+        let refusal = cause.downcast_ref::<ApiError>().filter(|refusal| !refusal.detail.is_empty());
+        let cause = match refusal {
+            Some(refusal) if io::stderr().is_terminal() => refusal.detail.clone(),
+            // Scripts look for the name of the refusal.
+            Some(refusal) => format!("{} ({})", refusal.detail, refusal.reason),
+            None => cause.to_string(),
+        };
         if text.is_empty() {
             text = cause;
         } else if !text.contains(&cause) {

@@ -18,27 +18,30 @@ use rear_proto::membership::Role;
 
 use super::terminal;
 
+/// The heading that sets these options apart from a command's own.
+const HEADING: &str = "Options of all commands";
+
 /// Options of every command.
 #[derive(Debug, Args)]
 pub struct Global {
     /// The node's data directory [default: that of the platform, such as ~/.local/share/tombolo]
-    #[arg(long, global = true, value_name = "DIR", env = "TOMBOLO_DATA_DIR")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "DIR", env = "TOMBOLO_DATA_DIR")]
     data_dir: Option<PathBuf>,
     /// The local daemon's API, such as http://127.0.0.1:7410 [default: found through the data directory];
     /// for `run`, the address to serve it on
-    #[arg(long, global = true, value_name = "ADDR")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "ADDR")]
     api: Option<String>,
     /// Print JSON for programs
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = HEADING)]
     json: bool,
     /// The form of the output: `wide` cuts no column, the others are for programs
-    #[arg(short = 'o', long = "format", global = true, value_name = "FORMAT", conflicts_with = "json")]
+    #[arg(short = 'o', long = "format", global = true, help_heading = HEADING, value_name = "FORMAT", conflicts_with = "json")]
     format: Option<Format>,
-    /// Log more; repeat for even more
-    #[arg(short, long, global = true, action = clap::ArgAction::Count)]
+    /// Print each step of the protocol, and log more; repeat for even more
+    #[arg(short, long, global = true, help_heading = HEADING, action = clap::ArgAction::Count)]
     verbose: u8,
     /// When to use colour
-    #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
+    #[arg(long, global = true, help_heading = HEADING, value_name = "WHEN", default_value = "auto")]
     color: Color,
 }
 
@@ -99,6 +102,11 @@ impl Global {
     /// Returns whether to print JSON for programs.
     pub const fn json(&self) -> bool {
         self.json || matches!(self.format, Some(Format::Json | Format::Yaml))
+    }
+
+    /// Returns whether people want to see the steps of the protocol.
+    pub(crate) const fn is_verbose(&self) -> bool {
+        self.verbose > 0
     }
 
     pub(crate) fn api(&self) -> Option<&str> {

@@ -1,0 +1,153 @@
+//! Commands that people type from habit, as Docker, kubectl and Nomad have them, and the commands that do the same here.
+
+use std::ffi::OsString;
+
+use clap::{
+    Error,
+    error::{ContextKind, ContextValue, ErrorKind},
+};
+
+/// The words of other programs, and the advice for them.
+const HABITS: [(&[&str], &str); 17] = [
+    (
+        &["up", "apply", "create", "deploy", "compose", "stack"],
+        "`tombolo submit FILE` runs an intent, a compose file or Kubernetes manifests",
+    ),
+    (&["ps", "list", "ls", "get", "pods"], "`tombolo intents` lists the workloads that you have submitted"),
+    (
+        &["stop", "down", "rm", "kill", "remove"],
+        "`tombolo delete NAME` stops an intent; `tombolo scale NAME 0` keeps it for later",
+    ),
+    (&["start", "daemon", "agent"], "`tombolo run` runs this node's daemon; `tombolo submit` runs a workload"),
+    (
+        &["describe", "inspect", "show", "events", "alloc"],
+        "`tombolo intents show NAME` shows an intent with its events",
+    ),
+    (&["top", "stats"], "`tombolo intents show NAME` shows an intent's use of processor and memory"),
+    (
+        &["port", "port-forward", "expose"],
+        "each port of a workload is open on this machine: `tombolo intents show NAME` prints the addresses",
+    ),
+    (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file, and runs nothing"),
+    (&["attach", "ssh", "shell"], "`tombolo exec NAME -- sh` opens a shell in a container"),
+    (
+        &["images", "image", "push", "pull", "login"],
+        "`tombolo library` manages images; `tombolo library login` lets Docker push to it",
+    ),
+    (&["nodes", "members"], "`tombolo domain members` lists the nodes of this domain"),
+    (
+        &["invite", "share"],
+        "`tombolo lend` invites another organisation; `tombolo domain invite` adds a machine of your own",
+    ),
+    (&["dashboard", "web", "open"], "`tombolo ui` opens the dashboard"),
+    (&["drain", "cordon"], "`tombolo node drain` moves all workloads away from this node"),
+    (&["jobs"], "`tombolo job list` lists the jobs"),
+    (&["info"], "`tombolo status` shows this node"),
+    (&["version"], "`tombolo --version` prints the version"),
+];
+
+/// Commands that are lists themselves, so that `list` after them adds nothing.
+const LISTS: [&str; 10] = [
+    "intents",
+    "peers",
+    "flavours",
+    "candidates",
+    "reservations",
+    "contracts",
+    "allocations",
+    "routers",
+    "ratings",
+    "members",
+];
+
+/// Returns the arguments without a `list` or `ls` that follows the name of a list, if they have one.
+pub(super) fn without_list(arguments: &[OsString]) -> Option<Vec<OsString>> {
+    let is_among = |word: &OsString, words: &[&str]| words.iter().any(|known| word == known);
+    let at = arguments.windows(2).position(|pair| is_among(&pair[0], &LISTS) && is_among(&pair[1], &["list", "ls"]))?;
+    let mut arguments = arguments.to_vec();
+    arguments.remove(at + 1);
+    Some(arguments)
+}
+
+/// Replaces the suggestions by spelling in an error if a habit explains it. `command` is the one that clap has recognised.
+pub(super) fn advise(mut error: Error, command: Option<&str>) -> Error {
+    let word = |kind| match error.get(kind) {
+        Some(ContextValue::String(word)) => word.as_str(),
+        _ => "",
+    };
+    let advice = match (error.kind(), command) {
+        (ErrorKind::InvalidSubcommand, None) => {
+            let word = word(ContextKind::InvalidSubcommand);
+            HABITS.iter().find(|(words, _)| words.contains(&word)).map(|(_, advice)| *advice)
+        }
+        (ErrorKind::InvalidSubcommand, Some("intent")) => Some("`tombolo intents` lists and shows intents"),
+        // A long option is more likely a mistyped one of the daemon.
+        (ErrorKind::UnknownArgument, Some("run")) if error.get(ContextKind::SuggestedArg).is_none() => Some(
+            "`tombolo run` runs this node's daemon. `tombolo submit --image nginx --port 80` runs a container, and \
+             `tombolo job run -- COMMAND` a program that ends",
+        ),
+        (ErrorKind::UnknownArgument, Some("submit")) if word(ContextKind::InvalidArg) == "-f" => {
+            Some("name the files without `-f`: `tombolo submit FILE`")
+        }
+        _ => None,
+    };
+    if let Some(advice) = advice {
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
+    }
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+
+    use super::*;
+    use crate::cli::{Cli, parse};
+
+    fn error(line: &str) -> String {
+        let arguments: Vec<OsString> = line.split(' ').map(Into::into).collect();
+        parse(&arguments).map_or_else(|error| error.to_string(), |_| String::new())
+    }
+
+    #[test]
+    fn habits_lead_to_the_command_that_does_the_same() {
+        for (line, advice) in [
+            ("tombolo up -d", "tombolo submit FILE"),
+            ("tombolo --data-dir x ps", "tombolo intents"),
+            ("tombolo stop web", "tombolo delete NAME"),
+            ("tombolo run nginx", "tombolo submit --image"),
+            ("tombolo run -p 80:80 nginx", "tombolo submit --image"),
+            ("tombolo submit -f x.yaml", "without `-f`"),
+        ] {
+            let error = error(line);
+            assert!(error.contains(advice) && !error.contains("similar"), "{line}: {error}");
+        }
+    }
+
+    #[test]
+    fn typing_errors_keep_their_suggestions() {
+        assert!(error("tombolo sumbit").contains("'submit'"));
+        assert!(error("tombolo run --lisen x").contains("'--listen'"));
+        assert!(!error("tombolo partner stop").contains("tombolo delete"), "habits concern the first word only");
+    }
+
+    #[test]
+    fn lists_accept_the_word_list() {
+        for line in ["tombolo intents list", "tombolo contracts ls --json", "tombolo domain members list"] {
+            assert_eq!(error(line), "", "{line}");
+        }
+    }
+
+    #[test]
+    fn no_habit_is_a_command_and_all_advice_names_one() {
+        let command = Cli::command();
+        for (words, advice) in HABITS {
+            assert_eq!(words.iter().find(|word| command.find_subcommand(word).is_some()), None);
+            for named in advice.split("`tombolo ").skip(1).filter(|named| !named.starts_with('-')) {
+                let name = named.split([' ', '`']).next().unwrap();
+                assert!(command.find_subcommand(name).is_some(), "{advice}");
+            }
+        }
+    }
+}
