@@ -1,6 +1,6 @@
 //! `tombolo demo`: runs example workflows (stories) on this machine, with real daemons as separate processes.
 //!
-//! Nothing is staged: the demonstration runs the program's own commands, and prints the steps that the nodes recorded.
+//! Nothing is staged: the demonstration runs the program's own commands, and with `-v` prints the steps that the nodes recorded.
 //! Its processes end and its directories are removed with it, even if it fails.
 //!
 //! | file | purpose |
@@ -31,6 +31,7 @@ use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
+    cli::Global,
     exit::{AlreadyReported, WrongUsage},
     sandbox::{Node, Output, Sandbox},
     terminal,
@@ -91,7 +92,7 @@ struct Phases {
 ///
 /// # Errors
 /// If a story does not exist, its page was not fetched, or resources were not released.
-pub(crate) async fn run(args: &DemoArgs, json: bool) -> anyhow::Result<()> {
+pub(crate) async fn run(global: &Global, args: &DemoArgs) -> anyhow::Result<()> {
     let DemoArgs { stories, keep, open, runtime } = args;
     let with_containers = runtime.as_deref() == Some(DOCKER);
     if let Some(other) = runtime.as_deref().filter(|runtime| ![DOCKER, "wasm"].contains(runtime)) {
@@ -107,7 +108,8 @@ pub(crate) async fn run(args: &DemoArgs, json: bool) -> anyhow::Result<()> {
     };
     let dashboard = Dashboard { is_wanted: *open, is_open: AtomicBool::new(false) };
     let program = std::env::current_exe().context("cannot determine the path of this program")?;
-    let printer = Printer::new(json);
+    let printer = Printer::new(global);
+    printer.legend()?;
     let mut outcomes = Vec::new();
     for story in stories {
         let sandbox = Sandbox::new(&program).context("cannot create a temporary directory")?;
@@ -127,10 +129,10 @@ pub(crate) async fn run(args: &DemoArgs, json: bool) -> anyhow::Result<()> {
             printer.kept(&sandbox.keep())?;
         }
     }
-    if json {
+    if global.json() {
         terminal::print_line(&json!({ "stories": outcomes }).to_string())?;
     }
-    if outcomes.iter().all(|outcome| outcome.ok) { Ok(()) } else { Err(AlreadyReported.into()) }
+    if outcomes.iter().all(|outcome| outcome.ok) { printer.next_steps() } else { Err(AlreadyReported.into()) }
 }
 
 /// Whether a person looks at the dashboard while the workload runs.
@@ -147,6 +149,7 @@ impl Dashboard {
         }
         let Output { stdout, stderr, .. } = node.command(&["ui"]).await?;
         stderr.lines().chain(stdout.lines()).try_for_each(|line| printer.print_detail("dashboard", line))?;
+        printer.print_detail("", &format!("another link: tombolo ui --data-dir {}", node.dir().display()))?;
         printer.print_detail("", "Ctrl-C removes everything")?;
         self.is_open.store(true, Ordering::Relaxed);
         std::future::pending().await

@@ -43,7 +43,7 @@ pub(crate) fn create_image() -> bool {
 }
 
 /// Creates an image of busybox with a page.
-fn import(name: &str, page: &str) {
+pub(crate) fn import(name: &str, page: &str) {
     let sandbox = tempfile::tempdir().unwrap();
     let root = sandbox.path().join("image");
     fs::create_dir_all(root.join("bin")).unwrap();
@@ -231,7 +231,7 @@ async fn submit_does_not_report_a_server_that_ends_at_once_as_running() {
     let Some(pair) = containers().await else { return };
     let file = intent(&pair.sandbox, "web", &spec("exit 3", "ports: [{ name: http, port: 80 }]\n      restart: never"));
     let submitted = pair.consumer.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
-    support::refused(&submitted, 1, &["exited with code 3"]);
+    support::refused(&submitted, 1, &["web failed", "with code 3"]);
     pair.audited().await;
 }
 

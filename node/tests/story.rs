@@ -48,7 +48,7 @@ async fn a_recorded_story_is_the_table_of_story_one_and_all_is_given_back() {
 
     // Submit the project's own example, as a user would.
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/hello.yaml");
-    let printed = consumer.expect(&["submit", file, "--wait"]).await.unwrap();
+    let printed = consumer.expect(&["submit", file, "--wait", "-v"]).await.unwrap();
     let id = printed.lines().next().unwrap().to_owned();
     assert!(printed.contains("step 31"), "a line for each step: {printed}");
     let intent = running(consumer, &id).await;

@@ -1,8 +1,15 @@
 //! `tombolo submit`: reads intents and Kubernetes manifests, and submits them.
 
+mod compose;
+mod image;
+mod plan;
+pub(super) mod progress;
+
 use std::{
     collections::BTreeMap,
-    fs, io,
+    ffi::OsString,
+    fs,
+    io::{self, IsTerminal as _},
     path::{Path, PathBuf},
 };
 
@@ -16,33 +23,37 @@ use daemon::{
 };
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
-use orchestrator::intent::{Component, DEFAULT_WAIT, Image, ServicePort, UsedService};
-use serde_json::{Value, json};
+use orchestrator::intent::DEFAULT_WAIT;
+use serde_json::Value;
 
+use self::{
+    compose::ComposeArgs,
+    image::{Document, ImageArgs},
+    progress::{Patience, wait_until_running},
+};
 use super::{
     Global,
     cells::Cell,
     client::Client,
     exit::AlreadyReported,
-    intents::{self, wait_until_running},
-    job, paths,
+    intents, job,
     response::read,
-    terminal::{self, DIM, HEADING},
+    terminal::{self, DIM},
 };
 
 #[derive(Debug, Args)]
 pub(crate) struct SubmitArgs {
-    /// YAML files with intents or Kubernetes manifests, or folders with them; `-` reads standard input
-    #[arg(required = true, value_name = "FILE", value_parser = paths())]
-    files: Vec<PathBuf>,
-    /// Wait until the intents run, printing each step
+    /// Compose files, Kubernetes manifests or intents, or folders with them; `-` reads standard input
+    #[arg(required_unless_present = "image", value_name = "FILE")]
+    words: Vec<OsString>,
+    /// Wait until the intents run, and print their places, prices and addresses; with -v, each step of the protocol
     #[arg(long)]
     wait: bool,
-    /// How long to wait [default: 1m, or 5s longer than the intent waits for capacity]
+    /// How long to wait [default: 1m, or 5s longer than the intent waits for capacity; with --image, 10m]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
-    /// The name of an application from Kubernetes manifests; replaces the live intent of that name [default: the name of the
-    /// first file, or of the first workload if another application has that name]
+    /// The name of the application; one from files replaces the live intent of that name [default: the name of the image, of the
+    /// compose project or of the first file; that of the first workload if another application has that name]
     #[arg(long)]
     name: Option<String>,
     /// Change the live intent of the same name, if there is one
@@ -51,18 +62,56 @@ pub(crate) struct SubmitArgs {
     /// Change the live intent of the same name, and let workloads that wait for their data start empty; that data is lost
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
-    /// Only print the workloads, and the fields that are left out
+    /// Only print the workloads, and the fields that are left out; with --image and `-o yaml`, an intent to save as a file
     #[arg(long)]
     dry_run: bool,
     /// Run on an existing contract, such as one that `reserve` made
     #[arg(long, value_name = "ID")]
     contract: Option<String>,
+    #[command(flatten)]
+    image: ImageArgs,
+    #[command(flatten)]
+    compose: ComposeArgs,
+}
+
+impl SubmitArgs {
+    /// Returns the named files and folders. With `--image`, there are none.
+    fn paths(&self) -> Vec<PathBuf> {
+        let words = self.words.iter().filter(|_| self.image.image.is_none());
+        words.map(|word| home::expand(Path::new(word))).collect()
+    }
+
+    /// Returns the intent that the options describe, if they name an image.
+    fn document(&self) -> anyhow::Result<Option<Document>> {
+        let args = self.words.iter().map(|word| word.to_string_lossy().into_owned());
+        self.image.document(self.name.as_deref(), args.collect())
+    }
+
+    const fn waits(&self) -> bool {
+        self.wait || (self.image.image.is_some() && !self.image.detach)
+    }
+
+    /// Returns how long the command waits for an intent that itself waits this long for capacity.
+    fn patience(&self, wait: Option<Span>) -> Patience {
+        match self.timeout {
+            Some(timeout) => Patience { timeout, restarts: None },
+            None if self.image.image.is_some() => Patience { timeout: IMAGE_TIMEOUT, restarts: Some(IMAGE_RESTARTS) },
+            None => {
+                Patience { timeout: wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT), restarts: None }
+            }
+        }
+    }
 }
 
 /// The shortest default timeout of `submit --wait`.
 const TIMEOUT: Span = Span::secs(60);
 /// Margin by which the default timeout exceeds the intent's own wait for capacity, so that the command sees the result.
 const STATUS_TIMEOUT: Span = Span::secs(5);
+
+/// The default timeout with `--image`, which allows for the pull of a large image.
+const IMAGE_TIMEOUT: Span = Span::secs(600);
+/// The restarts after which `--image` waits no longer: a single container has no neighbour that it could be waiting for.
+const IMAGE_RESTARTS: u32 = 2;
 
 /// Largest file: some charts yield several megabytes.
 const MAX_FILE: usize = 4 << 20;
@@ -75,12 +124,20 @@ type Components = BTreeMap<Digest, Vec<u8>>;
 /// Reads intents, uploads their components, submits them, and waits for them if `--wait` is set.
 pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result<()> {
     // Read all files before sending anything: a mistake in the last file must not leave the others submitted.
-    let files = files(&args.files)?;
-    let (mut intents, components) = read_all(args, &files)?;
+    let files = files(&args.paths())?;
+    let document = args.document()?;
+    let (mut intents, components) = match &document {
+        Some(document) if args.dry_run && global.json() => return document.print(),
+        Some(document) => (vec![document.described()?], Components::new()),
+        None => read_all(args, &files)?,
+    };
     if args.dry_run {
-        return intents.iter().try_for_each(|described| show(global, described));
+        return intents.iter().try_for_each(|described| plan::show(global, described));
     }
     let client = Client::find(global)?;
+    if document.is_some() && !args.replace && !args.delete_data {
+        refuse_taken_names(&client, &intents).await?;
+    }
     for bytes in components.into_values() {
         client.upload("/v1/modules", bytes).await?;
     }
@@ -90,7 +147,8 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
             job::upload_for_document(&client, intent, base, named).await?;
         }
     }
-    for Described { bundles, notes, .. } in &intents {
+    for Described { bundles, notes, sent, .. } in &intents {
+        compose::note_sent(sent);
         for note in notes {
             terminal::eprint_line(&format!("note: {}", note.to_string().cell()));
         }
@@ -120,7 +178,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         if args.delete_data {
             delete_data(&client, id).await?;
         }
-        if !args.wait && global.json() {
+        if !args.waits() && global.json() {
             terminal::print_line(&response.to_string())?;
         } else if !global.json() {
             terminal::print_line(&id.to_string())?;
@@ -132,16 +190,29 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         note_others(&client, &intents).await?;
         note_kept(&client, &intents).await?;
     }
-    if !args.wait {
+    if !args.waits() {
+        if !global.json() && io::stdout().is_terminal() {
+            let list = global.command("tombolo intents");
+            terminal::eprint_line(&format!("{DIM}`{list}` shows its state and its address{DIM:#}"));
+        }
         return Ok(());
     }
     let mut failed = false;
     for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
-        let timeout =
-            args.timeout.unwrap_or_else(|| intent.wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT));
-        failed |= !wait_until_running(global, &client, *id, timeout.to_std()).await?;
+        failed |= !wait_until_running(global, &client, *id, args.patience(intent.wait)).await?;
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
+}
+
+/// Refuses an intent if a live one has its name. Two images of the same name may be two versions or two uses.
+async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::Result<()> {
+    let all: Vec<Intent> = client.read("/v1/intents").await?;
+    match intents.iter().find_map(|it| live(&all, &it.intent.name).next()) {
+        Some(Intent { name, .. }) => {
+            bail!("the intent '{}' exists already: `--replace` changes it, and `--name NAME` runs another", name.cell())
+        }
+        None => Ok(()),
+    }
 }
 
 /// Changes the live intent of this name, the newest one of several, or submits a new one.
@@ -200,7 +271,7 @@ fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Describ
         let text = text::read_or_stdin(file, MAX_FILE).with_context(|| format!("cannot read {name}"))?;
         anyhow::Ok(Source { name, text })
     };
-    let sources = files.iter().map(read).collect::<anyhow::Result<_>>()?;
+    let sources: Vec<_> = files.iter().map(read).collect::<anyhow::Result<_>>()?;
     let mut components = Components::new();
     let component = |number: usize, name: &str| {
         let bytes = match documents::example(name) {
@@ -221,7 +292,10 @@ fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Describ
         components.insert(digest, bytes);
         Ok((digest, size))
     };
-    let read = documents::read(sources, args.name.clone(), &default_name(&args.files), component);
+    let read = match args.compose.read(args.name.as_deref(), files, &sources).transpose() {
+        Some(project) => project.map(|described| vec![described]),
+        None => documents::read(sources, args.name.clone(), &default_name(&args.paths()), component),
+    };
     let described = read.map_err(|error| match error.downcast::<InvalidManifests>() {
         Ok(InvalidManifests(problems)) => {
             let texts = problems.iter().map(|problem| format!("tombolo: {}", problem.to_string().cell()));
@@ -239,6 +313,10 @@ fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     for path in paths {
         if !path.is_dir() {
             files.push(path.clone());
+            continue;
+        }
+        if let project @ [_, ..] = &compose::files_in(path)[..] {
+            files.extend_from_slice(project);
             continue;
         }
         let entries = fs::read_dir(path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
@@ -264,65 +342,16 @@ fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Returns a valid name for an application, from the first file or folder.
+/// Returns the name for an application, from the first file or folder.
 fn default_name(paths: &[PathBuf]) -> String {
     let path = paths.first().and_then(|path| path.canonicalize().ok());
-    let stem = path.as_deref().and_then(Path::file_stem).unwrap_or_default().to_string_lossy().to_lowercase();
-    let name: String = stem.chars().map(|it| if it.is_ascii_alphanumeric() { it } else { '-' }).take(63).collect();
+    valid_name(&path.as_deref().and_then(Path::file_stem).unwrap_or_default().to_string_lossy())
+}
+
+/// Returns the valid name that is nearest to a text.
+fn valid_name(text: &str) -> String {
+    let letter = |it: char| if it.is_ascii_alphanumeric() { it } else { '-' };
+    let name: String = text.to_lowercase().chars().map(letter).take(63).collect();
     let name = name.trim_matches('-');
     if name.is_empty() { "app".to_owned() } else { name.to_owned() }
-}
-
-/// Prints an intent that is not submitted.
-fn show(global: &Global, described: &Described) -> anyhow::Result<()> {
-    let Described { intent, notes, .. } = described;
-    if global.json() {
-        let notes: Vec<_> = notes.iter().map(ToString::to_string).collect();
-        return Ok(terminal::print_line(&json!({ "intent": intent, "notes": notes }).to_string())?);
-    }
-    terminal::print_line(&format!("{HEADING}{}{HEADING:#}", intent.name.cell()))?;
-    intent.workloads.iter().try_for_each(print_component)?;
-    for schedule in &intent.schedules {
-        let zone = schedule.time_zone.as_deref().unwrap_or("UTC");
-        let times = format!("  {} runs at '{}' ({zone}):", schedule.name, schedule.times);
-        terminal::print_line(&times.cell())?;
-        schedule.workloads.iter().try_for_each(print_component)?;
-    }
-    for service in intent.services().iter() {
-        let port = |port: &ServicePort| {
-            format!("{}:{}{}", service.name, port.port, if port.protocol.is_tcp() { "" } else { "/udp" })
-        };
-        let has_all = intent.workloads.iter().any(|it| it.workload.all_ports && it.workload.name == service.name);
-        let all = has_all.then(|| format!("{}:*", service.name));
-        let ports: Vec<_> = service.ports.iter().map(port).chain(all).collect();
-        let workloads =
-            if service.workloads.is_empty() { "no workload".to_owned() } else { service.workloads.join(", ") };
-        terminal::print_line(&format!("  {} leads to {}", ports.join(", ").cell(), workloads.cell()))?;
-    }
-    for UsedService { name, service, .. } in &intent.uses {
-        terminal::print_line(&format!("  {} leads to the offered service {}", name.cell(), service.cell()))?;
-    }
-    notes.iter().try_for_each(|note| Ok(terminal::print_line(&format!("note: {}", note.to_string().cell()))?))
-}
-
-/// Prints a workload with its images and resources.
-fn print_component(component: &Component) -> anyhow::Result<()> {
-    let workload = &component.workload;
-    let images = match &workload.image {
-        Image::Wasm { digest, .. } => format!("component {digest}"),
-        Image::Oci(image) => image.clone(),
-        Image::Pod(pod) => {
-            pod.all_containers().map(|container| container.image.as_str()).collect::<Vec<_>>().join(", ")
-        }
-    };
-    let resources = workload.resources;
-    let gpus = if resources.gpu.is_zero() { String::new() } else { format!("{} gpu, ", resources.gpu) };
-    Ok(terminal::print_line(&format!(
-        "  {} × {}: {} {DIM}({} cpu, {gpus}{} memory each){DIM:#}",
-        component.replicas,
-        workload.name.cell(),
-        images.cell(),
-        resources.cpu,
-        resources.memory,
-    ))?)
 }

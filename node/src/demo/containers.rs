@@ -54,7 +54,6 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
             let node = workload.node.map(|node| node.to_string()).unwrap_or_default();
             printer.node(&names, &node, &format!("runs {}", workload.name))?;
         }
-        printer.print_empty_line()?;
         let fetched = fetch(printer, &intent).await?;
         let phases = phases(&intent);
         printer.phases(phases)?;

@@ -7,7 +7,8 @@ use daemon::api::schema::Step;
 
 use super::{Outcome, Phases};
 use crate::{
-    cells::{Cell as _, short_node_id},
+    cells::Cell as _,
+    cli::Global,
     terminal::{self, BAD, DIM, GOOD, HEADING, print_line},
 };
 
@@ -20,10 +21,28 @@ const STYLES: [Style; 5] = [
     AnsiColor::Blue.on_default(),
 ];
 
-/// Prints lines, unless it is silent.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Printer {
-    silent: bool,
+/// The short names of the managers in steps.
+const MANAGERS: &str = "SH: Service Handler, NO: Node Orchestrator, REAR: REAR Manager, DM: Discovery Manager, CM: Contract Manager,\n\
+                        NM: Network Manager, VFM: Virtual Fabric Manager; SC, SP: the supernodes of consumer and provider";
+
+/// The commands with which a reader goes on, and their purposes.
+const NEXT_STEPS: [(&str, &str); 5] = [
+    ("tombolo demo --open", "opens the dashboard of an example"),
+    ("tombolo demo -v", "prints each step of the protocol"),
+    ("tombolo lend", "offers this machine to a friend"),
+    ("tombolo join INVITATION", "uses another machine"),
+    ("tombolo submit --image nginx --port 80", "then runs a container there"),
+];
+
+/// Prints lines, as many as its reader wants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Printer {
+    /// Prints nothing.
+    Silent,
+    /// Prints the commands and their results.
+    Brief,
+    /// Prints each step and each check, too.
+    Verbose,
 }
 
 /// The ids and names of the nodes, the consumer first.
@@ -52,27 +71,56 @@ impl NodeNames {
 }
 
 impl Printer {
-    pub(super) const fn new(silent: bool) -> Self {
-        Self { silent }
+    pub(super) const fn new(global: &Global) -> Self {
+        match (global.json(), global.is_verbose()) {
+            (true, _) => Self::Silent,
+            (false, false) => Self::Brief,
+            (false, true) => Self::Verbose,
+        }
+    }
+
+    /// Returns the printer for lines that only `-v` shows.
+    pub(super) const fn verbose(self) -> Self {
+        match self {
+            Self::Silent | Self::Brief => Self::Silent,
+            Self::Verbose => Self::Verbose,
+        }
     }
 
     fn print(self, text: &str) -> anyhow::Result<()> {
-        if self.silent { Ok(()) } else { Ok(print_line(text)?) }
+        if self == Self::Silent { Ok(()) } else { Ok(print_line(text)?) }
+    }
+
+    /// Explains the short names in steps.
+    pub(super) fn legend(self) -> anyhow::Result<()> {
+        self.verbose().print(&format!("{DIM}{MANAGERS}{DIM:#}\n"))
+    }
+
+    /// Names the commands with which a reader goes on.
+    pub(super) fn next_steps(self) -> anyhow::Result<()> {
+        self.print(&format!("All these nodes and their pages are gone now. {HEADING}Next:{HEADING:#}"))?;
+        if std::env::var_os("CARGO").is_some() {
+            self.print(&format!("  {DIM}(in this folder, `cargo run --` stands for `tombolo`){DIM:#}"))?;
+        }
+        let width = NEXT_STEPS.iter().map(|(command, _)| command.len()).max().unwrap_or_default();
+        NEXT_STEPS
+            .iter()
+            .try_for_each(|(command, purpose)| self.print(&format!("  {command:width$}  {DIM}{purpose}{DIM:#}")))
     }
 
     pub(super) fn title(self, title: &str, about: &str) -> anyhow::Result<()> {
-        self.print(&format!("{HEADING}{title}{HEADING:#}\n{DIM}{about}{DIM:#}\n"))
+        self.print(&format!("{HEADING}{title}{HEADING:#}\n{DIM}{about}{DIM:#}"))
     }
 
     /// Prints a node and its description.
     pub(super) fn node(self, names: &NodeNames, node: &str, what: &str) -> anyhow::Result<()> {
         let (name, style) = names.name(node);
-        self.print(&format!("  {style}{name}{style:#}  {}  {what}", short_node_id(node)))
+        self.print(&format!("  {style}{name:9}{style:#}  {what}"))
     }
 
     /// Prints a command as a user would type it.
     pub(super) fn command(self, at: &str, command: &str) -> anyhow::Result<()> {
-        self.print(&format!("\n  {DIM}at the {at}:{DIM:#} tombolo {command}\n"))
+        self.print(&format!("  {DIM}{:9}{DIM:#}  tombolo {command}", format!("{at}$")))
     }
 
     /// Prints a recorded step.
@@ -80,7 +128,7 @@ impl Printer {
         let Step { step: number, node, manager, at_ms, what, .. } = step;
         let (node, style) = names.name(node);
         let (manager, what) = (manager.cell(), what.cell());
-        self.print(&format!("{at_ms:>8} ms  {number:>2}  {style}{node:9}{style:#}  {manager:4}  {what}"))
+        self.verbose().print(&format!("{at_ms:>8} ms  {number:>2}  {style}{node:9}{style:#}  {manager:4}  {what}"))
     }
 
     /// Prints a text next to a heading.
@@ -88,15 +136,10 @@ impl Printer {
         self.print(&format!("  {HEADING}{name:9}{HEADING:#}  {what}"))
     }
 
-    /// Prints an empty line.
-    pub(super) fn print_empty_line(self) -> anyhow::Result<()> {
-        self.print("")
-    }
-
     pub(super) fn phases(self, phases: Phases) -> anyhow::Result<()> {
         let Phases { discover, reserve, peer, deploy, total } = phases;
         let text = format!("discover {discover} ms, reserve {reserve} ms, peer {peer} ms, deploy {deploy} ms");
-        self.print_detail("took", &format!("{total} ms: {text}"))
+        self.verbose().print_detail("took", &format!("{total} ms: {text}"))
     }
 
     /// Prints a story's outcome.
@@ -107,7 +150,7 @@ impl Printer {
             return Ok(());
         }
         let total = outcome.phases_ms.total;
-        self.print(&format!("\n{GOOD}story {story} done{GOOD:#}: {steps} steps, running after {total} ms\n"))
+        self.print(&format!("{GOOD}story {story} done{GOOD:#}: {steps} steps, running after {total} ms\n"))
     }
 
     /// Prints where the data directories are.

@@ -111,7 +111,6 @@ impl Story<'_> {
         let intent = Intent::deserialize(intent)?;
         ensure!(intent.phase == "Running", "the intent failed: {}", intent.reason.unwrap_or_default());
         let phases = phases(&intent);
-        printer.print_empty_line()?;
 
         self.check_contracts(printer).await?;
         meanwhile().await?;
@@ -163,10 +162,8 @@ impl Story<'_> {
             let pair = format!("{} ↔ {}", self.names.name_of(buyer.id()), self.names.name_of(seller.id()));
             let (id, digest, partition, price) =
                 (short_id(&ours.id), short_id(&ours.digest), ours.partition, ours.price.cell());
-            printer.print_detail(
-                "contract",
-                &format!("{id}…  {pair}: {partition} for {price}, digest {digest}… at both"),
-            )?;
+            printer.print_detail("contract", &format!("{pair}: {partition} for {price}"))?;
+            printer.verbose().print_detail("", &format!("{id}… has the digest {digest}… at both"))?;
         }
         ensure!(backing.is_none(), "the last contract must not be backed by another one: {backing:?}");
         for (index, node) in parties.iter().enumerate() {
@@ -177,7 +174,7 @@ impl Story<'_> {
             };
             let is_active = |one: &Allocation| one.status == "Active" && one.kind == kind;
             node.until_rows("/v1/allocations", |all| all.iter().any(is_active)).await?;
-            printer.print_detail("", &format!("{kind} Active at the {}", self.names.name_of(node.id())))?;
+            printer.verbose().print_detail("", &format!("{kind} Active at the {}", self.names.name_of(node.id())))?;
         }
         Ok(())
     }
@@ -201,7 +198,9 @@ impl Story<'_> {
         let restored = after == before;
         let resources = |all: &[Amounts]| all.first().copied().cell();
         if restored {
-            printer.print_detail("available", &format!("{} at the provider, as before", resources(&after)))?;
+            printer
+                .verbose()
+                .print_detail("available", &format!("{} at the provider, as before", resources(&after)))?;
         } else {
             printer.print_detail(
                 "available",
@@ -272,7 +271,8 @@ pub(super) async fn fetch(printer: &Printer, intent: &Intent) -> anyhow::Result<
     let url = &endpoint.context("the workload runs, but has no endpoint")?.url;
     let response = reqwest::get(url).await.with_context(|| format!("cannot fetch {url}"))?.error_for_status()?;
     let page = response.text().await?.trim_end().to_owned();
-    printer.print_detail("page", &format!("{url}  →  {page}"))?;
+    printer.verbose().print_detail("address", url)?;
+    printer.print_detail("page", &page)?;
     Ok(page)
 }
 

@@ -16,14 +16,14 @@ partners = ["alpha"]
 pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcome> {
     printer.title(
         "Story 3: two domains",
-        "The consumer asks its supernode, which asks the partner's supernode. Each hop has its own contract.",
+        "Supernodes SC and SP stand between the domains. Each hop has its own contract.",
     )?;
     let mut consumer_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", "").await?;
     let mut provider_supernode = sandbox.create_domain_as("sp", "beta", "supernode", EXPOSE).await?;
     let mut provider = sandbox.join_as("provider", &provider_supernode, "node", &offer()).await?;
     let mut consumer = sandbox.join_as("consumer", &consumer_supernode, "node", "").await?;
-    printer.command("supernode of alpha", "partner invite --name beta")?;
-    printer.command("supernode of beta", "partner accept TOKEN --name alpha")?;
+    printer.command("alpha", "partner invite --name beta")?;
+    printer.command("beta", "partner accept TOKEN --name alpha")?;
     sandbox.make_partners(&consumer_supernode, &provider_supernode, "beta", "alpha").await?;
     wait_for_partner(&consumer).await?;
     wait_for_partner(&provider).await?;

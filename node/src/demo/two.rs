@@ -10,7 +10,7 @@ use crate::sandbox::Sandbox;
 pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcome> {
     printer.title(
         "Story 2: a node and its supernode",
-        "The supernode knows all offers of the domain; the contract is with the node that has capacity.",
+        "The supernode knows all offers; the contract is with the node that has capacity.",
     )?;
     let mut supernode = sandbox.create_domain_as("supernode", "demo", "supernode", "").await?;
     let mut provider = sandbox.join_as("provider", &supernode, "node", &offer()).await?;

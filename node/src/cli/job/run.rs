@@ -5,29 +5,25 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use clap::Args;
-use daemon::{
-    api::schema::{self, SubmitBody, Submitted},
-    text,
-};
+use daemon::api::schema::{self, SubmitBody, Submitted};
 use kernel::{Digest, Quantity, Resources, Span};
 use orchestrator::intent::{
-    Component, Constraints, DEFAULT_SLOTS, DEFAULT_TERM, Image, Intent, MAX_SLOTS, Out, Port, Priority, Tasks,
-    WORKER_STORAGE, Worker, Workload,
+    Component, DEFAULT_SLOTS, DEFAULT_TERM, Image, Intent, MAX_SLOTS, Out, Port, Priority, Tasks, WORKER_STORAGE,
+    Worker, Workload,
 };
-use rear_proto::{
-    Rate, Selector,
-    library::Reference,
-    selector::{Bounds, Field, Filter, WordTest},
-    tasks::MAX_TASKS,
-};
+use rear_proto::{Rate, Selector, library::Reference, tasks::MAX_TASKS};
 
 use super::{Selection, defaults, follow::Follow, interrupts::Interrupt, packing::Input};
-use crate::cli::{Global, client::Client, paths, response::read, terminal};
-
-/// The most bytes of a file with variables.
-const MAX_ENV_FILE: usize = 64 << 10;
+use crate::cli::{
+    Global,
+    client::Client,
+    options::{Variables, constraints, option_of},
+    paths,
+    response::read,
+    terminal,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
@@ -98,12 +94,8 @@ pub(crate) struct RunArgs {
     /// A port of the program to open on this machine
     #[arg(long, value_name = "NUMBER")]
     port: Vec<u16>,
-    /// An environment variable; without a value, that of this shell
-    #[arg(short, long, value_name = "NAME[=VALUE]")]
-    env: Vec<String>,
-    /// A file with such a variable in each line
-    #[arg(long, value_name = "FILE", value_parser = paths())]
-    env_file: Vec<PathBuf>,
+    #[command(flatten)]
+    variables: Variables,
     /// The name of the job [default: that of the script or program, and a number]
     #[arg(long)]
     name: Option<String>,
@@ -147,22 +139,6 @@ fn mount(text: &str) -> anyhow::Result<(String, String)> {
     Ok((folder.to_owned(), reference.to_owned()))
 }
 
-/// Returns the option that sets a field of the intent.
-fn option_of(path: &str) -> String {
-    let field = path.trim_start_matches("spec.").trim_start_matches("workloads[0]").trim_start_matches('.');
-    let field = field.trim_start_matches("resources.").split(['.', '[']).next().unwrap_or_default();
-    match field {
-        "" | "pod" | "args" => "the command".to_owned(),
-        "metadata" => "--name".to_owned(),
-        "storage" => "--disk".to_owned(),
-        "mounts" => "--mount".to_owned(),
-        "wall" => "--time".to_owned(),
-        "ports" => "--port".to_owned(),
-        "price" => "--max-price".to_owned(),
-        field => format!("--{field}"),
-    }
-}
-
 impl RunArgs {
     /// Returns the program with its settings, and uploads it if it is a component.
     async fn workload(&self, client: &Client, name: &str) -> anyhow::Result<Workload> {
@@ -188,7 +164,7 @@ impl RunArgs {
             let bytes = std::fs::read(file).with_context(|| format!("cannot read {file}"))?;
             let image = Image::Wasm { digest: Digest::of(&bytes), size: bytes.len() as u64, mounts: BTreeMap::new() };
             client.upload("/v1/modules", bytes).await?;
-            return Ok(Workload { args: args.to_vec(), ..with(image, self.variables()?) });
+            return Ok(Workload { args: args.to_vec(), ..with(image, self.variables.read()?) });
         }
         let image = self.image.clone().unwrap_or_else(|| {
             let image = defaults::image(&self.command);
@@ -197,7 +173,7 @@ impl RunArgs {
         });
         // In a pod, `$(NAME)` would stand for a variable.
         let literal = |text: &String| text.replace('$', "$$");
-        let env = self.variables()?.into_iter().map(|(name, value)| (name, literal(&value))).collect();
+        let env = self.variables.read()?.into_iter().map(|(name, value)| (name, literal(&value))).collect();
         let mut workload = with(Image::Oci(image), env);
         let is_script = matches!(&*self.command, [only] if only.contains(char::is_whitespace));
         let shell = ["sh", "-c"].into_iter().filter(|_| is_script).map(str::to_owned);
@@ -244,48 +220,4 @@ impl RunArgs {
             uses: Vec::new(),
         })
     }
-
-    fn variables(&self) -> anyhow::Result<BTreeMap<String, String>> {
-        let mut entries = Vec::new();
-        for file in &self.env_file {
-            let text = text::read(file, MAX_ENV_FILE).with_context(|| format!("cannot read {}", file.display()))?;
-            let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-            entries.extend(lines.map(without_quotes));
-        }
-        let variable = |entry: &String| match entry.split_once('=') {
-            Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-            None => Ok((entry.clone(), std::env::var(entry).with_context(|| format!("--env {entry} has no value"))?)),
-        };
-        entries.iter().chain(&self.env).map(variable).collect()
-    }
-}
-
-/// Returns a line of a file with variables as `NAME=VALUE`, also if it is written for a shell.
-fn without_quotes(line: &str) -> String {
-    let line = line.strip_prefix("export ").unwrap_or(line);
-    let Some((name, value)) = line.split_once('=') else { return line.to_owned() };
-    let value = value.trim();
-    let inner = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-    format!("{}={}", name.trim(), inner.unwrap_or(value))
-}
-
-fn constraints(selector: Selector) -> anyhow::Result<Constraints> {
-    let mut place = Constraints::default();
-    for filter in selector.filters {
-        match filter {
-            Filter::Gpu(filter) => place.gpu.0.push(filter),
-            Filter::Latency(Bounds::AtMost(latency)) => place.latency_ms = Some(latency),
-            Filter::Word(Field::Location, WordTest::Is(word)) => place.location = Some(word),
-            Filter::Word(Field::Architecture, WordTest::Is(word)) => place.architecture = Some(word),
-            Filter::Word(Field::Tags, WordTest::Is(word)) => place.tags.push(word),
-            Filter::Word(Field::Domain, WordTest::Is(word)) => place.domains.push(word),
-            Filter::Word(Field::Domain, WordTest::In(words)) => place.domains.extend(words),
-            Filter::Word(Field::Domain, WordTest::NotIn(words)) => place.not_domains.extend(words),
-            other => bail!(
-                "--where can't have '{other}': it takes domain, location, architecture, tags, latency and conditions on GPUs. Amounts \
-                 and the price have options of their own"
-            ),
-        }
-    }
-    Ok(place)
 }

@@ -1,0 +1,91 @@
+//! Options that describe a workload without a file, for `submit --image` and `job run`.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use daemon::text;
+use orchestrator::intent::Constraints;
+use rear_proto::{
+    Selector,
+    selector::{Bounds, Field, Filter, WordTest},
+};
+
+use super::paths;
+
+/// The most bytes of a file with variables.
+const MAX_ENV_FILE: usize = 64 << 10;
+
+#[derive(Debug, Args)]
+pub(super) struct Variables {
+    /// An environment variable; without a value, that of this shell
+    #[arg(short, long, value_name = "NAME[=VALUE]")]
+    env: Vec<String>,
+    /// A file with such a variable in each line
+    #[arg(long, value_name = "FILE", value_parser = paths())]
+    env_file: Vec<PathBuf>,
+}
+
+impl Variables {
+    /// Returns the variables of the files, and of the options above them.
+    pub(super) fn read(&self) -> anyhow::Result<BTreeMap<String, String>> {
+        let mut entries = Vec::new();
+        for file in &self.env_file {
+            let text = text::read(file, MAX_ENV_FILE).with_context(|| format!("cannot read {}", file.display()))?;
+            let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+            entries.extend(lines.map(without_quotes));
+        }
+        let variable = |entry: &String| match entry.split_once('=') {
+            Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
+            None => Ok((entry.clone(), std::env::var(entry).with_context(|| format!("--env {entry} has no value"))?)),
+        };
+        entries.iter().chain(&self.env).map(variable).collect()
+    }
+}
+
+/// Returns a line of a file with variables as `NAME=VALUE`, also if it is written for a shell.
+fn without_quotes(line: &str) -> String {
+    let line = line.strip_prefix("export ").unwrap_or(line);
+    let Some((name, value)) = line.split_once('=') else { return line.to_owned() };
+    let value = value.trim();
+    let inner = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
+    format!("{}={}", name.trim(), inner.unwrap_or(value))
+}
+
+/// Returns the constraints that the option `--where` means.
+pub(super) fn constraints(selector: Selector) -> anyhow::Result<Constraints> {
+    let mut place = Constraints::default();
+    for filter in selector.filters {
+        match filter {
+            Filter::Gpu(filter) => place.gpu.0.push(filter),
+            Filter::Latency(Bounds::AtMost(latency)) => place.latency_ms = Some(latency),
+            Filter::Word(Field::Location, WordTest::Is(word)) => place.location = Some(word),
+            Filter::Word(Field::Architecture, WordTest::Is(word)) => place.architecture = Some(word),
+            Filter::Word(Field::Tags, WordTest::Is(word)) => place.tags.push(word),
+            Filter::Word(Field::Domain, WordTest::Is(word)) => place.domains.push(word),
+            Filter::Word(Field::Domain, WordTest::In(words)) => place.domains.extend(words),
+            Filter::Word(Field::Domain, WordTest::NotIn(words)) => place.not_domains.extend(words),
+            other => bail!(
+                "--where can't have '{other}': it takes domain, location, architecture, tags, latency and conditions on GPUs. Amounts \
+                 and the price have options of their own"
+            ),
+        }
+    }
+    Ok(place)
+}
+
+/// Returns the option that sets a field of the intent.
+pub(super) fn option_of(path: &str) -> String {
+    let field = path.trim_start_matches("spec.").trim_start_matches("workloads[0]").trim_start_matches('.');
+    let field = field.trim_start_matches("resources.").split(['.', '[']).next().unwrap_or_default();
+    match field {
+        "" | "pod" | "args" => "the command".to_owned(),
+        "metadata" => "--name".to_owned(),
+        "storage" => "--disk".to_owned(),
+        "mounts" => "--mount".to_owned(),
+        "wall" => "--time".to_owned(),
+        "ports" => "--port".to_owned(),
+        "price" => "--max-price".to_owned(),
+        field => format!("--{field}"),
+    }
+}

@@ -1,0 +1,271 @@
+//! `tombolo submit --image`: makes the document of an intent from options.
+
+use std::{collections::BTreeMap, str::FromStr};
+
+use anyhow::anyhow;
+use clap::Args;
+use daemon::documents::{Described, Origin};
+use kernel::Quantity;
+use orchestrator::{
+    intent::{Constraints, MAX_REPLICAS, PERMITTED_HOSTS},
+    parse,
+};
+use rear_proto::{Money, Rate, Selector, price::Currency};
+use serde::Serialize;
+
+use crate::{
+    cli::options::{Variables, constraints, option_of},
+    terminal,
+};
+
+/// Ports on which most programs serve pages. The name `http` gives a port an address for browsers.
+const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Without a file")]
+#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "gpu", "replicas", "place", "max_price", "reach", "env", "env_file", "detach"])]
+pub(super) struct ImageArgs {
+    /// Run this container image, and wait until it runs; further words are the arguments of its program
+    #[arg(long)]
+    pub(super) image: Option<String>,
+    /// A port of the program to open on this machine, such as 80, 8080:80 or 53/udp
+    #[arg(short, long, value_name = "[LOCAL:]PORT")]
+    port: Vec<PortOption>,
+    /// The cores of each replica
+    #[arg(long, default_value = "500m", value_name = "CORES")]
+    cpu: Quantity,
+    /// The memory of each replica
+    #[arg(long, default_value = "512Mi", value_name = "BYTES")]
+    memory: Quantity,
+    /// The GPUs of each replica
+    #[arg(long, value_name = "NUMBER")]
+    gpu: Option<u16>,
+    /// The number of replicas
+    #[arg(long, default_value = "1", value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(..=i64::from(MAX_REPLICAS)))]
+    replicas: u16,
+    #[command(flatten)]
+    variables: Variables,
+    /// Conditions on the place, such as 'domain=ben, gpu-memory>=24Gi'
+    #[arg(long = "where", value_name = "SELECTOR")]
+    place: Option<Selector>,
+    /// The highest price of each replica, such as 0.5EUR/h
+    #[arg(long, value_name = "PRICE")]
+    max_price: Option<Rate>,
+    /// The only hosts of the internet that it may open [default: all that its provider permits]
+    #[arg(long, value_name = "HOST", value_delimiter = ',')]
+    reach: Vec<String>,
+    /// Print only the id, and don't wait
+    #[arg(short, long, conflicts_with = "wait")]
+    pub(super) detach: bool,
+}
+
+/// An intent as people write it, in the usual order of its fields.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Document {
+    api_version: &'static str,
+    kind: &'static str,
+    metadata: Metadata,
+    spec: Spec,
+}
+
+#[derive(Debug, Serialize)]
+struct Metadata {
+    name: String,
+}
+
+#[derive(Debug, Serialize)]
+struct Spec {
+    workloads: [Workload; 1],
+    #[serde(rename = "where", skip_serializing_if = "serde_json::Map::is_empty")]
+    place: serde_json::Map<String, serde_json::Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    price: Option<Price>,
+}
+
+#[derive(Debug, Serialize)]
+struct Workload {
+    name: String,
+    image: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    args: Vec<String>,
+    resources: Resources,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<Port>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    env: BTreeMap<String, String>,
+    replicas: u16,
+    reach: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Resources {
+    cpu: Quantity,
+    memory: Quantity,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gpu: Option<u16>,
+}
+
+#[derive(Debug, Serialize)]
+struct Port {
+    name: String,
+    #[serde(flatten)]
+    option: PortOption,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+struct PortOption {
+    port: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    local: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    protocol: Option<&'static str>,
+}
+
+#[derive(Debug, Serialize)]
+struct Price {
+    max: Money,
+    currency: Currency,
+    period: &'static str,
+}
+
+impl FromStr for PortOption {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (text, protocol) = match text.strip_suffix("/udp") {
+            Some(text) => (text, Some("udp")),
+            None => (text.strip_suffix("/tcp").unwrap_or(text), None),
+        };
+        let number = |text: &str| {
+            text.parse().ok().filter(|port| *port > 0).ok_or("write PORT or LOCAL:PORT with numbers from 1 to 65535")
+        };
+        match text.strip_prefix("127.0.0.1:").unwrap_or(text).split_once(':') {
+            Some((local, port)) => Ok(Self { port: number(port)?, local: Some(number(local)?), protocol }),
+            None => Ok(Self { port: number(text)?, local: None, protocol }),
+        }
+    }
+}
+
+impl ImageArgs {
+    /// Returns the document, unless the options name no image.
+    pub(super) fn document(&self, name: Option<&str>, args: Vec<String>) -> anyhow::Result<Option<Document>> {
+        let Some(image) = self.image.clone() else { return Ok(None) };
+        let name = name.map_or_else(|| name_of(&image), str::to_owned);
+        let workload = Workload {
+            name: name.clone(),
+            image,
+            args,
+            resources: Resources { cpu: self.cpu, memory: self.memory, gpu: self.gpu },
+            ports: self.ports(),
+            env: self.variables.read()?,
+            replicas: self.replicas,
+            reach: if self.reach.is_empty() { vec![PERMITTED_HOSTS.to_owned()] } else { self.reach.clone() },
+        };
+        let place = fields(&self.place.clone().map(constraints).transpose()?.unwrap_or_default())?;
+        let price = self.max_price.map(|it| Price { max: it.amount, currency: it.currency, period: it.period.name() });
+        let spec = Spec { workloads: [workload], place, price };
+        let document = Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec };
+        document.described()?;
+        Ok(Some(document))
+    }
+
+    fn ports(&self) -> Vec<Port> {
+        let web = self.port.iter().position(|it| it.protocol.is_none() && WEB_PORTS.contains(&it.port));
+        let port = |(at, option): (usize, &PortOption)| {
+            let numbered = || format!("{}-{}", option.protocol.unwrap_or("port"), option.port);
+            Port { name: if Some(at) == web { "http".to_owned() } else { numbered() }, option: *option }
+        };
+        self.port.iter().enumerate().map(port).collect()
+    }
+}
+
+impl Document {
+    /// Returns the intent, as if a file had the document.
+    pub(super) fn described(&self) -> anyhow::Result<Described> {
+        let parsed = parse::parse(&serde_json::to_string(self)?);
+        let parsed = parsed.map_err(|error| anyhow!("{}: {}", option_of(&error.path), error.why))?;
+        let intent = parsed.resolve(|path| Err(anyhow!("{path} is no image")))?;
+        Ok(Described::new(intent, Origin::Intent))
+    }
+
+    /// Prints the document for programs and files.
+    pub(super) fn print(&self) -> anyhow::Result<()> {
+        Ok(terminal::print_line(&terminal::serialise(self)?)?)
+    }
+}
+
+/// Returns the constraints that are set.
+fn fields(place: &Constraints) -> anyhow::Result<serde_json::Map<String, serde_json::Value>> {
+    let mut fields: serde_json::Map<_, _> = serde_json::from_value(serde_json::to_value(place)?)?;
+    fields.retain(|_, value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty()));
+    Ok(fields)
+}
+
+/// Returns the last part of an image's repository, as a valid name.
+fn name_of(image: &str) -> String {
+    let repository = image.split('@').next().and_then(|name| name.rsplit('/').next()).unwrap_or_default();
+    super::valid_name(repository.split(':').next().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use orchestrator::intent::{Image, Intent};
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        image: ImageArgs,
+        #[arg(long)]
+        wait: bool,
+    }
+
+    fn intent(line: &str, args: &[&str]) -> anyhow::Result<Intent> {
+        let Line { image, .. } = Line::try_parse_from(["submit"].into_iter().chain(line.split(' ')))?;
+        let document = image.document(None, args.iter().map(|it| (*it).to_owned()).collect())?.unwrap();
+        let Described { intent, .. } = document.described()?;
+        let saved = parse::parse(&serde_saphyr::to_string(&document)?)?.resolve(|path| Err(anyhow!("{path}")))?;
+        assert_eq!(saved, intent, "the saved file means the same");
+        Ok(intent)
+    }
+
+    #[test]
+    fn options_become_the_fields_of_an_intent() {
+        let line = "--image ghcr.io:443/lab/My_App:1.2 -p 8080:80 -p 53/udp -p 8000 --replicas 3 --gpu 1 --max-price 0.5EUR/h \
+                    --where domain=ben,gpu-memory>=24Gi";
+        let intent = intent(line, &[]).unwrap();
+        let component = &intent.workloads[0];
+        assert_eq!((&*intent.name, component.replicas), ("my-app", 3));
+        assert_eq!(component.workload.image, Image::Oci("ghcr.io:443/lab/My_App:1.2".to_owned()));
+        let ports: Vec<_> =
+            component.workload.ports.iter().map(|it| (&*it.name, it.port, it.protocol.is_tcp())).collect();
+        assert_eq!(ports, [("http", 80, true), ("udp-53", 53, false), ("port-8000", 8000, true)]);
+        assert_eq!(component.local, [("http".to_owned(), 8080)].into());
+        assert_eq!(
+            (intent.place.domains, intent.place.gpu.to_string()),
+            (vec!["ben".to_owned()], "gpu-memory>=24Gi".to_owned())
+        );
+        assert_eq!(intent.ceiling, Some("0.5EUR/h".parse().unwrap()));
+    }
+
+    #[test]
+    fn texts_that_look_like_yaml_stay_texts() {
+        let args = ["-g", "a: b # c", "null", "", "~", "1.10", "two\nlines\n", " *x", "'\"", "$(HOME)"];
+        let workload = intent("--image nginx -e A=no -e B=010 -e C=", &args).unwrap().workloads.remove(0).workload;
+        assert_eq!(workload.args, args);
+        assert_eq!(workload.env.values().collect::<Vec<_>>(), ["no", "010", ""]);
+    }
+
+    #[test]
+    fn errors_name_the_option() {
+        for (line, option) in
+            [("--image nginx --cpu 0", "--cpu"), ("--image nginx -p 1:2:3", "--port"), ("-p 80", "--image")]
+        {
+            let error = intent(line, &[]).unwrap_err().to_string();
+            assert!(error.contains(option), "{line}: {error}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! `tombolo submit --dry-run`: prints the workloads and names that an intent would have.
+
+use daemon::documents::Described;
+use orchestrator::intent::{Component, Image, ServicePort, UsedService};
+use serde_json::json;
+
+use crate::{
+    cells::Cell,
+    cli::Global,
+    terminal::{self, DIM, HEADING},
+};
+
+/// Prints an intent that is not submitted.
+pub(super) fn show(global: &Global, described: &Described) -> anyhow::Result<()> {
+    let Described { intent, notes, sent, .. } = described;
+    if global.json() {
+        let notes: Vec<_> = notes.iter().map(ToString::to_string).collect();
+        let plan = json!({ "intent": intent, "notes": notes, "files": sent.files, "variables": sent.variables });
+        return Ok(terminal::print_line(&plan.to_string())?);
+    }
+    terminal::print_line(&format!("{HEADING}{}{HEADING:#}", intent.name.cell()))?;
+    intent.workloads.iter().try_for_each(print_component)?;
+    for schedule in &intent.schedules {
+        let zone = schedule.time_zone.as_deref().unwrap_or("UTC");
+        let times = format!("  {} runs at '{}' ({zone}):", schedule.name, schedule.times);
+        terminal::print_line(&times.cell())?;
+        schedule.workloads.iter().try_for_each(print_component)?;
+    }
+    for service in intent.services().iter() {
+        let port = |port: &ServicePort| {
+            format!("{}:{}{}", service.name, port.port, if port.protocol.is_tcp() { "" } else { "/udp" })
+        };
+        let has_all = intent.workloads.iter().any(|it| it.workload.all_ports && it.workload.name == service.name);
+        let all = has_all.then(|| format!("{}:*", service.name));
+        let ports: Vec<_> = service.ports.iter().map(port).chain(all).collect();
+        let workloads =
+            if service.workloads.is_empty() { "no workload".to_owned() } else { service.workloads.join(", ") };
+        terminal::print_line(&format!("  {} leads to {}", ports.join(", ").cell(), workloads.cell()))?;
+    }
+    for UsedService { name, service, .. } in &intent.uses {
+        terminal::print_line(&format!("  {} leads to the offered service {}", name.cell(), service.cell()))?;
+    }
+    super::compose::print_sent(sent)?;
+    notes.iter().try_for_each(|note| Ok(terminal::print_line(&format!("note: {}", note.to_string().cell()))?))
+}
+
+/// Prints a workload with its images and resources.
+fn print_component(component: &Component) -> anyhow::Result<()> {
+    let workload = &component.workload;
+    let images = match &workload.image {
+        Image::Wasm { digest, .. } => format!("component {digest}"),
+        Image::Oci(image) => image.clone(),
+        Image::Pod(pod) => {
+            pod.all_containers().map(|container| container.image.as_str()).collect::<Vec<_>>().join(", ")
+        }
+    };
+    let resources = workload.resources;
+    let gpus = if resources.gpu.is_zero() { String::new() } else { format!("{} gpu, ", resources.gpu) };
+    Ok(terminal::print_line(&format!(
+        "  {} × {}: {} {DIM}({} cpu, {gpus}{} memory each){DIM:#}",
+        component.replicas,
+        workload.name.cell(),
+        images.cell(),
+        resources.cpu,
+        resources.memory,
+    ))?)
+}

@@ -1,0 +1,228 @@
+//! `tombolo submit --wait`: follows an intent until it runs, and says where, at which price, and under which address.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use daemon::{
+    api::schema::{Intent, Step, Workload},
+    clock::Stopwatch,
+};
+use kernel::{IntentId, Span};
+
+use crate::{
+    cells::{self, Cell, count},
+    cli::{
+        Global,
+        client::Client,
+        intents::{print_addresses, print_step, wait_for_change},
+        response::read,
+    },
+    terminal::{self, BAD, DIM, GOOD},
+};
+
+/// Time for which a started server has to run before it counts as running: most that can't run end at once.
+const SETTLING: Duration = Duration::from_millis(500);
+
+/// The limits at which the command waits no longer. The intent itself goes on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Patience {
+    pub(crate) timeout: Span,
+    /// The most restarts of its replicas.
+    pub(crate) restarts: Option<u32>,
+}
+
+/// The news that have been printed.
+#[derive(Default)]
+struct Printed {
+    steps: BTreeSet<Step>,
+    places: BTreeSet<String>,
+    /// The last reason, and the number of restarts at that time.
+    trouble: (Option<String>, u32),
+}
+
+/// Waits until an intent runs or has ended. Returns whether it runs or has succeeded.
+pub(crate) async fn wait_until_running(
+    global: &Global,
+    client: &Client,
+    id: IntentId,
+    patience: Patience,
+) -> anyhow::Result<bool> {
+    let watch = Stopwatch::start();
+    client.learn_names().await;
+    let mut printed = Printed::default();
+    let mut version = 0;
+    let mut running: Option<Duration> = None;
+    let mut earlier_restarts = None;
+    loop {
+        let remaining = patience.timeout.to_std().saturating_sub(watch.elapsed());
+        let wait = running.map_or(remaining, |since| (since + SETTLING).saturating_sub(watch.elapsed()));
+        let response = wait_for_change(client, id, version, wait).await?;
+        let intent: Intent = read(&response)?;
+        version = intent.version.unwrap_or(0);
+        printed.add(global, &intent)?;
+        let phase = &*intent.phase;
+        if phase != "Running" {
+            running = None;
+        } else if *running.get_or_insert_with(|| watch.elapsed()) + SETTLING > watch.elapsed() {
+            // Other changes, such as a further step, don't shorten that time.
+            continue;
+        }
+        let has_ended = matches!(phase, "Running" | "Succeeded" | "Failed" | "Deleted");
+        if has_ended && global.json() {
+            terminal::print_line(&response.to_string())?;
+        }
+        let restarts = intent.restarts.saturating_sub(*earlier_restarts.get_or_insert(intent.restarts));
+        let outcome = match phase {
+            "Running" | "Succeeded" => {
+                return report_success(global, &intent, running.unwrap_or_else(|| watch.elapsed()));
+            }
+            "Failed" => format!("{BAD}failed{BAD:#}"),
+            "Deleted" => "was deleted".to_owned(),
+            _ if patience.restarts.is_some_and(|most| restarts >= most) => format!("{BAD}keeps restarting{BAD:#}"),
+            _ if remaining.is_zero() => {
+                format!("is still {} after {}", cells::state(&intent.state, phase), patience.timeout)
+            }
+            _ => continue,
+        };
+        report_failure(global, &intent, &outcome);
+        return Ok(false);
+    }
+}
+
+impl Printed {
+    /// Prints the news of an intent.
+    fn add(&mut self, global: &Global, intent: &Intent) -> anyhow::Result<()> {
+        // Until the node has agreed with a provider, places may change and steps may be renumbered.
+        if !global.json() && !matches!(&*intent.phase, "Pending" | "Discovering" | "Reserving") {
+            // Steps of different replicas arrive in any order, so print each when it is first seen.
+            let steps = intent.steps.iter().flatten().filter(|_| global.is_verbose());
+            steps.filter(|step| self.steps.insert((*step).clone())).try_for_each(print_step)?;
+            let places = places(&intent.workloads);
+            if let Some(offers) = intent.offers.filter(|_| self.places.is_empty() && !places.is_empty()) {
+                terminal::print_line(&format!("found {}", count(offers as usize, "offer")))?;
+            }
+            for place in places.into_iter().filter(|place| self.places.insert(place.clone())) {
+                terminal::print_line(&place)?;
+            }
+        }
+        let has_ended = matches!(&*intent.phase, "Running" | "Succeeded" | "Failed" | "Deleted");
+        let trouble = (intent.reason.clone(), intent.restarts);
+        if let Some(problem) = cells::problem(intent).filter(|_| !has_ended && trouble != self.trouble) {
+            terminal::eprint_line(&format!("{}: {problem}", cells::state(&intent.state, "waiting")));
+            self.trouble = trouble;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a line for each workload whose replicas all have a place: the providers, and the prices.
+fn places(replicas: &[Workload]) -> Vec<String> {
+    let mut workloads: BTreeMap<&str, Vec<&Workload>> = BTreeMap::new();
+    for replica in replicas {
+        let name = if replica.workload.is_empty() { &replica.name } else { &replica.workload };
+        workloads.entry(name).or_default().push(replica);
+    }
+    workloads.retain(|_, replicas| replicas.iter().all(|replica| replica.node.is_some()));
+    workloads.into_iter().map(|(name, replicas)| format!("{}: {}", name.cell(), place(&replicas))).collect()
+}
+
+fn place(replicas: &[&Workload]) -> String {
+    let (remote, local): (Vec<&Workload>, Vec<_>) = replicas.iter().partition(|replica| replica.contract.is_some());
+    let distinct = |texts: BTreeSet<String>, between| texts.into_iter().collect::<Vec<_>>().join(between);
+    let providers = distinct(remote.iter().filter_map(|replica| cells::provider(replica)).collect(), ", ");
+    let prices = distinct(remote.iter().filter_map(|replica| replica.price.as_ref().map(Cell::cell)).collect(), " or ");
+    let price = if prices.is_empty() { prices } else { format!(" for {prices}") };
+    let bought = match remote.len() {
+        0 => None,
+        1 => Some(format!("contract with {providers}{price}")),
+        number => Some(format!("{number} contracts with {providers}, each{price}")),
+    };
+    let own = match (local.len(), replicas.len()) {
+        (0, _) => None,
+        (_, 1) => Some("on this node".to_owned()),
+        (number, _) => Some(format!("{number} on this node")),
+    };
+    own.into_iter().chain(bought).collect::<Vec<_>>().join("; ")
+}
+
+/// Prints the time and the addresses. Returns whether no workload has failed.
+fn report_success(global: &Global, intent: &Intent, took: Duration) -> anyhow::Result<bool> {
+    if !global.json() {
+        let (phase, took) = (intent.phase.to_lowercase(), took.as_millis());
+        terminal::print_line(&format!("{GOOD}{phase}{GOOD:#} after {took} ms"))?;
+        print_addresses(intent)?;
+    }
+    // Other workloads go on without a failed one, but a script must learn of it.
+    let failed = intent.workloads.iter().find(|workload| workload.status == "Failed");
+    if let Some(workload) = failed {
+        let (name, reason) = (workload.name.cell(), workload.reason.cell());
+        terminal::eprint_line(&format!("tombolo: workload {name} {BAD}failed{BAD:#}: {reason}"));
+    }
+    Ok(failed.is_none())
+}
+
+/// Prints the cause, and the commands that help.
+fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
+    let name = intent.name.cell();
+    let problem = cells::problem(intent).unwrap_or_else(|| unfinished(intent));
+    terminal::eprint_line(&format!("tombolo: {name} {outcome}: {problem}"));
+    let command = |verb| global.command(&format!("tombolo {verb} {name}"));
+    let has_started = intent.workloads.iter().any(|it| it.exit_code.is_some() || it.restarts > 0);
+    let help = if has_started {
+        format!("`{}` prints its log", command("logs"))
+    } else {
+        format!("`{}` tells more", command("explain"))
+    };
+    match &*intent.phase {
+        "Deleted" => {}
+        "Failed" => terminal::eprint_line(&format!("{DIM}{help}{DIM:#}")),
+        _ => {
+            terminal::eprint_line(&format!("{DIM}{help}; the node goes on trying until `{}`{DIM:#}", command("delete")))
+        }
+    }
+}
+
+/// Names the workloads that don't run yet.
+fn unfinished(intent: &Intent) -> String {
+    let waiting = intent.workloads.iter().filter(|workload| !matches!(&*workload.status, "Running" | "Succeeded"));
+    let states: Vec<_> = waiting.map(|workload| format!("{} is {}", workload.name, workload.status)).collect();
+    if states.is_empty() { "in progress".to_owned() } else { states.join(", ").cell() }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::{ContractId, NodeId};
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns a replica on this node, or at a provider for a price.
+    fn replica(workload: &str, bought: Option<(&str, &str)>) -> Workload {
+        let price = bought.map(|(_, amount)| json!({ "amount": amount, "currency": "EUR", "period": "hour" }));
+        let replica = json!({
+            "name": "any", "workload": workload, "node": NodeId([1; 32]), "status": "Running", "endpoints": [], "price": price,
+            "contract": bought.map(|_| ContractId([2; 16])), "provider": bought.map(|(provider, _)| provider),
+        });
+        serde_json::from_value(replica).unwrap()
+    }
+
+    #[test]
+    fn each_workload_has_one_line_with_its_providers_and_prices() {
+        let replicas = [
+            replica("db", None),
+            replica("api", Some(("ben", "0.02"))),
+            replica("web", Some(("carla", "0.03"))),
+            replica("web", None),
+            replica("web", Some(("ben", "0.02"))),
+            Workload { node: None, ..replica("later", None) },
+        ];
+        let expected = [
+            "api: contract with ben for 0.02 EUR/hour",
+            "db: on this node",
+            "web: 1 on this node; 2 contracts with ben, carla, each for 0.02 EUR/hour or 0.03 EUR/hour",
+        ];
+        assert_eq!(places(&replicas), expected);
+    }
+}
