@@ -1,5 +1,7 @@
 //! Inputs and effects of the orchestrator.
 
+use std::collections::BTreeMap;
+
 use kernel::{ContractId, IntentId, NodeId, RequestId, Span, Ticket};
 use rear_proto::{
     Refusal, Row, Step, Trace,
@@ -154,6 +156,17 @@ pub enum Control {
     RetryTasks,
     /// Take news of workers, from the executor of jobs. The response confirms that their results count.
     Report(Vec<(RequestId, SlotNews)>),
+    /// Set the numbers of replicas of these workloads.
+    Scale(BTreeMap<String, u16>),
+    /// Take the daemon's report about the address of a workload with several replicas.
+    Address {
+        /// Name of the workload.
+        workload: String,
+        /// Name of the port.
+        port: String,
+        /// Its URL, or the reason why it can't be opened yet; the daemon retries until it succeeds.
+        opened: Result<String, String>,
+    },
 }
 
 /// News of the worker in a slot.

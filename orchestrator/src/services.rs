@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use kernel::IntentId;
-use rear_proto::local::Placement;
+use rear_proto::local::{LocalPort, Placement};
 
-use crate::intent::Protocol;
+use crate::intent::{Port, Protocol};
 
 /// A service as the replicas of its intent see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +64,18 @@ pub struct Backend {
     pub workload: String,
     /// The port on which it listens.
     pub port: u16,
+}
+
+/// A port of a workload whose address on this machine spreads connections over several replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SpreadPort {
+    pub workload: String,
+    pub port: Port,
+    pub local: LocalPort,
+    /// The host name of its pages.
+    pub host: String,
+    /// The replicas that accept connections now.
+    pub backends: Vec<Backend>,
 }
 
 /// The services of one intent.

@@ -6,15 +6,19 @@
 //! | file | contents |
 //! |---|---|
 //! | `opening.rs` | opens the local port |
-//! | `handover.rs` | passes an open port to the replica that replaces another |
+//! | `handover.rs` | passes an open port to its next owner |
+//! | `addresses.rs` | keeps one port open for all replicas of a workload |
+//! | `spread.rs` | chooses the replica for each of its connections |
 //! | `udp.rs` | UDP ports, whose senders count as connections |
 //! | `client.rs` | wraps the client's connection |
 //! | `navigation.rs` | gives each workload's page its own host name in browsers |
 
+mod addresses;
 mod client;
 mod handover;
 mod navigation;
 mod opening;
+mod spread;
 mod udp;
 
 use std::{
@@ -24,20 +28,19 @@ use std::{
     time::Duration,
 };
 
-use agent::Event;
 use daemon_host::host::AgentHandle;
 use kernel::RequestId;
-use orchestrator::intent::Protocol;
-use rear_proto::local::LocalPort;
+use orchestrator::{intent::Protocol, services::Backend};
+use rear_proto::local::{LocalPort, Placement};
 use runtime::Stream;
 use tokio::{io, net::TcpListener, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
-use vfabric::messages::Target;
+use vfabric::messages::{Instance, Target};
 
 pub(crate) use self::client::Client;
 use self::{
     client::WorkloadError,
-    handover::{Destination, OpenPort, OpenPorts, ServedPort},
+    handover::{Destination, OpenPort, OpenPorts, Owner, Replicas, ServedPort},
 };
 
 /// Connections to one port that may be open at once, including those that wait for their workload; the system's backlog
@@ -158,38 +161,45 @@ impl Expose {
         port: u16,
         local: LocalPort,
     ) {
+        let destination = Destination { replicas: Replicas::One(Arc::new(target)), protocol, port };
         let stop = self.stop_of(request, &name);
-        let this = self.clone();
-        // At once: the replica before this one may close its ports next.
-        let claim = match local {
-            LocalPort::Chosen(port) | LocalPort::Last(port) => self.ports.claim((protocol, port)),
-            LocalPort::Free => None,
-        };
+        self.spawn_port(Owner::Replica { request, port: name }, destination, local, None, stop);
+    }
+
+    /// Opens a local port, and serves it until `stop` is cancelled or another owner takes it. `host` is the host name of its pages;
+    /// the agent knows that of a replica.
+    fn spawn_port(
+        &self,
+        owner: Owner,
+        destination: Destination,
+        local: LocalPort,
+        host: Option<String>,
+        stop: CancellationToken,
+    ) {
+        let (this, protocol) = (self.clone(), destination.protocol);
+        // At once: the owner before this one may close its ports next.
+        let claim = self.claim(protocol, local);
         self.tasks.spawn(async move {
-            let destination = Destination { target: Arc::new(target), protocol, port };
-            let opening = async {
-                if let Some(opened) = this.take_over(request, claim, &destination).await {
-                    return Some(opened);
-                }
-                let (listener, local) = this.open(request, &name, protocol, local).await?;
-                Some((OpenPort::new(listener, destination), local))
-            };
             let opened = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                opened = opening => opened,
+                opened = this.open(&owner, claim, destination, local) => opened,
             };
             let Some((port, local)) = opened else { return };
-            let served = this.ports.serve((protocol, local.port()), request);
-            let host = this.agent.read(move |managers, _| managers.orchestrator.page_host(request)).await;
+            let served = this.ports.serve((protocol, local.port()), owner.clone());
+            let host = match owner {
+                Owner::Replica { request, .. } => {
+                    this.agent.read(move |managers, _| managers.orchestrator.page_host(request)).await.ok().flatten()
+                }
+                Owner::Workload { .. } => host,
+            };
             let url = match protocol {
                 Protocol::Tcp => format!("http://{local}/"),
                 Protocol::Udp => format!("udp://{local}"),
             };
-            if this.agent.send_event(Event::Exposed { request, port: name, url }).await.is_err() {
-                return;
+            if this.report(owner, Ok(url)).await.is_some() {
+                this.serve(port, served, stop, host).await;
             }
-            this.serve(port, served, stop, host.ok().flatten()).await;
         });
     }
 
@@ -231,6 +241,7 @@ impl Expose {
                 decided = served.claimed() => match decided.await {
                     Ok(successor) => {
                         drop(served);
+                        stop.cancel();
                         // A successor that has ended closes the port.
                         let _ = successor.send(port);
                         return;
@@ -273,6 +284,15 @@ impl Expose {
     }
 }
 
+/// Returns the place and the name of a replica, as an [`Opener`] takes them.
+pub(crate) fn target_of(backend: &Backend) -> Target {
+    let workload = backend.workload.clone();
+    match backend.on {
+        Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
+        Placement::Remote(contract) => Target::There { contract, workload },
+    }
+}
+
 /// Returns how long a stream waits for its workload, where a TCP connection waits for `tcp`.
 pub(crate) const fn max_wait(protocol: Protocol, tcp: Duration) -> Duration {
     match protocol {
@@ -307,17 +327,24 @@ async fn carry(
     }
 }
 
-/// Connects to the replica that serves the port, or to its successor if there is one before the connection is open.
+/// Connects to a replica that serves the port, or to its successor if there is one before the connection is open.
 async fn connect(opener: &dyn Opener, mut destinations: watch::Receiver<Destination>) -> io::Result<Box<dyn Stream>> {
     loop {
-        let Destination { target, protocol, port } = destinations.borrow_and_update().clone();
+        let Destination { replicas, protocol, port } = destinations.borrow_and_update().clone();
         let moved = async {
             if destinations.changed().await.is_err() {
                 std::future::pending::<()>().await;
             }
         };
+        let opening = async {
+            let max_wait = max_wait(protocol, OPEN_TIMEOUT);
+            match &replicas {
+                Replicas::One(target) => opener.open_with(protocol, target, port, max_wait).await,
+                Replicas::Several(spread) => spread.open(opener, protocol, max_wait).await,
+            }
+        };
         tokio::select! {
-            opened = opener.open_with(protocol, &target, port, max_wait(protocol, OPEN_TIMEOUT)) => return opened,
+            opened = opening => return opened,
             () = moved => {}
         }
     }

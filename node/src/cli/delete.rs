@@ -22,30 +22,48 @@ use super::{
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// The intent's id, its start, or the intent's name
-    #[arg(add = complete::intents())]
-    id: String,
-    /// Wait until all its resources are released
+    /// The intents: for each, its id, the start of that, or its name
+    #[arg(add = complete::intents(), required = true, value_name = "ID")]
+    ids: Vec<String>,
+    /// Wait until all their resources are released
     #[arg(long)]
     wait: bool,
     /// How long to wait
     #[arg(long, default_value = "1m", value_name = "SPAN")]
     timeout: Span,
-    /// Delete the data of its volumes, too; otherwise its providers keep it for a while
+    /// Delete the data of their volumes, too; otherwise the providers keep it for a while
     #[arg(long)]
     delete_data: bool,
 }
 
-/// Deletes an intent, and waits until its resources are released if `--wait` is set.
+/// Deletes intents, and waits until their resources are released if `--wait` is set.
 pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result<()> {
     let client = Client::find(global)?;
-    let Intent { id, .. } = client.read(path(&args.id)?).await?;
+    // A mistake in one name must not leave the others half deleted.
+    let mut ids = Vec::new();
+    for name in &args.ids {
+        let Intent { id, .. } = client.read(path(name)?).await?;
+        ids.extend((!ids.contains(&id)).then_some(id));
+    }
     let (watch, timeout) = (Stopwatch::start(), args.timeout.to_std());
-    // The daemon responds once the deletion is on its disk, which may be full.
+    for id in &ids {
+        request_deletion(&client, *id, args.delete_data, timeout).await?;
+    }
+    for id in ids {
+        if args.wait {
+            wait_until_gone(&client, id, watch, timeout).await?;
+        }
+        print_deleted(global, &client, id, if args.wait { "deleted" } else { "deleting" }).await?;
+    }
+    Ok(())
+}
+
+async fn request_deletion(client: &Client, id: IntentId, deletes_data: bool, timeout: Duration) -> anyhow::Result<()> {
     let mut call = path(&id.to_string())?;
-    if args.delete_data {
+    if deletes_data {
         call = call.with_query("deleteData", "true")?;
     }
+    // The daemon responds once the deletion is on its disk, which may be full.
     let recorded = tokio::time::timeout(timeout, client.delete(call)).await;
     recorded.with_context(|| {
         format!(
@@ -53,10 +71,11 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
              its disk is full"
         )
     })??;
-    if args.wait {
-        wait_until_gone(&client, id, watch, timeout).await?;
-    }
-    let word = if args.wait { "deleted" } else { "deleting" };
+    Ok(())
+}
+
+/// Prints one line for a deleted intent, and notes about its data.
+async fn print_deleted(global: &Global, client: &Client, id: IntentId, word: &str) -> anyhow::Result<()> {
     // Nodes keep only the most recently deleted intents, and all that have data.
     let deleted: Option<Intent> = client.read(path(&id.to_string())?).await.ok();
     if global.json() {

@@ -10,12 +10,19 @@ impl IntentState {
     pub(crate) fn local_port(&self, index: usize, name: &str) -> LocalPort {
         let Some(replica) = self.replicas.get(index) else { return LocalPort::Free };
         let component = self.intent.workloads.iter().find(|component| component.workload.name == replica.component);
-        match (component.and_then(|component| component.local.get(name)), replica.last_ports.get(name)) {
-            (Some(&chosen), _) => LocalPort::Chosen(chosen),
+        let chosen = component.and_then(|component| component.local.get(name)).copied();
+        let address = self.address(&replica.component, name).and_then(|address| address.last);
+        // A single replica holds the address of its workload; several must leave it free.
+        if component.is_none_or(|component| component.replicas == 1)
+            && let Some(port) = chosen.map(LocalPort::Chosen).or(address.map(LocalPort::Last))
+        {
+            return port;
+        }
+        match replica.last_ports.get(name).copied().filter(|last| ![chosen, address].contains(&Some(*last))) {
             // The old replica frees the port soon.
-            (None, Some(&last)) if self.replaces(index) => LocalPort::Chosen(last),
-            (None, Some(&last)) => LocalPort::Last(last),
-            (None, None) => LocalPort::Free,
+            Some(last) if self.replaces(index) => LocalPort::Chosen(last),
+            Some(last) => LocalPort::Last(last),
+            None => LocalPort::Free,
         }
     }
 
@@ -24,7 +31,11 @@ impl IntentState {
         for index in 0..self.replicas.len() {
             let replica = &self.replicas[index];
             let State::Deployed { run, .. } = &replica.state else { continue };
+            let is_single = self.intent.component(&replica.component).is_some_and(|it| it.replicas == 1);
             let is_elsewhere = |name: &String| {
+                if is_single && self.address(&replica.component, name).is_some() {
+                    return true;
+                }
                 let now = run.endpoints.iter().find(|endpoint| endpoint.name == *name);
                 let LocalPort::Chosen(chosen) = self.local_port(index, name) else { return false };
                 now.and_then(|endpoint| port_of(&endpoint.url)) != Some(chosen)
@@ -58,12 +69,14 @@ impl IntentState {
                 format!("workload '{}': cannot open port '{name}' on this machine: {why}", replica.workload.name)
                     .into(),
             );
+            let text = format!("this machine cannot open the port '{name}' of {}: {why}", replica.workload.name);
+            self.replicas[index].course.trouble = Some(super::standing::Trouble::Port(text));
             self.changed = true;
         }
     }
 }
 
 /// Returns the port in a URL like `http://127.0.0.1:4711/`.
-fn port_of(url: &str) -> Option<u16> {
+pub(super) fn port_of(url: &str) -> Option<u16> {
     url.trim_end_matches('/').rsplit_once(':')?.1.parse().ok()
 }

@@ -1,20 +1,21 @@
-//! Passes an open port from a replica to the one that replaces it, so that no connection is refused in between.
+//! Passes an open port to its next owner, so that no connection is refused in between: from a replica to the one that replaces
+//! it, or between a workload and its single replica.
 //!
-//! The successor claims the port at once, before the old replica's ports close. It decides later, since only the agent knows
-//! whether it replaces that replica.
+//! The successor claims the port at once, before the old owner closes it. It decides later, since only the agent knows whether
+//! it succeeds that owner.
 
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use kernel::RequestId;
+use kernel::{IntentId, RequestId};
 use orchestrator::intent::Protocol;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use vfabric::messages::Target;
 
-use super::{MAX_CONNECTIONS, PortListener};
+use super::{MAX_CONNECTIONS, PortListener, spread::Spread};
 
 /// Maximum number of undecided claims of one port. Further claimants open the port themselves.
 const CLAIMS: usize = 4;
@@ -22,12 +23,46 @@ const CLAIMS: usize = 4;
 /// A port of this machine.
 type Number = (Protocol, u16);
 
-/// The ports that replicas serve.
+/// The owner of a local port, with the name of the workload's port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Owner {
+    Replica {
+        request: RequestId,
+        port: String,
+    },
+    /// A workload with several replicas.
+    Workload {
+        intent: IntentId,
+        workload: String,
+        port: String,
+    },
+}
+
+impl Owner {
+    /// Returns whether it may take a port from its holder.
+    pub(super) fn succeeds(&self, holder: &Self, orchestrator: &orchestrator::Manager) -> bool {
+        match (self, holder) {
+            _ if self == holder => true,
+            (Self::Replica { request, .. }, Self::Replica { request: older, .. }) => {
+                orchestrator.replaces(*request, *older)
+            }
+            (Self::Replica { request, .. }, Self::Workload { intent, workload, .. }) => {
+                orchestrator.replicas_with(intent, workload, *request) == Some(1)
+            }
+            (Self::Workload { intent, workload, .. }, Self::Replica { request, .. }) => {
+                orchestrator.replicas_with(intent, workload, *request) > Some(1)
+            }
+            (Self::Workload { .. }, Self::Workload { .. }) => false,
+        }
+    }
+}
+
+/// The ports that this node serves.
 #[derive(Clone, Default)]
 pub(super) struct OpenPorts(Arc<Mutex<BTreeMap<Number, Holder>>>);
 
 struct Holder {
-    request: RequestId,
+    owner: Owner,
     claims: mpsc::Sender<oneshot::Receiver<Successor>>,
 }
 
@@ -37,7 +72,7 @@ type Successor = oneshot::Sender<OpenPort>;
 /// An open port with its connections.
 pub(super) struct OpenPort {
     pub(super) listener: Box<dyn PortListener>,
-    /// The replica that gets new connections.
+    /// The replicas that get new connections.
     pub(super) destination: watch::Sender<Destination>,
     /// Limits the connections.
     pub(super) connections: Arc<Semaphore>,
@@ -45,10 +80,17 @@ pub(super) struct OpenPort {
     pub(super) cut: CancellationToken,
 }
 
-/// A port of a replica.
+/// The replicas behind a local port.
+#[derive(Debug, Clone)]
+pub(super) enum Replicas {
+    One(Arc<Target>),
+    Several(Arc<Spread>),
+}
+
+/// A port of a workload.
 #[derive(Debug, Clone)]
 pub(super) struct Destination {
-    pub(super) target: Arc<Target>,
+    pub(super) replicas: Replicas,
     pub(super) protocol: Protocol,
     pub(super) port: u16,
 }
@@ -62,8 +104,7 @@ impl OpenPort {
 
 /// The right to take a port from its holder. Dropping it leaves the port there.
 pub(super) struct Claim {
-    /// The replica that serves the port.
-    pub(super) holder: RequestId,
+    pub(super) holder: Owner,
     decision: oneshot::Sender<Successor>,
 }
 
@@ -71,7 +112,7 @@ pub(super) struct Claim {
 pub(super) struct ServedPort {
     ports: OpenPorts,
     number: Number,
-    request: RequestId,
+    owner: Owner,
     claims: mpsc::Receiver<oneshot::Receiver<Successor>>,
 }
 
@@ -80,23 +121,23 @@ impl OpenPorts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers the replica that serves a port from now on.
-    pub(super) fn serve(&self, number: Number, request: RequestId) -> ServedPort {
+    /// Registers the owner of a port from now on.
+    pub(super) fn serve(&self, number: Number, owner: Owner) -> ServedPort {
         let (sender, claims) = mpsc::channel(CLAIMS);
-        self.lock().insert(number, Holder { request, claims: sender });
-        ServedPort { ports: self.clone(), number, request, claims }
+        self.lock().insert(number, Holder { owner: owner.clone(), claims: sender });
+        ServedPort { ports: self.clone(), number, owner, claims }
     }
 
-    /// Claims a port for another replica; `None` if this node doesn't serve it.
+    /// Claims a port for another owner; `None` if this node doesn't serve it.
     pub(super) fn claim(&self, number: Number) -> Option<Claim> {
         let ports = self.lock();
         let holder = ports.get(&number)?;
         let (decision, decided) = oneshot::channel();
         holder.claims.try_send(decided).ok()?;
-        Some(Claim { holder: holder.request, decision })
+        Some(Claim { holder: holder.owner.clone(), decision })
     }
 
-    /// Returns whether a replica on this node serves the port.
+    /// Returns whether this node serves the port.
     pub(super) fn has(&self, number: Number) -> bool {
         self.lock().contains_key(&number)
     }
@@ -112,7 +153,7 @@ impl Claim {
 }
 
 impl ServedPort {
-    /// Waits until another replica claims the port, and returns its decision. Cancel-safe.
+    /// Waits until another owner claims the port, and returns its decision. Cancel-safe.
     pub(super) async fn claimed(&mut self) -> oneshot::Receiver<Successor> {
         match self.claims.recv().await {
             Some(decided) => decided,
@@ -124,7 +165,7 @@ impl ServedPort {
 impl Drop for ServedPort {
     fn drop(&mut self) {
         let mut ports = self.ports.lock();
-        if ports.get(&self.number).is_some_and(|holder| holder.request == self.request) {
+        if ports.get(&self.number).is_some_and(|holder| holder.owner == self.owner) {
             ports.remove(&self.number);
         }
     }

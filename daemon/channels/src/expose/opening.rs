@@ -2,14 +2,13 @@
 
 use std::{io, net::SocketAddr, time::Duration};
 
-use agent::Event;
-use kernel::RequestId;
-use orchestrator::intent::Protocol;
+use agent::{Command, Event};
+use orchestrator::{intent::Protocol, messages::Control};
 use rear_proto::local::LocalPort;
 
 use super::{
-    Expose, PortListener,
-    handover::{Claim, Destination, OpenPort},
+    Expose,
+    handover::{Claim, Destination, OpenPort, Owner},
 };
 
 /// The pause after the first failed try; it grows with each one. When a workload moves to another provider, its port is
@@ -22,17 +21,24 @@ const MAX_RETRY_PAUSE: Duration = Duration::from_secs(2);
 const TRIES_OF_LAST: u32 = 4;
 
 impl Expose {
-    /// Takes the port over from the replica that this one replaces. New connections lead to `destination` from then on.
-    pub(super) async fn take_over(
+    /// Claims the wanted port, if this node serves it.
+    pub(super) fn claim(&self, protocol: Protocol, wanted: LocalPort) -> Option<Claim> {
+        match wanted {
+            LocalPort::Chosen(port) | LocalPort::Last(port) => self.ports.claim((protocol, port)),
+            LocalPort::Free => None,
+        }
+    }
+
+    /// Takes the port over, if the owner succeeds its holder. New connections lead to `destination` from then on.
+    async fn take_over(
         &self,
-        request: RequestId,
+        owner: &Owner,
         claim: Option<Claim>,
         destination: &Destination,
     ) -> Option<(OpenPort, SocketAddr)> {
         let claim = claim?;
-        let holder = claim.holder;
-        let is_same = self.agent.read(move |managers, _| managers.orchestrator.replaces(request, holder)).await;
-        if !is_same.ok()? {
+        let (owner, holder) = (owner.clone(), claim.holder.clone());
+        if !self.agent.read(move |managers, _| owner.succeeds(&holder, &managers.orchestrator)).await.ok()? {
             return None;
         }
         let port = claim.take().await?;
@@ -41,19 +47,23 @@ impl Expose {
         Some((port, address))
     }
 
-    /// Opens a local port for the port `name` of a replica. Reports failures to the agent, and retries.
+    /// Takes over or opens a local port. Reports failures to the agent, and retries.
     ///
     /// Returns `None` if the agent has ended.
     pub(super) async fn open(
         &self,
-        request: RequestId,
-        name: &str,
-        protocol: Protocol,
+        owner: &Owner,
+        mut claim: Option<Claim>,
+        destination: Destination,
         wanted: LocalPort,
-    ) -> Option<(Box<dyn PortListener>, SocketAddr)> {
+    ) -> Option<(OpenPort, SocketAddr)> {
+        let protocol = destination.protocol;
         let mut reported = String::new();
         let mut tries = 0;
         loop {
+            if let Some(taken) = self.take_over(owner, claim, &destination).await {
+                return Some(taken);
+            }
             let port = match wanted {
                 LocalPort::Chosen(port) => port,
                 LocalPort::Last(port) if tries < TRIES_OF_LAST => port,
@@ -64,7 +74,7 @@ impl Expose {
                 Protocol::Udp => self.binder.listen_udp(port).await,
             };
             let error = match listening.and_then(|listener| Ok((listener.address()?, listener))) {
-                Ok((address, listener)) => return Some((listener, address)),
+                Ok((address, listener)) => return Some((OpenPort::new(listener, destination), address)),
                 Err(error) => error,
             };
             let why = explain(port, &error, self.ports.has((protocol, port)));
@@ -72,13 +82,27 @@ impl Expose {
             let gives_way = matches!(wanted, LocalPort::Last(_)) && port != 0;
             if !gives_way && why != reported {
                 tracing::warn!(%error, port, "cannot open a local port for a workload");
-                let event = Event::NotExposed { request, port: name.to_owned(), why: why.clone() };
-                self.agent.send_event(event).await.ok()?;
+                self.report(owner.clone(), Err(why.clone())).await?;
                 reported = why;
             }
             tries += 1;
             tokio::time::sleep((RETRY_PAUSE * tries).min(MAX_RETRY_PAUSE)).await;
+            // The previous owner may have opened the port only after the first claim.
+            claim = self.claim(protocol, wanted);
         }
+    }
+
+    /// Tells the agent the URL of a port, or the reason why it is closed. Returns `None` if the agent has ended.
+    pub(super) async fn report(&self, owner: Owner, opened: Result<String, String>) -> Option<()> {
+        let event = match (owner, opened) {
+            (Owner::Replica { request, port }, Ok(url)) => Event::Exposed { request, port, url },
+            (Owner::Replica { request, port }, Err(why)) => Event::NotExposed { request, port, why },
+            (Owner::Workload { intent, workload, port }, opened) => {
+                self.agent.report(Command::Control(intent, Control::Address { workload, port, opened })).await;
+                return Some(());
+            }
+        };
+        self.agent.send_event(event).await.ok()
     }
 }
 

@@ -47,6 +47,7 @@ mod tests {
     use vfabric::messages::Target;
 
     use super::*;
+    use crate::expose::handover::Replicas;
 
     /// Fails at once, with the time that it was allowed to wait.
     struct WithoutUdp;
@@ -61,7 +62,8 @@ mod tests {
     #[tokio::test]
     async fn sender_waits_only_a_second_for_its_workload() {
         let target = Arc::new(Target::There { contract: ContractId([7; 16]), workload: "dns".to_owned() });
-        let (_port, destinations) = watch::channel(Destination { target, protocol: Protocol::Udp, port: 53 });
+        let replicas = Replicas::One(target);
+        let (_port, destinations) = watch::channel(Destination { replicas, protocol: Protocol::Udp, port: 53 });
         let carried = carry(&WithoutUdp, destinations, Box::new(tokio::io::duplex(1).0), &Once::new()).await;
         assert_eq!(carried.unwrap_err().to_string(), "1s");
     }

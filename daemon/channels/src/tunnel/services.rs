@@ -25,7 +25,6 @@ use tokio::{
     sync::OwnedSemaphorePermit,
     time::timeout,
 };
-use vfabric::messages::{Instance, Target};
 use virtual_node::{ClusterService, ClusterServices};
 
 use super::{
@@ -41,7 +40,7 @@ use super::{
     secure::Secure,
     service_list::{ListedBackend, ListedPort, ListedService, ServiceList, listed_name},
 };
-use crate::expose::{Opener as _, max_wait};
+use crate::expose::{Opener as _, max_wait, target_of};
 
 /// Maximum length of a list: the names and replicas of the largest intent.
 const MAX_LIST: u32 = 256 << 10;
@@ -189,11 +188,7 @@ impl Tunnels {
 
     /// Opens a connection to a replica of this node's own intent.
     pub(super) async fn open_backend(&self, protocol: Protocol, backend: &Backend) -> Result<Box<dyn Stream>, Refusal> {
-        let workload = backend.workload.clone();
-        let target = match backend.on {
-            Placement::Local(allocation) => Target::Here(Instance { allocation, workload }),
-            Placement::Remote(contract) => Target::There { contract, workload },
-        };
+        let target = target_of(backend);
         let opened = self.open_with(protocol, &target, backend.port, max_wait(protocol, OPEN_TIMEOUT)).await;
         opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))
     }

@@ -1,0 +1,91 @@
+//! `tombolo scale`: changes the numbers of replicas of a live intent.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use daemon::api::schema::{Intent, ScaleBody};
+use kernel::Span;
+use serde_json::json;
+
+use super::{
+    Global,
+    cells::Cell as _,
+    client::Client,
+    complete, intents,
+    response::read,
+    submit::progress::{Patience, wait_until_running},
+    terminal,
+};
+use crate::exit::{AlreadyReported, WrongUsage};
+
+#[derive(Debug, Args)]
+pub(crate) struct ScaleArgs {
+    /// The intent's id, its start, or the intent's name
+    #[arg(add = complete::intents())]
+    id: String,
+    /// The number of replicas: N for an intent with one workload, or WORKLOAD=N for each workload to change
+    #[arg(required = true, value_name = "[WORKLOAD=]N", value_parser = parse_count)]
+    replicas: Vec<Count>,
+    /// Wait until all replicas run
+    #[arg(long)]
+    wait: bool,
+    /// How long to wait
+    #[arg(long, default_value = "2m", value_name = "SPAN")]
+    timeout: Span,
+}
+
+/// A number of replicas, with its workload if the user has named one.
+type Count = (Option<String>, u16);
+
+fn parse_count(text: &str) -> Result<Count, String> {
+    let (workload, number) = text.split_once('=').map_or((None, text), |(name, number)| (Some(name), number));
+    let number = number.parse().map_err(|_| "expected a number of replicas, such as 3 or web=3")?;
+    Ok((workload.map(str::to_owned), number))
+}
+
+pub(crate) async fn scale(global: &Global, args: ScaleArgs) -> anyhow::Result<()> {
+    let client = Client::find(global)?;
+    let Intent { id, .. } = client.read(intents::path(&args.id)?).await?;
+    let path = || intents::path(&id.to_string()).map(|path| path.push("scale"));
+    let before: ScaleBody = client.read(path()?).await?;
+    let wanted = ScaleBody { replicas: by_workload(args.replicas, &before.replicas)? };
+    let after: ScaleBody = read(&client.post(path()?, &wanted).await?)?;
+    if !global.json() {
+        for (workload, number) in &wanted.replicas {
+            let unit = if *number == 1 { "replica" } else { "replicas" };
+            let was = before.replicas.get(workload).filter(|was| *was != number);
+            let was = was.map_or_else(|| "as before".to_owned(), |was| format!("before: {was}"));
+            terminal::print_line(&format!("{}: {number} {unit} ({was})", workload.cell()))?;
+        }
+    } else if !args.wait {
+        terminal::print_line(&json!({ "id": id, "replicas": after.replicas }).to_string())?;
+    }
+    let patience = Patience { timeout: args.timeout, restarts: None };
+    if args.wait && !wait_until_running(global, &client, id, patience).await? {
+        return Err(AlreadyReported.into());
+    }
+    Ok(())
+}
+
+/// Gives each number its workload; a bare number is for the only one of `known`.
+fn by_workload(counts: Vec<Count>, known: &BTreeMap<String, u16>) -> Result<BTreeMap<String, u16>, WrongUsage> {
+    let mut wanted = BTreeMap::new();
+    for (workload, number) in counts {
+        let names: Vec<_> = known.keys().map(String::as_str).collect();
+        let workload = match (workload, &*names) {
+            (Some(named), _) => named,
+            (None, [only]) => (*only).to_owned(),
+            (None, []) => return Err(WrongUsage("the intent has no workload with replicas".to_owned())),
+            (None, [first, ..]) => {
+                let all = names.join(", ");
+                return Err(WrongUsage(format!(
+                    "the intent has the workloads {all}: name one, as in {first}={number}"
+                )));
+            }
+        };
+        if wanted.insert(workload.clone(), number).is_some() {
+            return Err(WrongUsage(format!("workload '{}' has two numbers: give one", workload.escape_debug())));
+        }
+    }
+    Ok(wanted)
+}
