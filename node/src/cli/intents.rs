@@ -153,7 +153,7 @@ fn describe(replica: &Workload, usage: Option<&ReplicaUsage>) -> String {
         usage.and_then(|it| Some(format!("memory {} of {}", size(it.memory_bytes?), size(it.reserved_memory_bytes))));
     let details: String = [restarts, cpu, memory].into_iter().flatten().map(|detail| format!(", {detail}")).collect();
     let reason = replica.reason.as_ref().map(|reason| format!(": {}", reason.cell())).unwrap_or_default();
-    format!("{}{place}{details}{reason}", replica.status.cell())
+    format!("{}{place}{details}{reason}", cells::state(&replica.state, &replica.status))
 }
 
 fn print_event(IntentEvent { at, text, count, .. }: &IntentEvent) -> anyhow::Result<()> {

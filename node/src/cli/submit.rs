@@ -94,10 +94,12 @@ impl SubmitArgs {
     /// Returns how long the command waits for an intent that itself waits this long for capacity.
     fn patience(&self, wait: Option<Span>) -> Patience {
         match self.timeout {
-            Some(timeout) => Patience { timeout, restarts: None },
-            None if self.image.image.is_some() => Patience { timeout: IMAGE_TIMEOUT, restarts: Some(IMAGE_RESTARTS) },
+            Some(timeout) => Patience { timeout, restarting: None },
+            None if self.image.image.is_some() => {
+                Patience { timeout: IMAGE_TIMEOUT, restarting: Some(IMAGE_RESTARTING) }
+            }
             None => {
-                Patience { timeout: wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT), restarts: None }
+                Patience { timeout: wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT), restarting: None }
             }
         }
     }
@@ -110,8 +112,8 @@ const STATUS_TIMEOUT: Span = Span::secs(5);
 
 /// The default timeout with `--image`, which allows for the pull of a large image.
 const IMAGE_TIMEOUT: Span = Span::secs(600);
-/// The restarts after which `--image` waits no longer: a single container has no neighbour that it could be waiting for.
-const IMAGE_RESTARTS: u32 = 2;
+/// How long `--image` waits for a container that fails: it has no neighbour to wait for, but another provider may have its image.
+const IMAGE_RESTARTING: Span = Span::secs(5);
 
 /// Largest file: some charts yield several megabytes.
 const MAX_FILE: usize = 4 << 20;

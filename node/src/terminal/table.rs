@@ -15,6 +15,8 @@ pub enum Narrowing {
     Cut(&'static str, usize),
     /// Leaves out a column.
     Hide(&'static str),
+    /// Leaves out a column if all its cells have this usual text.
+    HideUsual(&'static str, &'static str),
 }
 
 /// Number of characters shown of an id.
@@ -95,6 +97,9 @@ impl Narrowing {
                 columns.iter_mut().filter(|it| it.heading == name).for_each(|it| it.least = Some(least));
             }
             Self::Hide(name) => columns.retain(|it| it.heading != name),
+            Self::HideUsual(name, usual) => {
+                columns.retain(|it| it.heading != name || it.cells.iter().any(|cell| cell != usual));
+            }
         }
     }
 }
@@ -176,6 +181,13 @@ mod tests {
         assert_eq!(at(30), ["0123456789ab  abcdefghij  Z"]);
         assert_eq!(at(28), ["0123456789ab  abcdefg…  Z"]);
         assert_eq!(at(27), ["abcdefghij  Z", "`-o wide` also shows A"], "the cut column gets the free space");
+    }
+
+    #[test]
+    fn a_column_with_an_unusual_text_stays() {
+        let narrowings = [Narrowing::HideUsual("A", "usual"), Narrowing::Hide("B")];
+        assert_eq!(narrowed(&[row("usual", "12345"), row("usual", "2")], &narrowings, 12)[0], "B      CITY");
+        assert_eq!(narrowed(&[row("usual", "12345"), row("other", "2")], &narrowings, 12)[0], "A      CITY");
     }
 
     #[test]

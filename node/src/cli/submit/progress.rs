@@ -29,8 +29,8 @@ const SETTLING: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Patience {
     pub(crate) timeout: Span,
-    /// The most restarts of its replicas.
-    pub(crate) restarts: Option<u32>,
+    /// The longest time after its first failure, if it is restarting then.
+    pub(crate) restarting: Option<Span>,
 }
 
 /// The news that have been printed.
@@ -54,7 +54,7 @@ pub(crate) async fn wait_until_running(
     let mut printed = Printed::default();
     let mut version = 0;
     let mut running: Option<Duration> = None;
-    let mut earlier_restarts = None;
+    let mut first_failure: Option<Duration> = None;
     loop {
         let remaining = patience.timeout.to_std().saturating_sub(watch.elapsed());
         let wait = running.map_or(remaining, |since| (since + SETTLING).saturating_sub(watch.elapsed()));
@@ -73,14 +73,17 @@ pub(crate) async fn wait_until_running(
         if has_ended && global.json() {
             terminal::print_line(&response.to_string())?;
         }
-        let restarts = intent.restarts.saturating_sub(*earlier_restarts.get_or_insert(intent.restarts));
+        let is_restarting = intent.state == "restarting";
+        let failing = is_restarting
+            .then(|| watch.elapsed().saturating_sub(*first_failure.get_or_insert_with(|| watch.elapsed())));
+        let keeps_restarting = failing.zip(patience.restarting).is_some_and(|(time, most)| time >= most.to_std());
         let outcome = match phase {
             "Running" | "Succeeded" => {
                 return report_success(global, &intent, running.unwrap_or_else(|| watch.elapsed()));
             }
             "Failed" => format!("{BAD}failed{BAD:#}"),
             "Deleted" => "was deleted".to_owned(),
-            _ if patience.restarts.is_some_and(|most| restarts >= most) => format!("{BAD}keeps restarting{BAD:#}"),
+            _ if keeps_restarting => format!("{BAD}keeps failing{BAD:#}"),
             _ if remaining.is_zero() => {
                 format!("is still {} after {}", cells::state(&intent.state, phase), patience.timeout)
             }

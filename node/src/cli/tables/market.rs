@@ -8,7 +8,7 @@ use super::{NOTHING, Table};
 use crate::{
     cells::{Cell, ago, duration, short_id, short_node_id, size},
     cli::{empty::EmptyTable, gpus},
-    terminal::Narrowing::{Cut, Hide, Shorten},
+    terminal::Narrowing::{Cut, Hide, HideUsual, Shorten},
 };
 
 pub(crate) const FLAVOURS: Table<Flavour> = Table {
@@ -24,7 +24,15 @@ pub(crate) const FLAVOURS: Table<Flavour> = Table {
         ("AVAILABLE", |it| it.available.cell()),
         ("PRICE", |it| it.price.rate.cell()),
     ],
-    narrowings: &[Shorten("FLAVOUR"), Hide("EPOCH"), Hide("DOMAIN"), Hide("BASE"), Hide("ARCH"), Cut("AVAILABLE", 24)],
+    narrowings: &[
+        Shorten("FLAVOUR"),
+        Hide("EPOCH"),
+        Hide("DOMAIN"),
+        HideUsual("KIND", "K8Slice"),
+        Hide("BASE"),
+        Hide("ARCH"),
+        Cut("AVAILABLE", 24),
+    ],
     note: gpus::of_flavour,
     ..Table::PLAIN
 };
@@ -45,10 +53,11 @@ pub(crate) const CANDIDATES: Table<Candidate> = Table {
     narrowings: &[
         Shorten("FLAVOUR"),
         Hide("AGE"),
+        HideUsual("KIND", "K8Slice"),
         Hide("ARCH"),
         Cut("AVAILABLE", 24),
-        Hide("KIND"),
-        Cut("PROVIDER", 12),
+        Cut("PROVIDER", 10),
+        Hide("DOMAIN"),
     ],
     note: |it| gpus::of_flavour(&it.seen.flavour),
     ..Table::PLAIN
@@ -83,14 +92,7 @@ pub(crate) const CONTRACTS: Table<Contract> = Table {
         ("REASON", |it| it.reason.cell()),
         ("BACKED BY", |it| short_id(&it.backed_by)),
     ],
-    narrowings: &[
-        Hide("BACKED BY"),
-        Hide("ROLE"),
-        Cut("PARTITION", 21),
-        Cut("REASON", 6),
-        Hide("REASON"),
-        Hide("PARTITION"),
-    ],
+    narrowings: &[Hide("BACKED BY"), Hide("ROLE"), Hide("REASON"), Cut("PARTITION", 12)],
     ..Table::PLAIN
 };
 
@@ -105,7 +107,13 @@ pub(crate) const ALLOCATIONS: Table<Allocation> = Table {
         ("RESOURCES", |it| it.resources.cell()),
         ("KEPT DATA", |it| it.kept.as_ref().map_or_else(|| None::<String>.cell(), kept_data)),
     ],
-    narrowings: &[Shorten("ALLOCATION"), Cut("KEPT DATA", 12), Hide("CONTRACT"), Cut("RESOURCES", 24)],
+    narrowings: &[
+        Shorten("ALLOCATION"),
+        HideUsual("KEPT DATA", "-"),
+        Hide("CONTRACT"),
+        Cut("KEPT DATA", 24),
+        Cut("RESOURCES", 12),
+    ],
     ..Table::PLAIN
 };
 
