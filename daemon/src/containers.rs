@@ -9,7 +9,7 @@ use daemon_files::{
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
 use orchestrator::intent::{ALL_PORTS, UDP};
-use rear_proto::{Signer, gpu::Device, library, tasks::WORKERS};
+use rear_proto::{Signer, gpu::Device, library, pod::COMPOSE, tasks::WORKERS};
 use runtime::{
     ClusterError, Containers, ContainersConfig, Driver, Drivers, Event, Kubernetes, KubernetesConfig, Library, Network,
     RelayConfig,
@@ -38,7 +38,7 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
     let words: &[&str] = match cluster {
         None if !has_containers => &[library::FILES],
-        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS],
+        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS, COMPOSE],
         Some(cluster) if cluster.receives_files() && config.runtime.kube_image_port > 0 => {
             &[library::IMAGES, library::FILES]
         }

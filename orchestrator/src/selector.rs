@@ -3,6 +3,7 @@
 use kernel::{Quantity, Resource};
 use rear_proto::{
     Selector,
+    pod::COMPOSE,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
     tasks::WORKERS,
     workload::{Image, Workload},
@@ -25,6 +26,7 @@ pub(crate) fn selector(workload: &Workload, place: &Constraints, port_words: &[&
     let is_container = matches!(workload.image, Image::Oci(_) | Image::Pod(_));
     let mut library_words: Vec<&str> = workload.image.library_words();
     library_words.extend(workload.image.has_worker().then_some(WORKERS));
+    library_words.extend(workload.image.needs_compose().then_some(COMPOSE));
     let words = library_words.into_iter().chain(port_words.iter().copied().filter(|_| is_container));
     filters.extend(words.map(|word| Filter::Word(Field::Runtime, WordTest::Is(word.to_owned()))));
     let mut need = workload.resources;

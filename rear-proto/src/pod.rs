@@ -6,6 +6,7 @@
 mod bundle;
 mod call;
 mod check;
+mod compose;
 mod gpus;
 mod report;
 mod usage;
@@ -17,6 +18,7 @@ pub use self::{
     bundle::{Bundle, MAX_BUNDLE},
     call::{LogLines, PodAction, PodAnswer, PodCall, Streams, Upgrade},
     check::check_mounts,
+    compose::{COMPOSE, Seed, SeedSource},
     report::{ContainerEnd, ContainerReport, ContainerState, PodReport},
     usage::{ContainerUsage, MAX_USAGE, PodUsage, UsedGpu},
 };
@@ -67,6 +69,12 @@ pub struct Pod {
     /// Whether its customer can connect to all ports, not only to those that the workload lists.
     #[serde(skip_serializing_if = "is_default")]
     pub all_ports: bool,
+    /// Whether its ports are open while it is not ready, too. Readiness probes then decide only its status.
+    #[serde(skip_serializing_if = "is_default")]
+    pub open_unready: bool,
+    /// The first contents of kept volumes.
+    #[serde(skip_serializing_if = "is_default")]
+    pub seeds: Vec<Seed>,
 }
 
 /// One container of a pod.
@@ -110,6 +118,9 @@ pub struct Container {
     /// While it fails, the container gets no connections.
     #[serde(skip_serializing_if = "is_default")]
     pub readiness_probe: Option<Probe>,
+    /// Whether the `HEALTHCHECK` of the image takes the place of a missing readiness probe.
+    #[serde(skip_serializing_if = "is_default")]
+    pub image_check: bool,
     /// When it fails, the container is ended.
     #[serde(skip_serializing_if = "is_default")]
     pub liveness_probe: Option<Probe>,
@@ -122,6 +133,9 @@ pub struct Container {
     /// Group id; by default the group of the user.
     #[serde(skip_serializing_if = "is_default")]
     pub group: Option<u32>,
+    /// `USER` or `USER:GROUP` with names of the image, instead of `user` and `group`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub user_name: Option<String>,
     /// Whether to refuse an image whose user is root.
     #[serde(skip_serializing_if = "is_default")]
     pub non_root: bool,

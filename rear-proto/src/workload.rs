@@ -121,6 +121,16 @@ impl Image {
         matches!(self, Self::Pod(text) if Pod::from_json(text).is_ok_and(|pod| pod.has_worker()))
     }
 
+    /// Returns whether it is a pod whose provider needs the runtime [`COMPOSE`](crate::pod::COMPOSE).
+    pub fn needs_compose(&self) -> bool {
+        matches!(self, Self::Pod(text) if Pod::from_json(text).is_ok_and(|pod| pod.needs_compose()))
+    }
+
+    /// Returns whether it is a pod whose ports are open while it is not ready, too.
+    pub fn is_open_unready(&self) -> bool {
+        matches!(self, Self::Pod(text) if Pod::from_json(text).is_ok_and(|pod| pod.open_unready))
+    }
+
     /// Returns whether a workload has data that survives its restarts, but not its contract.
     pub fn keeps_data(&self) -> bool {
         match self {

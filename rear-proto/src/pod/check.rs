@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    CAPABILITIES, Check, Container, MAX_CONTAINERS, MAX_FILES, MAX_VOLUMES, Mount, Pod, Probe, Value, Variable, Volume,
-    VolumeSource,
+    CAPABILITIES, Check, Container, File, MAX_CONTAINERS, MAX_FILES, MAX_VOLUMES, Mount, Pod, Probe, Seed, SeedSource,
+    Value, Variable, Volume, VolumeSource,
 };
 use crate::{
     library::Reference,
@@ -31,6 +31,8 @@ impl Pod {
         unique("containers", self.all_containers().map(|container| container.name.as_str()))?;
         unique("volumes", self.volumes.iter().map(|volume| volume.name.as_str()))?;
         self.volumes.iter().try_for_each(|volume| volume.check(self))?;
+        unique("seeds", self.seeds.iter().map(|seed| seed.volume.as_str()))?;
+        self.seeds.iter().try_for_each(|seed| seed.check(self))?;
         for container in self.all_containers() {
             container.check(self).map_err(|why| format!("container '{}': {why}", container.name))?;
         }
@@ -46,7 +48,11 @@ impl Pod {
             VolumeSource::Files { files } => files.as_slice(),
             VolumeSource::Empty { .. } | VolumeSource::Kept { .. } | VolumeSource::Library { .. } => &[],
         });
-        let mut values = variables.chain(files.map(|file| &file.content));
+        let seeds = self.seeds.iter().flat_map(|seed| match &seed.from {
+            SeedSource::Files(files) => files.as_slice(),
+            SeedSource::Image => &[],
+        });
+        let mut values = variables.chain(files.chain(seeds).map(|file| &file.content));
         !self.pull_secrets.is_empty() || values.any(|value| matches!(value, Value::Bundled(_)))
     }
 }
@@ -83,8 +89,38 @@ impl Container {
                 CAPABILITIES.join(", ")
             ));
         }
+        self.check_user()?;
         let probes = [&self.startup_probe, &self.readiness_probe, &self.liveness_probe];
         probes.into_iter().flatten().try_for_each(Probe::check)
+    }
+
+    fn check_user(&self) -> Checked {
+        let Some(user) = &self.user_name else { return Ok(()) };
+        let is_known = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+        let is_name = |name: &str| (1..=MAX_LABEL).contains(&name.len()) && name.chars().all(is_known);
+        if !user.splitn(2, ':').all(is_name) {
+            return Err(format!("invalid user '{}': use USER or USER:GROUP", user.escape_debug()));
+        }
+        // Any name may stand for root.
+        if self.user.is_some() || self.group.is_some() || self.non_root {
+            return Err("it has a user's name, and also an id or nonRoot: use only one of them".to_owned());
+        }
+        Ok(())
+    }
+}
+
+impl Seed {
+    fn check(&self, pod: &Pod) -> Checked {
+        let is_meant = |it: &Volume| it.name == self.volume && matches!(it.source, VolumeSource::Kept { .. });
+        if !pod.volumes.iter().any(is_meant) {
+            return Err(format!("there is no kept volume '{}' for a seed", self.volume.escape_debug()));
+        }
+        let SeedSource::Files(files) = &self.from else { return Ok(()) };
+        let mut mounts = pod.all_containers().flat_map(|container| &container.mounts);
+        if mounts.any(|mount| mount.volume == self.volume && mount.sub_path.is_some()) {
+            return Err(format!("volume '{}' starts with files: mount it as a whole", self.volume));
+        }
+        check_files(files)
     }
 }
 
@@ -95,10 +131,7 @@ impl Volume {
             return reference.parse::<Reference>().map(drop).map_err(|refusal| refusal.text());
         }
         let VolumeSource::Files { files } = &self.source else { return self.check_folders(pod) };
-        at_most("files", files.len(), MAX_FILES)?;
-        unique("files", files.iter().map(|file| file.path.as_str()))?;
-        let wrong = files.iter().find(|file| !is_inner_path(&file.path));
-        wrong.map_or(Ok(()), |file| Err(format!("invalid path '{}' of a file", file.path.escape_debug())))
+        check_files(files)
     }
 }
 
@@ -174,6 +207,13 @@ pub fn check_mounts(mounts: &BTreeMap<String, String>) -> Checked {
         reference.parse::<Reference>().map_err(|refusal| refusal.text())?;
     }
     Ok(())
+}
+
+fn check_files(files: &[File]) -> Checked {
+    at_most("files", files.len(), MAX_FILES)?;
+    unique("files", files.iter().map(|file| file.path.as_str()))?;
+    let wrong = files.iter().find(|file| !is_inner_path(&file.path));
+    wrong.map_or(Ok(()), |file| Err(format!("invalid path '{}' of a file", file.path.escape_debug())))
 }
 
 fn mount_path(path: &str) -> Checked {

@@ -82,8 +82,9 @@ impl PullFailure {
     }
 }
 
-/// Words of refusals that are about the program of a container.
-const OF_PROGRAM: [&str; 3] = ["exec: ", "executable file", "exec format error"];
+/// Words of refusals that are about the program of a container, or its user.
+const OF_PROGRAM: [&str; 5] =
+    ["exec: ", "executable file", "exec format error", "unable to find user", "unable to find group"];
 
 /// Returns whether an engine refuses a container because of its own settings. Other refusals pass, such as those while somebody
 /// restarts all containers of the machine.

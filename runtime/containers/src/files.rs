@@ -184,7 +184,7 @@ impl Engine {
     }
 
     /// Returns the ids of a container's user. Docker's own option for this looks the user up on this machine.
-    async fn owner(&self, name: &str, user: &str) -> Owner {
+    pub(super) async fn owner(&self, name: &str, user: &str) -> Owner {
         let mut archive = Vec::new();
         if !user.is_empty() {
             let pieces = Box::pin(self.archive(name, Path::new("/etc/passwd")).map_err(io::Error::other));

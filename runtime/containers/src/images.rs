@@ -15,11 +15,13 @@ use driver::logs::Logs;
 use driver::pod::Pull;
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
+use rear_proto::pod::Probe;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::copying::without_digest;
 use super::errors::{PullFailure, TOO_LARGE, is_missing};
 use super::finding::{connect, find_engine};
+use super::image_check;
 use super::library_images::{self, name_in_engine};
 use super::pulled::{self, List, Pulled};
 
@@ -48,6 +50,10 @@ pub(super) struct Image {
     pub(super) id: String,
     /// Whether its programs run as root.
     pub(super) is_root: bool,
+    /// Its user, as `USER[:GROUP]`; empty for root.
+    pub(super) user: String,
+    /// Its `HEALTHCHECK`.
+    pub(super) check: Option<Probe>,
     /// Paths at which it wants volumes.
     pub(super) volumes: Vec<String>,
     entry_point: Vec<String>,
@@ -278,6 +284,8 @@ impl From<ImageInspect> for Image {
         Self {
             id: found.id.unwrap_or_default(),
             is_root,
+            user,
+            check: config.healthcheck.and_then(|health| image_check::probe(health, config.shell)),
             volumes: config.volumes.unwrap_or_default(),
             entry_point: config.entrypoint.unwrap_or_default(),
             args: config.cmd.unwrap_or_default(),

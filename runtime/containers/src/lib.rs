@@ -34,6 +34,7 @@ mod errors;
 mod files;
 mod finding;
 mod gpu_watch;
+mod image_check;
 mod images;
 mod leftovers;
 mod library_images;
@@ -46,6 +47,7 @@ mod program;
 mod pulled;
 mod registry;
 mod rules;
+mod seeds;
 mod settings;
 mod sockets;
 mod supervisor;
@@ -231,7 +233,9 @@ impl Containers {
             return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
         }
         // The consumer decides whether connections may arrive before the pod is ready.
-        if !matches!(workload.lifecycle.status(), Status::Starting | Status::Running) {
+        let status = workload.lifecycle.status();
+        let has_others = workload.spec.pod.open_unready && matches!(status, Status::BackingOff { .. });
+        if !matches!(status, Status::Starting | Status::Running) && !has_others {
             return Err(ConnectError::NotServing(id.to_owned()));
         }
         Ok(workload)
@@ -270,6 +274,7 @@ impl Driver for Containers {
             keeps_data: AtomicBool::new(false),
             kept_bytes: AtomicU64::new(0),
             disk_use: AtomicU64::new(0),
+            seeding: Arc::default(),
             copying: tokio::sync::Mutex::default(),
         });
         self.workloads.insert(&id, &workload)?;

@@ -28,6 +28,8 @@ use super::sockets::{
 
 /// The address of the name server.
 pub(super) const NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 77, 0, 1);
+/// The address of Docker's name server, which configurations of nginx name.
+const DOCKER_NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 /// The bits that the addresses of names with all ports share with [`POD_ADDRESS`].
 const SHARED_PREFIX: u8 = 8;
 /// The folder with all volumes in the program's container.
@@ -140,6 +142,10 @@ impl Namespace {
                 Ok((0, None))
             }
             Command::Prepare(volumes) => volumes.into_iter().try_for_each(prepare).map(|()| (0, None)),
+            Command::Seed(seed) => {
+                let root = folder_of(seed.volume);
+                seed.fill(&root).map(|()| (0, None))
+            }
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
             Command::Reap => {
                 thread::Builder::new().spawn(reap)?;
@@ -156,8 +162,9 @@ impl Namespace {
     }
 
     fn publish(&self, Published { names, open }: Published, more: Option<MorePublished>) -> io::Result<()> {
+        let port = self.name_server.local_addr()?.port();
         let mut redirects =
-            vec![Redirect::one(Protocol::Udp, (NAME_SERVER, 53), self.name_server.local_addr()?.port())];
+            Vec::from([NAME_SERVER, DOCKER_NAME_SERVER].map(|server| Redirect::one(Protocol::Udp, (server, 53), port)));
         let listeners = lock(&self.listeners);
         for to in open {
             if let Some(listener) = listeners.get(&to) {

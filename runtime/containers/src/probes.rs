@@ -26,6 +26,10 @@ const SERVING: [u8; 2] = [0x08, 0x01];
 /// Most bytes of a response to a health check.
 const MAX_HEALTH: usize = 1024;
 
+/// The seconds between eager checks, and the most of them: together five minutes.
+const EAGER_PERIOD: u32 = 2;
+const EAGER_CHECKS: u32 = 150;
+
 /// A command in a container, with its exit code.
 type RunningCommand = AbortOnDropHandle<Result<i64, Error>>;
 
@@ -37,6 +41,8 @@ pub(super) struct Probed<'a> {
     pub(super) name: &'a str,
     /// Folder of the program in the pod's namespace.
     pub(super) folder: &'a Path,
+    /// Whether checks follow each other quickly until the first success: those for Docker are often 30 seconds apart.
+    pub(super) is_eager: bool,
 }
 
 /// The result of a repeated probe.
@@ -76,12 +82,15 @@ impl Probed<'_> {
         sleep(Duration::from_secs(probe.delay.into())).await;
         let mut command = None;
         let mut health = Health { is_well, others: 0, has_reported: is_well };
+        let mut eager_checks = if self.is_eager { EAGER_CHECKS } else { 0 };
         loop {
             let result = self.check(probe, &mut command).await;
             if health.is_news(probe, result.is_ok()) && !report(result) {
                 return;
             }
-            sleep(Duration::from_secs(probe.period.into())).await;
+            eager_checks = if health.is_well { 0 } else { eager_checks.saturating_sub(1) };
+            let period = if eager_checks > 0 { probe.period.min(EAGER_PERIOD) } else { probe.period };
+            sleep(Duration::from_secs(period.into())).await;
         }
     }
 

@@ -151,10 +151,6 @@ impl Engine {
         let processors = limits.cpu_millis.min(self.cpu_millis).max(LEAST_CPU);
         let memory = i64::try_from(limits.memory_bytes).unwrap_or(i64::MAX);
         let log = HashMap::from([("max-size".to_owned(), ENGINE_LOG.to_owned())]);
-        let user = container.user.map(|user| match container.group {
-            Some(group) => format!("{user}:{group}"),
-            None => user.to_string(),
-        });
         let host = HostConfig {
             network_mode: Some(format!("container:{}", self.namespace(&spec.id))),
             pid_mode: spec.pod.share_processes.then(|| format!("container:{}", self.namespace(&spec.id))),
@@ -181,7 +177,7 @@ impl Engine {
             env: Some(variables),
             working_dir: container.working_dir.clone(),
             open_stdin: Some(container.stdin),
-            user,
+            user: user(container),
             labels: Some(self.labels(&spec.id, &spec.digest())),
             host_config: Some(host),
             ..ContainerCreateBody::default()
@@ -204,6 +200,15 @@ impl Engine {
             ..Mount::default()
         })
     }
+}
+
+/// Returns the user that a container has instead of its image's, as `USER[:GROUP]`.
+pub(super) fn user(container: &Container) -> Option<String> {
+    let ids = container.user.map(|user| match container.group {
+        Some(group) => format!("{user}:{group}"),
+        None => user.to_string(),
+    });
+    ids.or_else(|| container.user_name.clone())
 }
 
 fn bound(source: &str, target: String, read_only: bool) -> Mount {

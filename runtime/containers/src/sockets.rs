@@ -19,6 +19,8 @@ use rustix::net::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::seeds::Seed;
+
 /// Name of the Unix socket in the folder that both sides see.
 pub(super) const SOCKET: &str = "socket";
 /// Most bytes of a request: volumes may have many files.
@@ -59,6 +61,8 @@ pub(super) enum Command {
     PublishMore(Published, MorePublished),
     /// Close the sockets for all other ports of names.
     Retain(Listed),
+    /// Give an empty volume its first files.
+    Seed(Seed),
 }
 
 /// The ports of names that may have a socket, also if they are not open now.
@@ -116,7 +120,7 @@ fn request(folder: &Path, command: &Command) -> io::Result<(u64, Option<OwnedFd>
     // Paths of Unix sockets are limited to about 100 bytes; this one is short for any folder.
     let folder = File::open(folder)?;
     let mut line = UnixStream::connect(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd()))?;
-    let waits = matches!(command, Command::Prepare(_) | Command::Measure(_));
+    let waits = matches!(command, Command::Prepare(_) | Command::Measure(_) | Command::Seed(_));
     line.set_read_timeout(Some(if waits { FILES_TIMEOUT } else { TIMEOUT }))?;
     line.set_write_timeout(Some(TIMEOUT))?;
     let body = codec::encode(command);

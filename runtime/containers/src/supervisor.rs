@@ -13,7 +13,7 @@ use driver::spec::{Limits, Restart};
 use driver::{Cause, Reason, Status};
 use futures::StreamExt as _;
 use kernel::Quantity;
-use rear_proto::pod::{Container, PreStop};
+use rear_proto::pod::{Container, Mount, PreStop, SeedSource};
 use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, State};
@@ -142,7 +142,12 @@ impl Supervisor<'_> {
         }
         let (workload, member, volumes) =
             (Arc::clone(self.workload), Arc::clone(self.member), Arc::clone(self.volumes));
+        // Containers that share a volume start in their order, so that the first image with files fills it.
+        let is_seeded = |mount: &Mount| workload.spec.pod.seed(&mount.volume) == Some(&SeedSource::Image);
+        let may_fill = member.container.mounts.iter().any(is_seeded);
+        let turn = if may_fill { Some(Arc::clone(&workload.seeding).lock_owned().await) } else { None };
         let started = self.workload.creations.spawn(async move {
+            let _turn = turn;
             let variables = Variables::of(&workload.spec, &member.container).map_err(Ended::Final)?;
             let expand = |texts: &[String]| texts.iter().map(|text| variables.expand(text)).collect::<Result<_, _>>();
             let plan = ContainerPlan {
@@ -175,7 +180,8 @@ impl Supervisor<'_> {
     /// Probes the container while it runs; returns the reason why it must end.
     async fn probe(&self, started: &CancellationToken) -> String {
         let Member { container, name, .. } = &**self.member;
-        let probed = Probed { engine: &self.workload.engine, name, folder: &self.workload.folder };
+        let Workload { engine, folder, spec, .. } = &**self.workload;
+        let probed = Probed { engine, name, folder, is_eager: spec.pod.open_unready };
         if let Some(probe) = &container.startup_probe {
             self.report(State::Unready);
             if let Err(reason) = probed.start(probe).await {

@@ -168,8 +168,12 @@ impl PodTask {
             let mounts = volumes.mounts(spec, container, &image, &folders).map_err(Ended::Final)?;
             let name = engine.container(&spec.id, number);
             let is_there = is_adopted && engine.has(&name, spec, false).await.map_err(lost)?;
+            let own_check = || image.check.clone().filter(|_| container.image_check);
             members.push(Arc::new(Member {
-                container: container.clone(),
+                container: Container {
+                    readiness_probe: container.readiness_probe.clone().or_else(own_check),
+                    ..container.clone()
+                },
                 is_adopted: AtomicBool::new(is_there),
                 name,
                 limits: limits(spec, container),
@@ -345,6 +349,7 @@ impl PodTask {
         if is_adopted {
             return Ok(volumes);
         }
+        let seeds: Vec<_> = members.volumes.0.iter().filter_map(|volume| volume.seed.clone()).collect();
         let started = self.workload.creations.spawn(async move {
             let Workload { spec, engine, folder, .. } = &*workload;
             let created = async {
@@ -366,6 +371,13 @@ impl PodTask {
                     return Err(broken(&spec.id, &error));
                 }
                 tokio::time::sleep(START_PAUSE).await;
+            }
+            for seed in seeds {
+                let seed = engine.resolve_seed(&spec.id, seed).await.map_err(lost)?;
+                sockets::send(folder, Command::Seed(seed)).await.map_err(|error| {
+                    tracing::warn!(id = spec.id, %error, "cannot fill a volume");
+                    Ended::Failure(Reason::new(Cause::NotStarted, "this node cannot write the first files of a volume"))
+                })?;
             }
             if spec.pod.share_processes {
                 sockets::send(folder, Command::Reap).await.map_err(|error| broken(&spec.id, &error))?;

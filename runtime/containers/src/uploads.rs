@@ -20,8 +20,8 @@ const BUFFER: usize = 256 << 10;
 const OF_SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// The user and the group of new files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Owner(u32, u32);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
+pub(super) struct Owner(pub(super) u32, pub(super) u32);
 
 impl Owner {
     /// Returns the ids for `USER[:GROUP]`, with the text of `/etc/passwd`. A group with a name counts as the user's own.

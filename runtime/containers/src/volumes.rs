@@ -8,10 +8,12 @@ use std::path::PathBuf;
 use driver::library::Folders;
 use driver::pod::{PodSpec, content, memory_of};
 use kernel::Quantity;
-use rear_proto::pod::{Container, Pod, Volume, VolumeSource};
+use rear_proto::pod::{Container, File, Pod, SeedSource, Volume, VolumeSource};
 use rustix::param::page_size;
 
 use super::images::Image;
+use super::seeds::PlannedSeed;
+use super::settings;
 use super::sockets::Preparation;
 
 /// Size limit of the memory for all files of ConfigMaps and Secrets.
@@ -31,6 +33,8 @@ pub(super) struct PlannedVolume {
     pub(super) place: Storage,
     /// Work to do before containers start; `None` if the first container's image fills it.
     pub(super) preparation: Option<Preparation>,
+    /// The files that it gets while it is empty.
+    pub(super) seed: Option<PlannedSeed>,
 }
 
 /// Where a volume stores its data.
@@ -122,21 +126,21 @@ impl Volumes {
             };
             let number = match self.0.iter().position(|known| known.key == key) {
                 Some(number) => number,
-                None => self.add(key, spec, volume)?,
+                None => self.add(key, spec, volume, (container, image))?,
             };
             mounts.push(PlannedMount {
                 source: Source::Volume(number),
                 path: mount.path.clone(),
                 read_only: mount.read_only || files,
                 file: mount.sub_path.clone().filter(|_| files),
-                copies_image: false,
+                copies_image: spec.pod.seed(&volume.name) == Some(&SeedSource::Image),
             });
         }
         for path in &image.volumes {
             let covers = |mount: &PlannedMount| mount.path.trim_end_matches('/') == path.trim_end_matches('/');
             if !mounts.iter().any(covers) {
                 let key = format!("{}:{path}", container.name);
-                self.0.push(PlannedVolume { key, place: Storage::Disk, preparation: None });
+                self.0.push(PlannedVolume { key, place: Storage::Disk, preparation: None, seed: None });
                 let (source, path) = (Source::Volume(self.0.len() - 1), path.clone());
                 mounts.push(PlannedMount { source, path, read_only: false, file: None, copies_image: true });
             }
@@ -144,7 +148,14 @@ impl Volumes {
         Ok(mounts)
     }
 
-    fn add(&mut self, key: String, spec: &PodSpec, volume: &Volume) -> Result<usize, String> {
+    /// Adds a volume for the first container that mounts it.
+    fn add(
+        &mut self,
+        key: String,
+        spec: &PodSpec,
+        volume: &Volume,
+        (container, image): (&Container, &Image),
+    ) -> Result<usize, String> {
         let (place, files) = match &volume.source {
             VolumeSource::Empty { memory: false, .. } => (Storage::Disk, Vec::new()),
             VolumeSource::Empty { memory: true, size } => {
@@ -153,25 +164,39 @@ impl Volumes {
             }
             VolumeSource::Kept { .. } => (Storage::Kept, Vec::new()),
             VolumeSource::Library { reference } => return Err(format!("{reference} is not on this machine")),
-            VolumeSource::Files { files } => {
-                let prepared = self.0.iter().filter_map(|volume| volume.preparation.as_ref());
-                let mut bytes: usize = prepared.flat_map(|it| &it.files).map(|(_, content, _)| content.len()).sum();
-                let mut read = Vec::new();
-                for file in files {
-                    let content = content(spec, &file.content)?;
-                    bytes += content.len();
-                    if bytes as u64 > FILES_BYTES {
-                        return Err(format!("the pod's files exceed {}", Quantity::bytes(FILES_BYTES)));
-                    }
-                    read.push((file.path.clone(), content, file.mode));
-                }
-                (Storage::Memory { bytes: FILES_BYTES }, read)
+            VolumeSource::Files { files } => (Storage::Memory { bytes: FILES_BYTES }, self.read(spec, files)?),
+        };
+        let number = self.0.len();
+        let preparation = Some(Preparation { volume: number, group: spec.pod.fs_group, files });
+        let (preparation, seed) = match spec.pod.seed(&volume.name) {
+            None => (preparation, None),
+            // It keeps the owner and the permissions of the image's folder.
+            Some(SeedSource::Image) => (None, None),
+            Some(SeedSource::Files(files)) => {
+                let user = settings::user(container).unwrap_or_else(|| image.user.clone());
+                let files = self.read(spec, files)?;
+                (preparation, Some(PlannedSeed { volume: number, user, image: image.id.clone(), files }))
             }
         };
-        let volume = self.0.len();
-        let preparation = Some(Preparation { volume, group: spec.pod.fs_group, files });
-        self.0.push(PlannedVolume { key, place, preparation });
-        Ok(volume)
+        self.0.push(PlannedVolume { key, place, preparation, seed });
+        Ok(number)
+    }
+
+    /// Returns the paths, contents and permissions of files, within the limit for all volumes.
+    fn read(&self, spec: &PodSpec, files: &[File]) -> Result<Vec<(String, Vec<u8>, u32)>, String> {
+        let prepared = self.0.iter().flat_map(|volume| &volume.preparation).flat_map(|it| &it.files);
+        let seeds = self.0.iter().flat_map(|volume| &volume.seed).flat_map(|it| &it.files);
+        let mut bytes: usize = prepared.chain(seeds).map(|(_, content, _)| content.len()).sum();
+        let mut read = Vec::new();
+        for file in files {
+            let content = content(spec, &file.content)?;
+            bytes += content.len();
+            if bytes as u64 > FILES_BYTES {
+                return Err(format!("the pod's files exceed {}", Quantity::bytes(FILES_BYTES)));
+            }
+            read.push((file.path.clone(), content, file.mode));
+        }
+        Ok(read)
     }
 }
 

@@ -40,6 +40,8 @@ pub(super) struct Workload {
     pub(super) kept_bytes: AtomicU64,
     /// The bytes of all its containers and volumes at their latest measurement.
     pub(super) disk_use: AtomicU64,
+    /// Held while a container starts whose image may fill a kept volume.
+    pub(super) seeding: Arc<Mutex<()>>,
     /// Held while files are copied from or into a container.
     pub(super) copying: Mutex<()>,
 }

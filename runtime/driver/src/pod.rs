@@ -27,8 +27,17 @@ const DEFAULT_GRACE: Duration = Duration::from_secs(30);
 const LEAST_DISK: u64 = 256 << 20;
 
 /// Fields of later versions with their defaults. The digest leaves them out, so that pods run on when their node is upgraded.
-const LATER_FIELDS: [&str; 5] =
-    ["share_processes: false, ", "stdin: false, ", "worker: false, ", "gpus: 0, ", "gpu_kind: None, "];
+const LATER_FIELDS: [&str; 9] = [
+    "share_processes: false, ",
+    "stdin: false, ",
+    "worker: false, ",
+    "gpus: 0, ",
+    "gpu_kind: None, ",
+    "image_check: false, ",
+    "user_name: None, ",
+    ", open_unready: false",
+    ", seeds: []",
+];
 
 /// One replica of a workload that consists of containers.
 #[derive(Debug, Clone, PartialEq, Eq)]

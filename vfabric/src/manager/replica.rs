@@ -302,7 +302,9 @@ impl Manager {
             self.mark_accepted(request);
             return self.request_last_lines(cx, request);
         }
-        if status == Status::Running && !replica.exposed {
+        if !replica.exposed
+            && (status == Status::Running || status == Status::Starting && replica.workload.image.is_open_unready())
+        {
             replica.exposed = true;
             replica.expose(cx, request, |_| true);
         }

@@ -238,7 +238,7 @@ fn runtime(selector: &Selector, offers: &[Offer]) -> Option<String> {
         Filter::Word(_, WordTest::Is(word)) if word == "oci" => {
             "add a node that runs containers: `tombolo init --runtime docker --join TOKEN`".to_owned()
         }
-        Filter::Word(_, WordTest::Is(word)) if [ALL_PORTS, UDP].contains(&word.as_str()) => {
+        Filter::Word(_, WordTest::Is(word)) if [ALL_PORTS, UDP, rear_proto::pod::COMPOSE].contains(&word.as_str()) => {
             format!(
                 "upgrade or add a node with Docker or Podman: clusters and earlier versions lack the runtime {word}"
             )
