@@ -7,12 +7,14 @@
 //! Rows and messages don't name their fields, so they have separate types. `intent/forms.rs` converts between the
 //! three, and `intent/check.rs` validates intents.
 
+mod aliases;
 mod calendar;
 mod check;
 mod defaults;
 mod forms;
 mod gpus;
 mod networks;
+mod order;
 mod ports;
 mod schedule;
 mod services;
@@ -30,11 +32,13 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use aliases::{MAX_ALIASES, is_alias};
 pub use calendar::Calendar;
 pub use check::InvalidIntent;
 pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
 pub use gpus::GpuFilters;
 pub use networks::MAX_SHARED_PORTS;
+pub use order::Condition;
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};
 pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
 pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
@@ -142,6 +146,12 @@ pub struct Component {
     /// The networks in which its ports are shared, by the name of the port.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub shared: BTreeMap<String, String>,
+    /// The workloads that must reach a state before its first start, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub after: BTreeMap<String, Condition>,
+    /// Further names under which the workloads of the intent reach all its ports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
 }
 
 /// A program with its resources and settings.
@@ -322,7 +332,16 @@ impl Workload {
 impl Component {
     /// Creates replicas of a workload, without chosen ports and networks.
     pub const fn new(workload: Workload, replicas: u16) -> Self {
-        Self { workload, replicas, tasks: None, local: BTreeMap::new(), networks: Vec::new(), shared: BTreeMap::new() }
+        Self {
+            workload,
+            replicas,
+            tasks: None,
+            local: BTreeMap::new(),
+            networks: Vec::new(),
+            shared: BTreeMap::new(),
+            after: BTreeMap::new(),
+            aliases: Vec::new(),
+        }
     }
 
     /// Returns the name of replica `number`, counted from 1. A single replica has the workload's own name.

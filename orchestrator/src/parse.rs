@@ -24,7 +24,9 @@ use self::{
     tasks::read_tasks,
 };
 use crate::{
-    intent::{Component, Constraints, DEFAULT_TERM, GpuFilters, Image, Intent, MAX_REPLICAS, UsedService, Workload},
+    intent::{
+        Component, Condition, Constraints, DEFAULT_TERM, GpuFilters, Image, Intent, MAX_REPLICAS, UsedService, Workload,
+    },
     yaml::{self, Limits, Node, SyntaxError},
 };
 
@@ -151,6 +153,22 @@ pub fn parse_many(text: &str) -> Result<Vec<Parsed>, ParseError> {
     documents.iter().map(read_intent).collect()
 }
 
+/// Reads the value of an intent's `where`, which other formats have, too.
+///
+/// # Errors
+/// The first mistake and its position.
+pub fn place(node: &Node) -> Result<Constraints, ParseError> {
+    read_place(&ValueReader::root(node))
+}
+
+/// Reads the value of an intent's `price`: the highest price of a replica, and that for each GPU.
+///
+/// # Errors
+/// The first mistake and its position.
+pub fn ceilings(node: &Node) -> Result<(Option<Rate>, Option<Rate>), ParseError> {
+    read_ceilings(&ValueReader::root(node))
+}
+
 fn read_intent(document: &Node) -> Result<Parsed, ParseError> {
     let root = ValueReader::root(document);
     check_kind(&root)?;
@@ -211,7 +229,7 @@ fn check_kind(root: &ValueReader<'_>) -> Result<(), ParseError> {
 }
 
 fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(Component, Option<String>), ParseError> {
-    const KEYS: [&str; 19] = [
+    const KEYS: [&str; 21] = [
         "name",
         "wasm",
         "image",
@@ -227,6 +245,8 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
         "wall",
         "reach",
         "networks",
+        "after",
+        "aliases",
         "tasks",
         "in",
         "out",
@@ -275,7 +295,9 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
     };
     let replicas = u16::try_from(replicas).unwrap_or(MAX_REPLICAS);
     let networks = fields.each("networks", |at| at.text().map(str::to_owned))?;
-    let mut component = Component { workload, replicas, tasks: None, local, networks, shared };
+    let after = fields.optional("after").map_or_else(|| Ok(BTreeMap::new()), |at| read_after(&at))?;
+    let aliases = fields.each("aliases", |at| at.text().map(str::to_owned))?;
+    let mut component = Component { workload, replicas, tasks: None, local, networks, shared, after, aliases };
     read_tasks(&fields, &mut component, job_files)?;
     Ok((component, file))
 }
@@ -317,6 +339,15 @@ fn read_resources(at: &ValueReader<'_>) -> Result<Resources, ParseError> {
 
 fn read_env(at: &ValueReader<'_>) -> Result<BTreeMap<String, String>, ParseError> {
     at.open()?.entries().map(|(name, at)| Ok((name.to_owned(), at.text()?.to_owned()))).collect()
+}
+
+fn read_after(at: &ValueReader<'_>) -> Result<BTreeMap<String, Condition>, ParseError> {
+    let read = |(name, at): (&str, ValueReader<'_>)| match at.text()? {
+        "ready" => Ok((name.to_owned(), Condition::Ready)),
+        "succeeded" => Ok((name.to_owned(), Condition::Succeeded)),
+        other => Err(at.fail(format!("unknown condition '{}': use ready or succeeded", reader::excerpt(other)))),
+    };
+    at.open()?.entries().map(read).collect()
 }
 
 fn read_restart(at: &ValueReader<'_>) -> Result<Restart, ParseError> {

@@ -42,6 +42,7 @@ pub(crate) struct IntentRecord {
     pub(crate) networks: Networks,
     pub(crate) gpus: Gpus,
     pub(crate) jobs: Jobs,
+    pub(crate) relations: Relations,
 }
 
 /// Fields added in version 2.
@@ -173,6 +174,22 @@ pub(crate) struct Jobs {
     pub(crate) tasks: Option<(String, String)>,
 }
 
+/// Fields added in version 13.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Relations {
+    /// By the name of a workload: the workloads that start before it, and its aliases.
+    pub(crate) workloads: BTreeMap<String, (BTreeMap<String, StoredCondition>, Vec<String>)>,
+    /// The indexes of the replicas that still wait for other workloads.
+    pub(crate) unstarted: BTreeSet<u16>,
+}
+
+/// The state that a workload must reach before another one starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum StoredCondition {
+    Ready,
+    Succeeded,
+}
+
 /// The priority of an intent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) enum StoredPriority {
@@ -240,7 +257,7 @@ pub(crate) struct StoredService {
 }
 
 impl Record for IntentRecord {
-    const VERSION: u16 = 12;
+    const VERSION: u16 = 13;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // The fields that each version added.
@@ -256,6 +273,7 @@ impl Record for IntentRecord {
             (10, codec::encode(&Networks::default())),
             (11, codec::encode(&Gpus::default())),
             (12, codec::encode(&Jobs::default())),
+            (13, codec::encode(&Relations::default())),
         ];
         if version == 0 {
             return Err(format!("unknown version {version}"));

@@ -47,6 +47,8 @@ impl Intent {
         self.check_capacity()?;
         self.check_services()?;
         self.check_protocols()?;
+        self.check_aliases()?;
+        self.check_order()?;
         self.check_schedules()?;
         self.check_uses()?;
         self.check_networks()?;
@@ -69,10 +71,10 @@ impl Intent {
         self.check_local_ports()
     }
 
-    /// Checks that each chosen local port leads to one port of one replica, since only one program can listen on it.
+    /// Checks that each chosen local port leads to one port of one workload, since only one program can listen on it.
     fn check_local_ports(&self) -> Checked {
         let mut chosen = BTreeSet::new();
-        for (at, Component { workload, replicas, local, .. }) in self.workloads.iter().enumerate() {
+        for (at, Component { workload, local, .. }) in self.workloads.iter().enumerate() {
             for (name, number) in local {
                 let Some(port) = workload.ports.iter().position(|port| port.name == *name) else {
                     let why = format!("workload '{}' has no port '{}'", workload.name, name.escape_debug());
@@ -81,10 +83,6 @@ impl Intent {
                 let path = format!("spec.workloads[{at}].ports[{port}].local");
                 if *number == 0 {
                     return wrong(path, "invalid port 0: it must be from 1 to 65535; omit it to use any free port");
-                }
-                if *replicas > 1 {
-                    let why = format!("local port {number} cannot serve {replicas} replicas: omit it");
-                    return wrong(path, why);
                 }
                 if !chosen.insert((workload.ports[port].protocol, *number)) {
                     return wrong(path, format!("local port {number} is already used for another port"));

@@ -6,24 +6,24 @@
 //! ```
 //! Each conversion destructures its type field by field, so a new field doesn't compile until every form handles it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{IntentId, Span};
 use rear_proto::{record::stored, workload as message};
 
 use super::{
-    CAPACITY, Component, Constraints, Image, Intent, Overlap, Port, Priority, Protocol, Run, Schedule, Service,
-    ServicePort, UsedService, Workload,
+    CAPACITY, Component, Condition, Constraints, Image, Intent, Overlap, Port, Priority, Protocol, Run, Schedule,
+    Service, ServicePort, UsedService, Workload,
 };
 use crate::record::{
-    Added, Gpus, Jobs, Names, Networks, Program, Programs, Protocols, Scheduled, StoredComponent, StoredIntent,
-    StoredOverlap, StoredPlace, StoredPriority, StoredProtocol, StoredSchedule, StoredService, StoredUse, Unready,
-    Uses, WorkloadPorts,
+    Added, Gpus, Jobs, Names, Networks, Program, Programs, Protocols, Relations, Scheduled, StoredComponent,
+    StoredCondition, StoredIntent, StoredOverlap, StoredPlace, StoredPriority, StoredProtocol, StoredSchedule,
+    StoredService, StoredUse, Unready, Uses, WorkloadPorts,
 };
 
 impl Intent {
     /// Converts the intent to its row: the fields of version 1, and those added since, except for `within`, `away`,
-    /// [`Programs`], [`Protocols`], [`Networks`], [`Gpus`] and [`Jobs`].
+    /// [`Programs`], [`Protocols`], [`Networks`], [`Gpus`], [`Jobs`] and [`Relations`].
     pub(crate) fn to_stored(&self) -> (StoredIntent, Added, Names, Unready, Scheduled, Uses) {
         let Self {
             name,
@@ -44,10 +44,11 @@ impl Intent {
             uses,
         } = self.clone();
         let mut added = Added { wait, ..Added::default() };
-        let component = |Component { workload, replicas, tasks: _, local, networks: _, shared: _ }| {
-            added.chosen_ports.push(local);
-            StoredComponent { workload: workload.into(), replicas }
-        };
+        let component =
+            |Component { workload, replicas, tasks: _, local, networks: _, shared: _, after: _, aliases: _ }| {
+                added.chosen_ports.push(local);
+                StoredComponent { workload: workload.into(), replicas }
+            };
         let capacity = capacity.map(|resources| StoredComponent {
             workload: stored::Workload {
                 image: stored::Image::Capacity,
@@ -233,6 +234,33 @@ impl Jobs {
     }
 }
 
+impl Relations {
+    /// Returns the order and the aliases of an intent whose replicas with the indexes `unstarted` still wait for others.
+    pub(crate) fn of(intent: &Intent, unstarted: BTreeSet<u16>) -> Self {
+        let entry = |(name, condition): (&String, &Condition)| match condition {
+            Condition::Ready => (name.clone(), StoredCondition::Ready),
+            Condition::Succeeded => (name.clone(), StoredCondition::Succeeded),
+        };
+        let related = intent.workloads.iter().filter(|it| !it.after.is_empty() || !it.aliases.is_empty());
+        let stored =
+            |it: &Component| (it.workload.name.clone(), (it.after.iter().map(entry).collect(), it.aliases.clone()));
+        Self { workloads: related.map(stored).collect(), unstarted }
+    }
+
+    /// Adds them to the intent.
+    pub(crate) fn add_to(&self, intent: &mut Intent) {
+        let entry = |(name, condition): (&String, &StoredCondition)| match condition {
+            StoredCondition::Ready => (name.clone(), Condition::Ready),
+            StoredCondition::Succeeded => (name.clone(), Condition::Succeeded),
+        };
+        for component in &mut intent.workloads {
+            if let Some((after, aliases)) = self.workloads.get(&component.workload.name) {
+                (component.after, component.aliases) = (after.iter().map(entry).collect(), aliases.clone());
+            }
+        }
+    }
+}
+
 impl From<Protocol> for StoredProtocol {
     fn from(it: Protocol) -> Self {
         match it {
@@ -283,10 +311,11 @@ impl From<Schedule> for StoredSchedule {
             Overlap::Forbid => StoredOverlap::Forbid,
             Overlap::Replace => StoredOverlap::Replace,
         };
-        // Runs have no chosen ports and no networks.
-        let component = |Component { workload, replicas, tasks: _, local: _, networks: _, shared: _ }| {
-            StoredComponent { workload: workload.into(), replicas }
-        };
+        // Runs have no chosen ports, networks, order or aliases.
+        let component =
+            |Component { workload, replicas, tasks: _, local: _, networks: _, shared: _, after: _, aliases: _ }| {
+                StoredComponent { workload: workload.into(), replicas }
+            };
         let workloads = workloads.into_iter().map(component).collect();
         Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended }
     }

@@ -7,7 +7,7 @@ use rear_proto::workload::Status;
 
 use super::{IntentState, State};
 use crate::{
-    intent::{Component, Protocol},
+    intent::{Component, Image, Protocol},
     services::{AllPorts, Backend, PortView, ServiceView},
 };
 
@@ -18,15 +18,27 @@ impl IntentState {
     /// Gives these workloads all ports, and adds a name for each of their replicas.
     pub(super) fn open_all_ports(&self, services: &mut Vec<ServiceView>) {
         let mut taken = BTreeSet::new();
-        for Component { workload, replicas, .. } in self.intent.workloads.iter().filter(|it| it.workload.all_ports) {
+        let open = self.intent.workloads.iter().filter(|it| it.workload.all_ports);
+        for Component { workload, replicas, aliases, .. } in open {
             let own = || self.replicas.iter().enumerate().filter(|(_, replica)| replica.component == workload.name);
             // The workload's name is that of a single replica. That of several leads only to running ones.
-            let backends = own().filter_map(|(index, _)| self.backend(index, *replicas == 1)).collect();
+            let mut backends: Vec<_> = own().filter_map(|(index, _)| self.backend(index, *replicas == 1)).collect();
+            if backends.is_empty() {
+                backends.extend(own().filter_map(|(index, _)| self.unready_backend(index)));
+            }
             if let Some(service) = services.iter_mut().find(|service| service.name == workload.name) {
-                service.all_ports = Some(AllPorts { address: address(&workload.name, &mut taken), backends });
+                let all_ports = Some(AllPorts { address: address(&workload.name, &mut taken), backends });
+                service.all_ports.clone_from(&all_ports);
+                // An alias has the same address, and with it the UDP ports.
+                let alias = |name: &String| ServiceView {
+                    all_ports: all_ports.clone(),
+                    ..ServiceView::new(name.clone(), Vec::new())
+                };
+                services.extend(aliases.iter().map(alias));
             }
             for (index, replica) in own().filter(|_| *replicas > 1) {
-                let (name, backend) = (replica.workload.name.clone(), self.backend(index, true));
+                let backend = self.backend(index, true).or_else(|| self.unready_backend(index));
+                let name = replica.workload.name.clone();
                 let at = |port| backend.iter().map(|backend| Backend { port, ..backend.clone() }).collect();
                 let udp = workload.ports.iter().filter(|port| port.protocol == Protocol::Udp);
                 services.push(ServiceView {
@@ -36,6 +48,16 @@ impl IntentState {
                 });
             }
         }
+    }
+
+    /// Returns a replica whose ports are open although it is not ready, or one of its containers restarts.
+    pub(super) fn unready_backend(&self, index: usize) -> Option<Backend> {
+        let replica = &self.replicas[index];
+        let State::Deployed { place, run, .. } = &replica.state else { return None };
+        let image = &self.intent.component(&replica.component)?.workload.image;
+        let is_open = matches!(image, Image::Pod(pod) if pod.open_unready)
+            && matches!(run.status, Status::Starting | Status::BackingOff { .. });
+        is_open.then(|| Backend { on: place.on, workload: replica.workload.name.clone(), port: 0 })
     }
 
     /// Returns the copy of a replica that gets connections. One that `may_start` counts before it is reported as running:

@@ -71,7 +71,7 @@ impl IntentState {
                 return self.finish(context, index, status, Vec::new());
             }
             State::Deployed { .. } | State::Restarting { .. } => true,
-            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed,
+            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
             State::Empty
             | State::Waiting { .. }
             | State::LookingUp { .. }

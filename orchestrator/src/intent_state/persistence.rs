@@ -1,5 +1,7 @@
 //! Converts an intent's state to its row on disk, and back.
 
+use std::collections::BTreeMap;
+
 use kernel::{IntentId, RequestId};
 use rear_proto::{
     RecordError, Table,
@@ -11,6 +13,7 @@ use rear_proto::{
 
 use super::{
     IntentState, PendingRelease, TargetState,
+    addresses::Address,
     exit::ReplicaExit,
     replica::{Replica, ReplicaData, State},
     update::Replaced,
@@ -18,7 +21,7 @@ use super::{
 use crate::{
     intent::Intent,
     record::{
-        Added, CapacityUse, Contact, ExitRecord, Gpus, IntentRecord, Jobs, Networks, Programs, Protocols,
+        Added, CapacityUse, Contact, ExitRecord, Gpus, IntentRecord, Jobs, Networks, Programs, Protocols, Relations,
         ReleaseRecord, ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement,
         StoredStep, StoredTargetState, StoredTimes, Uses,
     },
@@ -50,9 +53,13 @@ impl IntentState {
         kept.programs.add_to(&mut intent);
         kept.protocols.add_to(&mut intent);
         kept.networks.add_to(&mut intent);
+        kept.relations.add_to(&mut intent);
         kept.gpus.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
         kept.jobs.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
         let mut state = Self { number: kept.jobs.number, ..Self::new(id, intent, kept.arrived, kept.contract) };
+        for (index, replica) in (0..).zip(&mut state.replicas) {
+            replica.awaits_others = kept.relations.unstarted.contains(&index);
+        }
         if state.replicas.len() != kept.replicas.len() {
             let why = format!("intent {id} has {} replicas, not {}", state.replicas.len(), kept.replicas.len());
             return Err(RecordError { table: Table::Intents.name(), why });
@@ -73,6 +80,9 @@ impl IntentState {
             stopping: true,
             is_confirmed: false,
         };
+        if let Some(entry) = kept.added.last_ports.get(state.replicas.len()) {
+            state.restore_workloads_entry(entry);
+        }
         for (replica, ports) in state.replicas.iter_mut().zip(kept.added.last_ports) {
             replica.last_ports = ports;
         }
@@ -91,6 +101,27 @@ impl IntentState {
         state.steps = Steps::restored(kept.steps.into_iter().map(RecordedStep::from).collect());
         state.is_dirty = false;
         Ok(state)
+    }
+
+    /// Returns the entry that follows those of the replicas in `last_ports`, if it has contents: `WORKLOAD/PORT` with the number of
+    /// each address, and `WORKLOAD=NAME` for each first replica that has kept an earlier name.
+    fn workloads_entry(&self) -> Option<BTreeMap<String, u16>> {
+        let ports = self.addresses.iter().filter_map(|((of, port), it)| Some((format!("{of}/{port}"), it.last?)));
+        let entry: BTreeMap<_, _> =
+            ports.chain(self.kept_names().map(|(of, name)| (format!("{of}={name}"), 0))).collect();
+        (!entry.is_empty()).then_some(entry)
+    }
+
+    fn restore_workloads_entry(&mut self, entry: &BTreeMap<String, u16>) {
+        for (key, number) in entry {
+            if let Some((of, port)) = key.split_once('/') {
+                self.addresses.insert((of.to_owned(), port.to_owned()), Address::restored(*number));
+            } else if let Some((of, name)) = key.split_once('=')
+                && let Some(first) = self.replicas.iter_mut().find(|replica| replica.component == of)
+            {
+                name.clone_into(&mut first.workload.name);
+            }
+        }
     }
 
     /// Returns the record to write to disk.
@@ -115,7 +146,8 @@ impl IntentState {
         };
         let changed = self.replaced.iter().filter(|it| it.left.is_none());
         let (intent, added, names, unready, scheduled, uses) = self.intent.to_stored();
-        let last_ports = self.replicas.iter().map(|replica| replica.last_ports.clone()).collect();
+        let last_ports = self.replicas.iter().map(|replica| replica.last_ports.clone());
+        let last_ports = last_ports.chain(self.workloads_entry()).collect();
         IntentRecord {
             intent,
             arrived: self.arrived,
@@ -143,6 +175,7 @@ impl IntentState {
             networks: Networks::of(&self.intent),
             gpus: Gpus::of(&self.intent),
             jobs: Jobs::of(&self.intent, self.number),
+            relations: Relations::of(&self.intent, self.unstarted()),
             uses: Uses { accounts: self.stored_accounts().into_iter().map(Into::into).collect(), ..uses },
         }
     }

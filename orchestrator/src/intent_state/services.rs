@@ -66,6 +66,11 @@ impl IntentState {
             }
             _ => None,
         });
-        backend.chain(self.replaced(workloads, &service.name, (protocol, port))).collect()
+        let mut backends: Vec<_> = backend.chain(self.replaced(workloads, &service.name, (protocol, port))).collect();
+        if backends.is_empty() {
+            let own = (0..self.replicas.len()).filter(|index| workloads.contains(&self.replicas[*index].component));
+            backends.extend(own.filter_map(|index| Some(Backend { port: target, ..self.unready_backend(index)? })));
+        }
+        backends
     }
 }

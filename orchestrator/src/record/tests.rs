@@ -37,6 +37,8 @@ const VERSION_10: &str = include_str!("whole.v10.hex");
 const VERSION_11: &str = include_str!("whole.v11.hex");
 /// The same intent with a priority and tasks, written by version 12.
 const VERSION_12: &str = include_str!("whole.v12.hex");
+/// The same intent with an order, an alias and a replica that waits, written by version 13.
+const VERSION_13: &str = include_str!("whole.v13.hex");
 /// A replica that succeeded and one that failed, written by version 1.
 const ENDED: &str = include_str!("ended.v1.hex");
 
@@ -134,7 +136,7 @@ fn a_record_of_version_9_is_read_whole() {
 
 #[test]
 fn intent_record_encoding_is_stable() {
-    let whole = bytes(VERSION_12);
+    let whole = bytes(VERSION_13);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
     assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
     let mut intent = with_protocols();
@@ -146,6 +148,9 @@ fn intent_record_encoding_is_stable() {
     let worker = crate::intent::Worker { out: vec!["a:b".parse().unwrap()], ..Default::default() };
     intent.workloads[0].tasks = Some(crate::intent::Tasks { count: 9, worker: Some(worker), ..Default::default() });
     intent.priority = crate::intent::Priority::High;
+    assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_12)).unwrap().intent(), &intent);
+    intent.workloads[0].after = [("db".to_owned(), crate::intent::Condition::Succeeded)].into();
+    intent.workloads[0].aliases = vec!["my_db".to_owned()];
     assert_eq!(state.intent(), &intent);
 }
 

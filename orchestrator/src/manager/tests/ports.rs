@@ -151,3 +151,44 @@ fn conditions_on_gpus_move_only_workloads_that_have_some() {
     intent.place.gpu = "gpu-vendor not in (amd, intel), gpu-model=L4".parse().unwrap();
     assert_eq!(new_places(&mut harness, intent), 1, "the database stays with its data");
 }
+
+#[test]
+fn alias_has_the_address_of_its_workload_and_leads_to_unready_replicas_only_without_ready_ones() {
+    let mut intent = containers(&[("db", 2), ("plain", 1)]);
+    intent.workloads[0].workload.all_ports = true;
+    intent.workloads[0].workload.make_pod().unwrap().open_unready = true;
+    intent.workloads[0].aliases = vec!["my_db.local".to_owned()];
+    let mut harness = Harness::new();
+    let out = harness.handle(Input::Submit { ticket: Ticket(1), id: ID, intent, contract: None });
+    let needs: Vec<_> = selectors(&out).iter().map(|selector| selector.contains("runtime=compose")).collect();
+    assert_eq!(needs, [true, true, false]);
+    for number in 1..=3 {
+        let request = RequestId(number.into());
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+        harness.handle(ready(request, number));
+    }
+    let behind = |harness: &Harness| {
+        let services = harness.manager.services(RequestId(3)).unwrap().services;
+        let all = |name: &str| services.iter().find(|it| it.name == name).unwrap().all_ports.clone().unwrap();
+        assert_eq!(all("my_db.local"), all("db"));
+        all("db").backends.into_iter().map(|backend| backend.workload).collect::<Vec<_>>()
+    };
+    assert_eq!(behind(&harness), ["db-1", "db-2"]);
+    harness.handle(Input::Manager(ToOrchestrator::Status { request: RequestId(2), status: Status::Running }));
+    assert_eq!(behind(&harness), ["db-2"]);
+}
+
+#[test]
+fn alias_must_be_a_free_name_of_a_workload_with_all_ports() {
+    for (alias, all_ports, why) in [
+        ("a", false, "add 'all'"),
+        ("web-2", true, "already in use"),
+        ("A b", true, "invalid name"),
+        ("a.", true, "invalid name"),
+    ] {
+        let mut intent = containers(&[("db", 1), ("web", 2)]);
+        (intent.workloads[0].aliases, intent.workloads[0].workload.all_ports) = (vec![alias.to_owned()], all_ports);
+        let invalid = intent.check().unwrap_err();
+        assert!(invalid.why.contains(why), "{invalid}");
+    }
+}
