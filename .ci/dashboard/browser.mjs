@@ -1,6 +1,7 @@
 // A browser, and nodes of the program that it looks at. Everything ends with this process.
 
 import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
@@ -9,7 +10,7 @@ import { chromium } from "playwright-core";
 
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const folder = mkdtempSync(join(tmpdir(), "tombolo-dashboard-"));
-const daemons = [];
+const daemons = new Map();
 const paths = process.env.PATH.split(":").flatMap((path) => ["chromium", "google-chrome", "chrome"].map((name) => join(path, name)));
 export const program = process.argv[2];
 /** Everything that must not happen. */
@@ -19,13 +20,38 @@ export const problems = [];
 export const run = (node, ...args) =>
   execFileSync(program, ["--data-dir", join(folder, node), ...args], { encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] }).trim();
 
+/** Submits an intent with one workload, and returns its id. */
+export function submit(node, name, workload) {
+  const workloads = [{ name: "web", resources: { cpu: "100m", memory: "64Mi" }, ...workload }];
+  const file = join(folder, `${name}.json`);
+  writeFileSync(file, JSON.stringify({ apiVersion: "tombolo/v1", kind: "Intent", metadata: { name }, spec: { wait: "1h", workloads } }));
+  run(node, "submit", file);
+  return JSON.parse(run(node, "intents", "--json")).find((it) => it.name === name).id;
+}
+
 /** Creates a node with these arguments of `init`, and starts it. */
 export async function start(node, settings, ...args) {
   run(node, "init", ...args);
   const config = join(folder, node, "config.toml");
   writeFileSync(config, `name = "${node}"\n${readFileSync(config, "utf8")}\n${settings}`);
-  daemons.push(spawn(program, ["--data-dir", join(folder, node), "run", "--listen", "/ip4/127.0.0.1/udp/0/quic-v1"], { stdio: "ignore" }));
+  await launch(node);
+}
+
+async function launch(node) {
+  daemons.set(node, spawn(program, ["--data-dir", join(folder, node), "run", "--listen", "/ip4/127.0.0.1/udp/0/quic-v1"], { stdio: "ignore" }));
   await until(() => existsSync(join(folder, node, "api.address")));
+}
+
+async function stop(node) {
+  const daemon = daemons.get(node);
+  if (daemon.kill()) await once(daemon, "exit");
+}
+
+/** Stops the daemon of a node, and starts it again. */
+export async function restart(node) {
+  await stop(node);
+  rmSync(join(folder, node, "api.address"), { force: true });
+  await launch(node);
 }
 
 /** Waits until something is so. */
@@ -41,12 +67,13 @@ const quiet = ["--disable-quic", "--disable-background-networking", "--disable-c
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? paths.find(existsSync), args: quiet });
 
 /** Opens the dashboard of a node by a link of `tombolo ui`. */
-export async function open(node, { width = 1200, colorScheme = "light", prepare } = {}) {
+export async function open(node, { width = 1200, colorScheme = "light", prepare, isScreen } = {}) {
   const context = await browser.newContext({ viewport: { width, height: 800 }, colorScheme });
   // The files as they are now: a change needs no build.
-  if (process.env.UI) await context.route("**/ui/**", (route) => route.fulfill({ path: join(process.env.UI, new URL(route.request().url()).pathname.slice(4)) }));
+  const file = (url) => join(process.env.UI, new URL(url).pathname.slice(4) || "index.html");
+  if (process.env.UI) await context.route(/127.0.0.1:\d+\/(ui\/.*)?$/, (route) => route.fulfill({ path: file(route.request().url()) }));
   const page = await context.newPage();
-  const link = JSON.parse(run(node, "ui", "--json")).url;
+  const link = JSON.parse(run(node, "ui", "--json", ...(isScreen ? ["--screen"] : []))).url;
   // The next request for a log may be on its way while the intent is deleted.
   const isLate = (url, status) => url.includes("/logs?") && /\b404\b/.test(status);
   page.on("console", (message) => {
@@ -61,12 +88,26 @@ export async function open(node, { width = 1200, colorScheme = "light", prepare 
   });
   await prepare?.(page);
   await page.goto(link);
-  await page.getByRole("navigation").waitFor();
+  await page.getByRole("banner").waitFor();
   return page;
 }
 
 /** Goes to a page of the dashboard. */
 export const go = (page, to) => page.goto(page.url().replace(/#.*/, `#/${to}`));
+
+/** Waits until a page has its data. */
+export const loaded = (page) => page.waitForFunction(() => !document.body.textContent.includes("Loading…"));
+
+/** Moves the focus to an element with the tab key alone, and presses Enter there. */
+export async function enter(target) {
+  await target.waitFor();
+  const { keyboard } = target.page();
+  for (let left = 80; !(await target.evaluate((element) => element === document.activeElement)); left--) {
+    if (!left) throw new Error(`the tab key doesn't reach ${target}`);
+    await keyboard.press("Tab");
+  }
+  await keyboard.press("Enter");
+}
 
 /** Looks for barriers, and for parts that don't fit. */
 export async function inspect(page, name) {
@@ -84,7 +125,8 @@ export async function act(page, button, values = {}) {
   const dialog = page.getByRole("dialog");
   for (const [label, value] of Object.entries(values)) {
     const field = dialog.getByLabel(label);
-    if (await field.evaluate((element) => element.tagName === "SELECT")) await field.selectOption({ label: value });
+    if (value === true) await field.check();
+    else if (await field.evaluate((element) => element.tagName === "SELECT")) await field.selectOption({ label: value });
     else await field.fill(value);
   }
   const command = await dialog.locator("details code").textContent();
@@ -97,8 +139,7 @@ export async function act(page, button, values = {}) {
 /** Ends everything, and fails if there was a problem. */
 export async function end() {
   await browser.close();
-  daemons.forEach((daemon) => daemon.kill());
-  await Promise.all(daemons.map((daemon) => daemon.exitCode ?? new Promise((resolve) => daemon.on("exit", resolve))));
+  await Promise.all([...daemons.keys()].map(stop));
   rmSync(folder, { recursive: true });
   if (problems.length) {
     console.error(problems.join("\n"));

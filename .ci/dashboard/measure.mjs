@@ -14,7 +14,7 @@ const map = (seed) => ({
   })),
   domains: ["beta", "gamma", "delta"].map((name) => ({ name, state: "Active", offers: 9, borrowed: 3, lent: 1 })),
 });
-const intents = Array.from({ length: 200 }, (_, number) => ({ id: id(number), name: `intent-${number}`, phase: "Running", workloads: [], phasesMs: {}, story: 1 }));
+const intents = Array.from({ length: 200 }, (_, number) => ({ id: id(number), name: `intent-${number}`, phase: "Running", state: "running", workloads: [], addresses: [], phasesMs: {}, story: 1 }));
 const median = (values) => Math.round(values.sort((one, two) => one - two)[values.length >> 1]);
 
 let seed = 0;

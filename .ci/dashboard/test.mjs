@@ -1,10 +1,13 @@
 // Two operators share a zone and run a workload on it, with the mouse: sections 2 to 6 of docs/operators.md in a real browser, with real
 // daemons. Also: no message in the console, no request to another host, no barrier that axe knows, and markup of strangers stays text.
+// Then a node with trouble (trouble.mjs), and the log-in (sessions.mjs).
 //
 // Usage: node test.mjs PROGRAM; SCREENSHOTS=FOLDER keeps pictures of all pages; UI=daemon/api/ui tests changes without a build.
 
 import assert from "node:assert/strict";
-import { act, end, go, inspect, open, problems, run, start, until } from "./browser.mjs";
+import { act, end, enter, go, inspect, loaded, open, problems, run, start, until } from "./browser.mjs";
+import { sessions } from "./sessions.mjs";
+import { trouble } from "./trouble.mjs";
 
 const OFFER = `
 [[offer]]
@@ -33,7 +36,7 @@ async function partners(alpha, beta) {
 }
 
 async function zone(alpha, beta) {
-  await act(beta, "New zone", { "Name: 8 to 32 letters": "turin-edge", Node: "beta-1", City: MARKUP, "Country, two letters": "it" });
+  await act(beta, "New zone", { "Name: 8 to 32 letters": "turin-edge", "beta-1": true, City: MARKUP, "Country, two letters": "it" });
   await beta.getByRole("cell", { name: "turin-edge" }).waitFor();
   await act(beta, "Share", { Partner: "alpha", Limit: "cpu=100m,memory=256Mi" });
   await act(alpha, "Register");
@@ -56,12 +59,16 @@ async function steady(beta) {
 }
 
 async function workload(user) {
-  await act(user, "Run the example");
-  await user.getByRole("heading", { name: "hello Running" }).waitFor();
-  await user.getByText("workload deployed on the virtual node").waitFor();
+  await user.getByRole("button", { name: "Run the example" }).click();
+  await user.getByRole("heading", { name: "hello running" }).waitFor();
+  const step = user.getByText("workload deployed on the virtual node");
+  await step.waitFor({ state: "attached" });
+  assert.ok(await step.isHidden(), "the protocol is folded away");
+  await user.getByText("Steps of the protocol").click();
+  await step.waitFor();
   // Its page comes from a partner, and may do what it likes.
   const known = problems.length;
-  const [page] = await Promise.all([user.context().waitForEvent("page"), user.getByRole("link", { name: "http" }).first().click()]);
+  const [page] = await Promise.all([user.context().waitForEvent("page"), user.getByRole("link", { name: "web.hello.localhost" }).first().click()]);
   await page.waitForLoadState();
   assert.equal(new URL(page.url()).hostname, "web.hello.localhost");
   assert.match(await page.textContent("body"), /hello from beta/);
@@ -76,7 +83,7 @@ async function limits(user, beta) {
   await act(user, "New intent");
   await user.getByText("Any of these would let it run").waitFor();
   await act(beta, "Change limits", { Limit: "cpu=1,memory=256Mi" });
-  await user.getByRole("heading", { name: "hello Running" }).waitFor();
+  await user.getByRole("heading", { name: "hello running" }).waitFor();
 }
 
 async function leave(user, alpha) {
@@ -85,11 +92,11 @@ async function leave(user, alpha) {
   await alpha.getByText("tombolo zone deregister turin-edge --partner beta").waitFor();
   await alpha.getByRole("button", { name: "Cancel" }).click();
   await go(user, "intents");
-  const running = user.getByRole("row", { name: /^hello .*Running/ });
+  const running = user.getByRole("row", { name: /^hello .*running/ });
   for (const left of [1, 0]) {
     await running.first().getByRole("link", { name: "hello" }).click();
     await act(user, "Delete");
-    await user.getByRole("row", { name: /^hello .*Deleted/ }).nth(1 - left).waitFor();
+    await user.getByRole("row", { name: /^hello .*deleted/ }).nth(1 - left).waitFor();
   }
   await until(() => !run("alpha", "contracts").includes("Active"));
   await act(alpha, "Deregister");
@@ -98,22 +105,40 @@ async function leave(user, alpha) {
   await alpha.getByText("This domain has no partners.").waitFor();
 }
 
+/** The page of a supernode without an offer adds up its domain. */
+async function domain(beta) {
+  await beta.getByRole("link", { name: "Domain", exact: true }).click();
+  await beta.getByRole("list", { name: "Capacity of the domain" }).getByText("on offer, 2 cores free").waitFor();
+  await beta.getByRole("row", { name: /^beta-1 .* connected .*4Gi free/ }).waitFor();
+}
+
+async function severalNodes(alpha) {
+  await alpha.getByRole("button", { name: "New zone" }).click();
+  await alpha.getByLabel("Name: 8 to 32 letters").fill("both-nodes");
+  for (const box of await alpha.getByRole("group", { name: "Nodes" }).getByRole("checkbox").all()) await box.press("Space");
+  await inspect(alpha, "new-zone");
+  await enter(alpha.getByRole("button", { name: "Create" }));
+  await alpha.getByRole("cell", { name: "both-nodes" }).waitFor();
+  assert.equal(JSON.parse(run("alpha", "zone", "list", "--json"))[0].nodes, 2);
+}
+
 /** All pages, wide and narrow, light and dark. */
 async function all(intent) {
   for (const [width, colorScheme] of [[1200, "light"], [390, "dark"]]) {
-    for (const [node, pages] of [["alpha-1", ["overview", "intents", `intents/${intent}`, "market", "node"]], ["beta", ["overview", "partners", "library"]]]) {
+    for (const [node, pages] of [["alpha-1", ["overview", "intents", `intents/${intent}`, "market", "node"]], ["beta", ["overview", "partners", "library", "domain", "help"]]]) {
       const page = await open(node, { width, colorScheme });
       for (const name of pages) {
         await go(page, name);
-        await page.waitForFunction(() => !document.body.textContent.includes("Loading…"));
+        await loaded(page);
         await inspect(page, `${node}-${name.split("/").join("-").slice(0, 12)}-${width}`);
       }
+      await page.close();
     }
   }
 }
 
 /** Texts that another organisation can choose, in any response. */
-const FOREIGN = ["name", "domain", "city", "where", "reason", "message", "description", "remark", "about", "by", "trouble", "text", "found", "why", "item", "what"];
+const FOREIGN = ["name", "domain", "city", "where", "reason", "message", "description", "remark", "about", "by", "trouble", "text", "found", "why", "item", "what", "problem", "workload"];
 
 /** All pages, with markup in each of these texts. */
 async function markup(intent) {
@@ -126,15 +151,17 @@ async function markup(intent) {
     const response = await route.fetch();
     await route.fulfill({ response, json: strange(await response.json()) });
   };
-  for (const [node, pages] of [["alpha-1", [`intents/${intent}`, "market"]], ["beta", ["overview", "partners", "library", "node"]]]) {
+  for (const [node, pages] of [["alpha-1", [`intents/${intent}`, "market"]], ["beta", ["overview", "partners", "library", "domain"]]]) {
     const page = await open(node, { prepare: (page) => page.route(/\/v1\/(?!events|sessions)/, change) });
     for (const name of pages) {
       await go(page, name);
-      await page.waitForFunction(() => !document.body.textContent.includes("Loading…"));
+      await loaded(page);
       if (name === "market") await page.getByRole("button", { name: "Ask all nodes" }).click();
       await page.getByText(MARKUP).first().waitFor();
       assert.equal(await page.locator("main img").count(), 0, `${name} has no element of a stranger`);
     }
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+    await page.close();
   }
 }
 
@@ -150,6 +177,12 @@ try {
   await markup(id);
   await limits(user, beta);
   await leave(user, alpha);
+  await domain(beta);
+  await severalNodes(alpha);
+  await Promise.all([alpha, beta, user].map((page) => page.close()));
+  await start("gamma", "", "--domain", "gamma", "--no-offer");
+  await trouble("gamma");
+  await sessions("gamma");
 } catch (error) {
   problems.push(error.stack);
 }

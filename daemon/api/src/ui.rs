@@ -23,6 +23,7 @@ const HEADERS: [(HeaderName, &str); 5] = [
     (header::CACHE_CONTROL, "no-cache"),
 ];
 
+const CSS: &str = "text/css; charset=utf-8";
 const JS: &str = "text/javascript; charset=utf-8";
 
 macro_rules! files {
@@ -34,25 +35,44 @@ macro_rules! files {
 /// The files, each with its media type.
 const FILES: &[(&str, &str, &[u8])] = files! {
     "index.html": "text/html; charset=utf-8",
-    "style.css": "text/css; charset=utf-8",
     "icon.svg": "image/svg+xml",
     "example.yaml": "text/plain; charset=utf-8",
-    "app.js": JS,
-    "api.js": JS,
+    "charts.css": CSS,
+    "forms.css": CSS,
+    "intent.css": CSS,
+    "overview.css": CSS,
+    "parts.css": CSS,
+    "style.css": CSS,
     "act.js": JS,
-    "parts.js": JS,
-    "values.js": JS,
-    "overview.js": JS,
-    "invitations.js": JS,
-    "map.js": JS,
-    "names.js": JS,
-    "intents.js": JS,
+    "addresses.js": JS,
+    "api.js": JS,
+    "app.js": JS,
+    "capacity.js": JS,
+    "chart.js": JS,
+    "controls.js": JS,
+    "domain.js": JS,
+    "explain.js": JS,
     "gpus.js": JS,
-    "story.js": JS,
-    "market.js": JS,
-    "partners.js": JS,
+    "help.js": JS,
+    "intent.js": JS,
+    "intents.js": JS,
+    "invitations.js": JS,
     "library.js": JS,
+    "log.js": JS,
+    "map.js": JS,
+    "market.js": JS,
+    "names.js": JS,
     "node.js": JS,
+    "offer.js": JS,
+    "overview.js": JS,
+    "partners.js": JS,
+    "parts.js": JS,
+    "session.js": JS,
+    "states.js": JS,
+    "story.js": JS,
+    "submit.js": JS,
+    "trouble.js": JS,
+    "values.js": JS,
     "vendor/preact.js": JS,
 };
 
@@ -94,6 +114,6 @@ mod tests {
 
     #[test]
     fn the_page_stays_small() {
-        assert!(FILES.iter().map(|(.., bytes)| bytes.len()).sum::<usize>() < 150_000);
+        assert!(FILES.iter().map(|(.., bytes)| bytes.len()).sum::<usize>() < 180_000);
     }
 }

@@ -1,27 +1,44 @@
 // Actions: a button opens a dialog, which asks for what it needs and shows the command that does the same.
 
-import { call, may, refresh } from "./api.js";
+import { refresh } from "./api.js";
 import { Words } from "./names.js";
 import { Copy } from "./parts.js";
+import { call, may } from "./session.js";
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 
+/** A list of choices, of which the user ticks some. A long list has a search. */
+function Several({ field: { name, label, choices }, value, set }) {
+  const [query, setQuery] = useState("");
+  const toggle = (key) => set(name, value.includes(key) ? value.filter((it) => it !== key) : [...value, key]);
+  const shown = choices.filter(([key, text]) => value.includes(key) || text.toLowerCase().includes(query));
+  return html`
+    <fieldset>
+      <legend>${label}</legend>
+      ${choices.length > 20 && html`<input type="search" class="find" placeholder="Search" aria-label=${`Search in ${label}`} onInput=${(event) => setQuery(event.target.value.toLowerCase())} />`}
+      <div>${shown.map(([key, text]) => html`<label key=${key} class="check"><input type="checkbox" checked=${value.includes(key)} onChange=${() => toggle(key)} /> ${text}</label>`)}</div>
+    </fieldset>`;
+}
+
 function Field({ field, value, set }) {
-  const { name, label, kind = "text", hint, choices, ...rest } = field;
+  const { name, label, kind = "text", hint, choices, isShort, ...rest } = field;
   const change = (event) => set(name, kind === "check" ? event.target.checked : event.target.value);
   const id = `field-${name}`;
   if (kind === "check")
     return html`<label class="check"><input type="checkbox" checked=${value} onChange=${change} /> ${label}</label>`;
+  if (kind === "several") return html`<${Several} field=${field} value=${value} set=${set} />`;
   const common = { ...rest, id, value: value ?? "", onInput: change };
   return html`
+    <div class=${isShort ? "field short" : "field"}>
     <label for=${id}>${label}</label>
     ${
       choices
         ? html`<select ...${common}>${choices.map(([key, text]) => html`<option value=${key}>${text}</option>`)}</select>`
         : kind === "long"
           ? html`<textarea ...${common} rows="14" spellcheck=${false} />`
-          : html`<input type="text" autocomplete="off" spellcheck=${false} ...${common} />`
+          : html`<input type=${kind} autocomplete="off" spellcheck=${false} ...${common} />`
     }
-    ${hint && html`<small>${hint}</small>`}`;
+    ${hint && html`<small>${hint}</small>`}
+    </div>`;
 }
 
 function Dialog({
@@ -44,6 +61,8 @@ function Dialog({
   const [result, setResult] = useState({});
   useEffect(() => {
     dialog.current.showModal();
+    // Without a field, the browser would choose the folded command.
+    if (!fields.length) dialog.current.querySelector(`footer button:${isDanger ? "first" : "last"}-child`).focus();
     // A long text opens at its start.
     const long = dialog.current.querySelector("textarea");
     long?.setSelectionRange(0, 0);
@@ -103,10 +122,10 @@ export function OpenDialog() {
  * the user writes.
  */
 export function Act(action) {
-  const { label, needs = "operate", isDanger } = action;
+  const { label, needs = "operate", isDanger, isMain } = action;
   const isAllowed = may(needs);
   return html`
-    <button type="button" class=${isDanger ? "danger" : ""} disabled=${!isAllowed} onClick=${() => show(action)}
+    <button type="button" class=${isDanger ? "danger" : isMain ? "main" : ""} disabled=${!isAllowed} onClick=${() => show(action)}
       title=${isAllowed ? "" : `This link has too few rights: it needs ${needs}.`}>${label}</button>`;
 }
 

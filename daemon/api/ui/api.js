@@ -1,118 +1,10 @@
-// The API of the node: the session, calls, and tables that stay up to date.
-//
-// No cookies: browsers send those of 127.0.0.1 to all of its ports, where the pages of other organisations may be.
+// Tables of the API that stay up to date.
 
+import { address, call, connection, end, setConnection, token } from "./session.js";
 import { useEffect, useState } from "./vendor/preact.js";
 
-const KEY = "tombolo-session";
-/** The last token that the daemon has refused; other tabs may have it still. */
-const ENDED = "tombolo-ended";
 /** Tables change at most this often, in milliseconds. */
 const PAUSE = 1000;
-
-let session = JSON.parse(sessionStorage.getItem(KEY) ?? "null");
-/** Other tabs of this page. */
-const tabs = new BroadcastChannel(KEY);
-tabs.onmessage = ({ data }) => {
-  if (data === "who?" && session) tabs.postMessage(session);
-  else if (data?.token && !session && connection.hasEnded && data.token !== sessionStorage.getItem(ENDED)) resume(data);
-};
-
-/** Since when the daemon doesn't answer, if so, and whether it has ended the session. */
-export const connection = { lost: null, hasEnded: false, listeners: new Set() };
-const SCOPES = ["read", "operate", "admin"];
-
-function remember(value) {
-  session = value;
-  if (value) sessionStorage.setItem(KEY, JSON.stringify(value));
-  else sessionStorage.removeItem(KEY);
-}
-
-/** Logs in with the link that has opened this page, or like another tab. Returns why that failed, if it did. */
-export async function logIn() {
-  const link = new URLSearchParams(location.hash.slice(1));
-  const [code, token] = [link.get("login"), link.get("token")];
-  if (code || token) history.replaceState(null, "", location.pathname + location.search + "#/overview");
-  if (token) remember({ token, scope: link.get("scope") ?? "read", isScreen: true });
-  if (code) {
-    remember(null);
-    try {
-      remember(await call("POST", "/v1/sessions/exchange", { code }));
-      tabs.postMessage(session);
-    } catch (error) {
-      return error.message;
-    }
-  }
-  if (!session) {
-    const answer = new Promise((resolve) => {
-      const listen = ({ data }) => data?.token && data.token !== sessionStorage.getItem(ENDED) && resolve(data);
-      tabs.addEventListener("message", listen);
-      setTimeout(resolve, 300);
-    });
-    tabs.postMessage("who?");
-    const other = await answer;
-    if (other) remember(other);
-  }
-  if (session) return null;
-  return sessionStorage.getItem(ENDED) ? "This session has ended." : "";
-}
-
-/** Ends the session, which the daemon no longer accepts. The page stays, since the user may have written something. */
-function end() {
-  if (session) sessionStorage.setItem(ENDED, session.token);
-  remember(null);
-  setConnection({ hasEnded: true });
-  follow();
-}
-
-/** Goes on with the session of another tab. */
-function resume(other) {
-  remember(other);
-  setConnection({ hasEnded: false });
-  refresh();
-  follow();
-}
-
-/** A link that somebody puts into the address of an open page logs in again. */
-addEventListener("hashchange", () => {
-  if (/^#(login|token)=/.test(location.hash)) location.reload();
-});
-
-/** Whether the session has these rights. */
-export const may = (scope) => SCOPES.indexOf(session?.scope) >= SCOPES.indexOf(scope);
-/** Whether this page is on a screen that only shows. */
-export const isScreen = () => Boolean(session?.isScreen);
-
-/** Control characters, and those that change the direction of the text after them. */
-const HARMFUL = /[\0-\x08\v\f\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g;
-/** Finds JSON that may have any of them: to look at each value takes longer than to parse it. */
-const SUSPECT = /[\x7f-\x9f\u202a-\u202e\u2066-\u2069]|\\(?:u00|b|f)/;
-const escaped = (character) => `\\u{${character.codePointAt(0).toString(16)}}`;
-const readable = (key, value) => (typeof value === "string" ? value.replace(HARMFUL, escaped) : value);
-
-/** The address of a path of the API: a proxy may have this page in a folder. */
-const address = (path) => path.slice(1);
-
-/** Calls the API, and returns its response. */
-export async function call(method, path, body, signal) {
-  const isText = typeof body === "string";
-  const headers = session ? { Authorization: `Bearer ${session.token}` } : {};
-  if (body !== undefined) headers["Content-Type"] = isText ? "application/yaml" : "application/json";
-  const response = await fetch(address(path), {
-    method,
-    headers,
-    signal,
-    body: isText ? body : JSON.stringify(body),
-  }).catch((error) => {
-    throw error instanceof TypeError ? new Error("The node doesn't answer. Is its daemon running?") : error;
-  });
-  const text = await response.text();
-  const value =
-    text.startsWith("{") || text.startsWith("[") ? JSON.parse(text, SUSPECT.test(text) ? readable : undefined) : text;
-  if (response.ok) return value;
-  if (response.status === 401 && session) end();
-  throw new Error(value.detail ?? (text || response.statusText));
-}
 
 /** What the page shows now, by path. */
 const shown = new Map();
@@ -173,6 +65,16 @@ export function useApi(path, ...tables) {
   return { value: resource?.value, error: resource?.error ?? null, refresh: () => resource?.refresh() };
 }
 
+/** Like `useApi`, for readings that change without an event: also reads them every `interval` milliseconds. */
+export function useReadings(path, interval, ...tables) {
+  const data = useApi(path, ...tables);
+  useEffect(() => {
+    const timer = setInterval(() => !document.hidden && token() && shown.get(path)?.refresh(), interval);
+    return () => clearInterval(timer);
+  }, [path]);
+  return data;
+}
+
 function changed(isMeant) {
   for (const resource of shown.values()) if (resource.tables.some(isMeant)) resource.refresh();
 }
@@ -193,17 +95,17 @@ function handle(event, data) {
 function follow() {
   const all = [...shown.values()].flatMap((resource) => resource.tables);
   const names = [...new Set(all)].filter((name) => !name.includes(":") && !Object.values(EVENTS).includes(name)).sort();
-  const wanted = document.hidden || !session || !shown.size ? null : names.join(",");
-  if (wanted === (stream?.tables ?? null)) return;
+  const wanted = document.hidden || !token() || !shown.size ? null : names.join(",");
+  if (wanted === (stream?.tables ?? null) && (!stream || stream.token === token())) return;
   stream?.abort.abort();
-  stream = wanted === null ? null : { tables: wanted, abort: new AbortController() };
+  stream = wanted === null ? null : { tables: wanted, token: token(), abort: new AbortController() };
   if (stream) listen(stream);
 }
 
 async function listen(own) {
   for (let pause = PAUSE; own === stream; pause = Math.min(pause * 2, 10_000)) {
     try {
-      const headers = { Authorization: `Bearer ${session.token}` };
+      const headers = { Authorization: `Bearer ${own.token}` };
       const response = await fetch(address(`/v1/events?tables=${own.tables}`), { headers, signal: own.abort.signal });
       if (response.ok) {
         setConnection({ lost: null });
@@ -211,7 +113,7 @@ async function listen(own) {
         pause = PAUSE;
         await read(response.body.pipeThrough(new TextDecoderStream()).getReader());
       } else if (response.status === 401) {
-        return end();
+        await end(own.token);
       }
     } catch {
       // The daemon has stopped, or this stream is no longer wanted.
@@ -237,10 +139,5 @@ async function read(reader) {
   }
 }
 
-function setConnection(state) {
-  if (Object.entries(state).every(([name, value]) => connection[name] === value)) return;
-  Object.assign(connection, state);
-  connection.listeners.forEach((draw) => draw({}));
-}
-
 document.addEventListener("visibilitychange", follow);
+connection.listeners.add(follow);

@@ -1,13 +1,18 @@
 // The frame of the dashboard: log-in, navigation, and the state of the connection.
 
 import { OpenDialog } from "./act.js";
-import { connection, isScreen, logIn, useApi } from "./api.js";
-import { Intent, Intents } from "./intents.js";
+import { useApi } from "./api.js";
+import { Domain } from "./domain.js";
+import { Help } from "./help.js";
+import { Intent } from "./intent.js";
+import { Intents } from "./intents.js";
 import { Library } from "./library.js";
 import { Market } from "./market.js";
 import { ThisNode } from "./node.js";
 import { Overview } from "./overview.js";
 import { Partners } from "./partners.js";
+import { useClock } from "./parts.js";
+import { connection, isReduced, isScreen, logIn, logOut } from "./session.js";
 import { relative } from "./values.js";
 import { html, render, useEffect, useState } from "./vendor/preact.js";
 
@@ -18,7 +23,9 @@ const PAGES = {
   market: ["Market", Market],
   partners: ["Partners", Partners],
   library: ["Library", Library],
+  domain: ["Domain", Domain],
   node: ["This node", ThisNode],
+  help: ["Help", Help],
 };
 
 const address = () => location.hash.slice(2).split("/").map(decodeURIComponent);
@@ -44,12 +51,19 @@ const skip = (event) => {
   document.querySelector("main").focus();
 };
 
+function Clock() {
+  useClock(1000);
+  return html`<time class="clock">${new Date().toLocaleTimeString(undefined, { timeStyle: "short" })}</time>`;
+}
+
 function App() {
   const [[page, id], setAddress] = useState(address());
   const { value: status } = useApi("/v1/status", "status");
   useEffect(() => {
     const change = () => {
       setAddress(address());
+      // The link that had the focus may be gone.
+      document.querySelector("main").focus({ preventScroll: true });
       scrollTo(0, 0);
     };
     addEventListener("hashchange", change);
@@ -66,8 +80,8 @@ function App() {
     document.title = `${title} · ${node?.name ?? "Tombolo"}`;
   }, [title, node?.name]);
   return html`
-    <header class="top">
-      <a class="skip" href="#main" onClick=${skip}>To the content</a>
+    <header class=${isScreen() ? "top screen" : "top"}>
+      ${!isScreen() && html`<a class="skip" href="#main" onClick=${skip}>To the content</a>`}
       <p class="name"><img src="ui/icon.svg" alt="" width="24" height="24" /> <b>${node?.domain.name}</b> / ${node?.name ?? node?.id.slice(-8)} <span class="soft">${node?.role}</span></p>
       ${
         !isScreen() &&
@@ -78,11 +92,15 @@ function App() {
         )}
         </nav>`
       }
-      ${!trouble && html`<p class="live">live</p>`}
+      <div class="session">
+        ${!trouble && html`<p class="live">live</p>`}
+        ${isScreen() ? html`<${Clock} />` : html`<button type="button" class="small" onClick=${logOut}>Log out</button>`}
+      </div>
     </header>
     <p class="trouble" role="status">${trouble}</p>
     <main tabindex="-1" class=${`${isScreen() ? "screen" : ""} ${trouble ? "old" : ""}`}>
-      <h1 class=${page === "intents" && id ? "hidden" : ""}>${title}</h1>
+      ${isReduced() && html`<p class="cause is-waiting">Read-only since the node restarted: <code>tombolo ui</code> gives your rights back.</p>`}
+      ${Page !== Intent && html`<h1 class=${Page === Overview ? "hidden" : ""}>${title}</h1>`}
       ${node ? html`<${Page} key=${page + id} id=${id} node=${node} />` : html`<p class="soft">Loading…</p>`}
     </main>
     <${OpenDialog} />`;
@@ -91,7 +109,7 @@ function App() {
 const Closed = ({ why }) => html`
   <main class="closed">
     <h1>Tombolo</h1>
-    ${why && html`<p class="problem">${why}</p>`}
+    ${why && html`<p><b>${why}</b></p>`}
     <p>Run <code>tombolo ui</code> on the machine of this node. It opens this page with your rights.</p>
   </main>`;
 

@@ -1,14 +1,14 @@
 // GPUs: those of this machine, and those that an intent uses.
 
-import { call } from "./api.js";
 import { Bar, Section, State, Table } from "./parts.js";
+import { call } from "./session.js";
 import { bytes } from "./values.js";
 import { html, useEffect, useState } from "./vendor/preact.js";
 
 /** Providers measure about this often, in milliseconds. */
 const INTERVAL = 15_000;
 
-const share = (used, total, text) => html`<${Bar} label="" parts=${[["used", used]]} total=${total} text=${text} />`;
+const share = (used, total, text) => html`<${Bar} parts=${[["used", used]]} total=${total} text=${text} />`;
 
 function memory({ memoryUsedBytes: used, memoryBytes: all }) {
   if (all == null) return null;

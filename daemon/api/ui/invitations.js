@@ -1,7 +1,7 @@
 // Invitations of nodes and of partners, which several pages offer.
 
 import { Act } from "./act.js";
-import { call } from "./api.js";
+import { call } from "./session.js";
 import { options, word } from "./values.js";
 import { html } from "./vendor/preact.js";
 

@@ -1,8 +1,9 @@
 // The library: revisions of models, images and files, and subscriptions to those of partners.
 
 import { Act, change } from "./act.js";
-import { call, useApi } from "./api.js";
+import { useApi } from "./api.js";
 import { Age, Copy, Section, State, Table } from "./parts.js";
+import { call } from "./session.js";
 import { bytes, options, word } from "./values.js";
 import { html } from "./vendor/preact.js";
 

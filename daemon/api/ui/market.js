@@ -1,10 +1,12 @@
 // The market: offers that match a selector and those that don't, own offers, contracts and ratings.
 
 import { Act } from "./act.js";
-import { call, useApi } from "./api.js";
+import { useApi } from "./api.js";
 import { useNames, Words } from "./names.js";
+import { Offer } from "./offer.js";
 import { Age, Copy, newestFirst, Section, State, Table } from "./parts.js";
-import { amounts, count, isLive, options, price, withText, word } from "./values.js";
+import { call } from "./session.js";
+import { amounts, count, isLive, options, price, word } from "./values.js";
 import { html, useState } from "./vendor/preact.js";
 
 const capacity = (offer) =>
@@ -79,21 +81,6 @@ const Reserve = ({ offer, search }) => html`
       };
     }} />`;
 
-const OFFER = {
-  name: "spare",
-  characteristics: { cpu: "1", memory: "1Gi", pods: "10" },
-  price: { amount: "0.08", currency: "EUR", period: "hour" },
-};
-
-const Offer = () => html`
-  <${Act} label="Offer capacity" verb="Offer"
-    fields=${[{ name: "text", label: "Offer, as JSON", kind: "long", value: JSON.stringify(OFFER, null, 2) }]}
-    command=${({ text }) => withText("tombolo flavours offer", text)}
-    run=${async ({ text }) => {
-      const { warning } = await call("POST", "/v1/flavours", JSON.parse(text));
-      return warning ? { isDone: true, text: warning } : undefined;
-    }} />`;
-
 const Withdraw = ({ id }) => html`
   <${Act} label="Withdraw" title="Withdraw this offer?" isDanger text="Existing contracts go on until they end."
     command=${() => `tombolo flavours withdraw ${id}`} run=${async () => void (await call("DELETE", `/v1/flavours/${id}`))} />`;
@@ -111,7 +98,7 @@ export function Market({ node }) {
   const sorted = contracts.value?.toSorted((one, two) => isLive(two) - isLive(one) || newestFirst("start")(one, two));
   return html`
     <${Search} nameOf=${nameOf} />
-    <${Section} title="Own offers" actions=${html`<${Offer} />`}>
+    <${Section} title="Own offers" actions=${html`<${Offer} own=${offers.value ?? []} />`}>
       <${Table} data=${offers} label="Own offers" id=${(it) => it.id} empty="This node offers nothing."
         columns=${[
           ["Offer", (it) => html`<code>${it.id.slice(0, 8)}</code>`],

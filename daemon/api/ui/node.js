@@ -1,14 +1,15 @@
-// This node: its checks, the members of its domain, its customers, virtual nodes and tokens.
+// This node: its last hour, its checks, its customers, virtual nodes and tokens.
 
 import { Act } from "./act.js";
-import { call, may, useApi } from "./api.js";
-import { InviteNode } from "./invitations.js";
+import { useApi } from "./api.js";
+import { LastHour } from "./capacity.js";
 import { useNames, Words } from "./names.js";
-import { Age, Section, State, Table } from "./parts.js";
+import { Age, Remedy, Section, State, Table } from "./parts.js";
+import { call, may } from "./session.js";
 import { amounts, options, price, word } from "./values.js";
 import { html, useEffect, useState } from "./vendor/preact.js";
 
-function Checks() {
+function Checks({ warnings }) {
   const [report, setReport] = useState({});
   const [isAll, setAll] = useState(false);
   const check = async () => {
@@ -26,41 +27,10 @@ function Checks() {
           ["Result", (it) => html`<${State} name=${it.result} />`],
           ["Check", (it) => it.id],
           ["Found", (it) => html`<${Words} text=${it.found} />`],
-          ["Remedy", (it) => html`<${Words} text=${it.remedy} />`],
-        ]} />
-    <//>`;
-}
-
-const Remove = ({ node, name }) => html`
-  <${Act} label="Remove" title=${`Remove ${name} from the domain?`} needs="admin" isDanger text="Other nodes then refuse it. Its contracts end."
-    command=${() => `tombolo domain remove ${node}`} run=${async () => void (await call("DELETE", `/v1/domain/members/${node}`))} />`;
-
-function Members({ node, nameOf }) {
-  const members = useApi("/v1/domain/members", "members");
-  const connections = new Map(useApi("/v1/peers", "peers").value?.map((it) => [it.node, it.connection]));
-  const path = (connection) => connection && (connection.punched ? "punched" : "direct");
-  // Problems first.
-  const rows = members.value?.toSorted(
-    (one, two) =>
-      one.revoked - two.revoked ||
-      one.connected - two.connected ||
-      nameOf(one.node).localeCompare(nameOf(two.node), undefined, { numeric: true }),
-  );
-  return html`
-    <${Section} title="Nodes of the domain" actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">The node that created the domain invites and removes nodes.</span>`}>
-      <${Table} data=${{ ...members, value: rows }} label="Nodes" id=${(it) => it.node} empty=""
-        columns=${[
-          ["Name", (it) => html`${nameOf(it.node)}${it.self && html` <small>this node</small>`}`],
-          ["Role", (it) => it.role],
-          ["State", (it) => html`<${State} name=${it.revoked ? "removed" : it.connected ? "connected" : "Silent"} />`],
-          ["Path", (it) => path(connections.get(it.node))],
-          ["Heard", (it) => !it.self && !it.connected && html`<${Age} at=${it.lastHeardAt} />`],
-          ["Certificate ends", (it) => html`<${Age} at=${it.expiresAt} />`],
-          ["Id", (it) => html`<small>${it.node}</small>`],
           [
-            "",
+            "Remedy",
             (it) =>
-              node.issuer && !it.self && !it.revoked && html`<${Remove} node=${it.node} name=${nameOf(it.node)} />`,
+              html`<${Remedy} warning=${warnings.find(({ kind, intents }) => intents && kind === it.id) ?? it} />`,
           ],
         ]} />
     <//>`;
@@ -108,8 +78,8 @@ export function ThisNode({ node }) {
   const virtual = useApi("/v1/virtual-nodes", "virtual-nodes");
   return html`
     <p class="soft">${node.id}, version ${node.version}</p>
-    ${may("operate") && html`<${Checks} />`}
-    <${Members} node=${node} nameOf=${nameOf} />
+    <${LastHour} />
+    ${may("operate") && html`<${Checks} warnings=${node.warnings} />`}
     <${Section} title="Runs here for others">
       <${Table} data=${hosted} label="Workloads of others" id=${(it) => it.contract + it.workload} empty="No workload of another node runs here."
         columns=${[

@@ -1,10 +1,11 @@
 // Other domains: partners, zones with their quotas, requests, and federations with their votes.
 
 import { Act, change } from "./act.js";
-import { call, useApi } from "./api.js";
+import { useApi } from "./api.js";
 import { AcceptPartner, InvitePartner } from "./invitations.js";
 import { useNames } from "./names.js";
 import { Age, Bar, Section, State, Table } from "./parts.js";
+import { call } from "./session.js";
 import { amounts, options, parseAmounts, positive, quantity, word, writeAmounts } from "./values.js";
 import { html } from "./vendor/preact.js";
 
@@ -40,12 +41,21 @@ const NewZone = ({ nodes }) => html`
   <${Act} label="New zone" needs="admin" verb="Create" text="A zone is a set of nodes that you can share with partners."
     fields=${[
       { name: "id", label: "Name: 8 to 32 letters, digits, - and _", required: true, placeholder: "turin-edge" },
-      { name: "node", label: "Node", choices: nodes },
-      { name: "city", label: "City" },
-      { name: "country", label: "Country, two letters", maxlength: 2 },
+      {
+        name: "nodes",
+        label: "Nodes",
+        kind: "several",
+        choices: nodes,
+        value: nodes.length === 1 ? [nodes[0][0]] : [],
+      },
+      { name: "city", label: "City", isShort: true },
+      { name: "country", label: "Country, two letters", maxlength: 2, isShort: true },
     ]}
-    command=${({ id, ...rest }) => `tombolo zone create ${word(id)}${options(rest)}`}
-    run=${({ id, node, city, country }) => change("POST", "/v1/zones", { id, nodes: [node], city: city || null, country: country.toUpperCase() || null })} />`;
+    command=${({ id, nodes, ...rest }) => `tombolo zone create ${word(id)}${nodes.map((node) => options({ node })).join("")}${options(rest)}`}
+    run=${({ id, nodes, city, country }) => {
+      if (!nodes.length) throw new Error("A zone needs a node: tick at least one.");
+      return change("POST", "/v1/zones", { id, nodes, city: city || null, country: country.toUpperCase() || null });
+    }} />`;
 
 function ZoneActions({ it, partners }) {
   const zone = word(it.zone);
@@ -214,7 +224,7 @@ export function Partners({ node }) {
   return html`
     ${!isSupernode && html`<p class="soft">Supernodes manage partners and zones. ${node.supernodes.length ? `Open the page of ${node.supernodes.map((it) => nameOf(it.node)).join(" or ")}.` : node.issuer ? html`This domain has none: <code>role = "supernode"</code> in config.toml and a restart make this node one.` : html`This domain has none: <code>tombolo domain invite --role supernode</code> at its first node invites one.`}</p>`}
     <${Section} title="Partner domains" actions=${isSupernode && html`<${InvitePartner} /><${AcceptPartner} />`}>
-      <${Table} data=${partners} label="Partners" id=${(it) => it.key ?? it.name} empty="This domain has no partners."
+      <${Table} data=${partners} label="Partners" id=${(it) => it.key ?? it.name} empty=${html`This domain has no partners. <code>tombolo lend</code> prints an invitation to use this machine, and <code>tombolo join INVITATION</code> accepts one.`}
         columns=${[
           [
             "Partner",

@@ -1,6 +1,7 @@
 // Parts that several pages use.
 
 import { Words } from "./names.js";
+import { isScreen } from "./session.js";
 import { relative } from "./values.js";
 import { html, useEffect, useState } from "./vendor/preact.js";
 
@@ -10,6 +11,20 @@ export const Section = ({ title, actions, children }) => html`
     <header><h2>${title}</h2>${actions && html`<div class="actions">${actions}</div>`}</header>
     ${children}
   </section>`;
+
+/** A small figure in a row of them; its children draw it. */
+export const Figure = ({ title, value, text, children }) => html`
+  <li><span class="soft">${title}</span><b>${value}</b><small>${text}</small>${children}</li>`;
+
+/** A link to another page, or only its text on a screen that nobody can touch. */
+export const Link = ({ to, children }) =>
+  isScreen() ? html`<span>${children}</span>` : html`<a href=${`#/${to}`}>${children}</a>`;
+
+/** The remedy of a warning. One about intents leads to their pages, instead of a command. */
+export const Remedy = ({ warning: { intents, remedy } }) =>
+  intents?.length
+    ? html`See ${intents.map((it, at) => html`${at > 0 && ", "}<${Link} to=${`intents/${it.id}`}>${it.name}<//>`)}.`
+    : html`<${Words} text=${remedy} />`;
 
 const GOOD = [
   "Running",
@@ -25,7 +40,19 @@ const GOOD = [
   "connected",
   "yes",
 ];
-const BAD = ["Failed", "Lost", "Silent", "Rejected", "Refused", "failed", "Crashed", "BackingOff", "Left", "faulty"];
+const BAD = [
+  "Failed",
+  "Lost",
+  "Silent",
+  "Rejected",
+  "Refused",
+  "failed",
+  "Crashed",
+  "BackingOff",
+  "Left",
+  "faulty",
+  "not connected",
+];
 
 /** Words of the API that say the same. */
 const SAME = { On: "Active" };
@@ -39,13 +66,18 @@ export const State = ({ name }) => {
 /** Intents and contracts from the newest one on. */
 export const newestFirst = (field) => (one, two) => (two[field] ?? 0) - (one[field] ?? 0);
 
-/** A time, relative to now. */
-export function Age({ at }) {
+/** Draws a part again every `interval` milliseconds. */
+export function useClock(interval) {
   const [, draw] = useState({});
   useEffect(() => {
-    const timer = setInterval(() => draw({}), 10_000);
+    const timer = setInterval(() => draw({}), interval);
     return () => clearInterval(timer);
   }, []);
+}
+
+/** A time, relative to now. */
+export function Age({ at }) {
+  useClock(10_000);
   const date = new Date(at);
   if (at == null || Number.isNaN(date.getTime())) return null;
   return html`<time datetime=${date.toISOString()} title=${date.toLocaleString()}>${relative(at)}</time>`;
@@ -55,9 +87,9 @@ export function Age({ at }) {
 export function Bar({ label, parts, total, text }) {
   return html`
     <div class="bar">
-      <span>${label}</span>
+      ${label && html`<span>${label}</span>`}
       <div aria-hidden="true">${parts.map(([kind, value]) => html`<i class=${kind} style=${{ width: `${total ? (100 * value) / total : 0}%` }} />`)}</div>
-      <span>${text}</span>
+      ${text && html`<span>${text}</span>`}
     </div>`;
 }
 

@@ -13,6 +13,12 @@ export function quantity(text) {
 /** Writes a number with at most three digits behind the point. */
 export const plain = (number) => String(Math.round(number * 1000) / 1000);
 
+/** Writes a number of cores. */
+export const cores = (number) => `${plain(number)} ${number === 1 ? "core" : "cores"}`;
+
+/** Adds a value of each row. */
+export const sum = (rows, value) => rows.reduce((total, row) => total + value(row), 0);
+
 /** Writes a number of bytes with its unit. */
 export function bytes(number) {
   const power = Math.min(BINARY.length - 1, Math.max(0, Math.floor(Math.log2(Math.max(number, 1)) / 10)));

@@ -1,0 +1,51 @@
+// The buttons that scale, restart and delete an intent.
+
+import { Act } from "./act.js";
+import { useApi } from "./api.js";
+import { call } from "./session.js";
+import { hasEnded } from "./states.js";
+import { count, options, word } from "./values.js";
+import { html } from "./vendor/preact.js";
+
+function Scale({ intent, replicas }) {
+  const names = Object.keys(replicas);
+  // Fields have numbers as their names: those of workloads come from users.
+  const wanted = (values) => names.map((name, at) => [name, Number(values[at])]);
+  return html`
+    <${Act} label="Scale" title=${`Scale ${intent.name}`} text="The replicas of a workload share one address."
+      fields=${names.map((name, at) => ({ name: at, label: `Replicas of ${name}`, kind: "number", min: 1, value: replicas[name], required: true, isShort: true }))}
+      command=${(values) =>
+        `tombolo scale ${intent.id} ${wanted(values)
+          .map((pair) => word(pair.join("=")))
+          .join(" ")}`}
+      run=${async (values) => void (await call("POST", `/v1/intents/${intent.id}/scale`, { replicas: Object.fromEntries(wanted(values)) }))} />`;
+}
+
+const Restart = ({ intent, names }) => html`
+  <${Act} label="Restart" title=${`Restart ${intent.name}?`} text="Its workloads stop, and start again on the same machines."
+    fields=${names.length > 1 ? [{ name: "workload", label: "Workload", choices: [["", "all"], ...names.map((it) => [it, it])] }] : []}
+    command=${(values) => `tombolo restart ${intent.id}${options(values)}`}
+    run=${async ({ workload }) => void (await call("POST", `/v1/intents/${intent.id}/restart${workload ? `?${new URLSearchParams({ workload })}` : ""}`))} />`;
+
+function Delete({ intent }) {
+  const contracts = intent.workloads.filter((workload) => workload.contract).length;
+  const stops = `This stops ${count(intent.workloads.length, "workload")}, with the data${contracts ? `, and ends ${count(contracts, "contract")}` : ""}.`;
+  return html`
+    <${Act} label="Delete" title=${`Delete ${intent.name}?`} verb="Delete" isDanger
+      text=${hasEnded(intent) ? "Nothing of it runs any more. Its log is deleted, too." : stops}
+      command=${() => `tombolo delete ${intent.id}`}
+      run=${async () => {
+        await call("DELETE", `/v1/intents/${intent.id}`);
+        location.hash = "#/intents";
+      }} />`;
+}
+
+export function Controls({ intent }) {
+  const isService = !hasEnded(intent) && !intent.tasks;
+  const replicas = useApi(isService && `/v1/intents/${intent.id}/scale`, `intent:${intent.id}`).value?.replicas ?? {};
+  const names = Object.keys(replicas);
+  return html`
+    ${names.length > 0 && html`<${Scale} intent=${intent} replicas=${replicas} />`}
+    ${names.length > 0 && intent.workloads.some((it) => it.node) && html`<${Restart} intent=${intent} names=${names} />`}
+    ${intent.phase !== "Deleted" && html`<${Delete} intent=${intent} />`}`;
+}

@@ -1,0 +1,76 @@
+// The reasons for the place of an intent, or for the lack of one.
+
+import { Words } from "./names.js";
+import { call } from "./session.js";
+import { hasEnded } from "./states.js";
+import { count, price, span } from "./values.js";
+import { html, useEffect, useState } from "./vendor/preact.js";
+
+const QUESTIONS = { Running: "Why here?", Failed: "Why did it fail?" };
+
+const PATHS = {
+  direct: (via) => `Traffic goes directly to ${via}.`,
+  punched: (via) => `Traffic goes directly to ${via}, through a hole in the routers.`,
+  supernode: (via) => `Traffic passes the supernode ${via}.`,
+};
+
+/** The offers for one workload, or the nodes that made the best ones. */
+function Needs({ workload, nameOf }) {
+  const { replicas, nodes, disconnected, paths, selector, offers, matching, failed, remedies } = workload;
+  const names = replicas.length > 3 ? `${replicas[0]} to ${replicas.at(-1)}` : replicas.join(", ");
+  const isPlaced = nodes.length >= replicas.length;
+  return html`
+    <div class="why">
+      <p><b>${names}</b> needs <code>${selector || "nothing special"}</code>.
+        ${nodes.length > 0 && ` ${[...new Set(nodes.map(nameOf))].join(", ")} made the best offer at that time.`}
+        ${paths.map(({ kind, via }) => ` ${PATHS[kind](nameOf(via))}`)}
+        ${disconnected?.length > 0 && html` <b>Not connected now: ${[...new Set(disconnected.map(nameOf))].join(", ")}</b>`}</p>
+      ${
+        !isPlaced &&
+        html`
+        <p>${count(offers, "offer")} known${offers ? ":" : ""}</p>
+        <ul>
+          ${matching.map((offer) => html`<li>${nameOf(offer.node)} has room: ${offer.why}, ${price(offer.price)}</li>`)}
+          ${failed.map((it) => html`<li>${count(it.offers, "offer")} without <code>${it.condition}</code></li>`)}
+        </ul>`
+      }
+      ${
+        !isPlaced &&
+        remedies.length > 0 &&
+        html`
+        <p>Any of these would let it run:</p>
+        <ul>${remedies.map((remedy) => html`<li><${Words} text=${remedy} /></li>`)}</ul>`
+      }
+    </div>`;
+}
+
+/** Why an intent waits or runs where it does. Other nodes are asked, so only on request, or if it waits. */
+export function Explanation({ intent, nameOf }) {
+  const [result, setResult] = useState(null);
+  const isWaiting =
+    Boolean(intent.reason) &&
+    intent.phase !== "Running" &&
+    !hasEnded(intent) &&
+    intent.workloads.some((it) => !it.node);
+  const explain = async () => {
+    setResult({ ...result, isBusy: true });
+    setResult(await call("GET", `/v1/intents/${intent.id}/explain`).catch((error) => ({ error: error.message })));
+  };
+  useEffect(() => {
+    if (isWaiting) explain();
+    else setResult(null);
+  }, [isWaiting && intent.reason, intent.phase === "Running"]);
+  const ask = (label) =>
+    html`<p><button type="button" disabled=${result?.isBusy} onClick=${explain}>${result?.isBusy ? "Asking other nodes…" : label}</button></p>`;
+  if (!result?.workloads)
+    return result?.error
+      ? html`<p class="problem">${result.error}</p>`
+      : QUESTIONS[intent.phase] || result
+        ? ask(QUESTIONS[intent.phase])
+        : null;
+  const { waitedS: waited, remainingS: remaining, workloads } = result;
+  return html`
+    ${waited != null && html`<p>It has waited for ${span(waited)}, and ${remaining == null ? "goes on trying" : `gives up in ${span(remaining)}`}.</p>`}
+    ${workloads.map((it) => html`<${Needs} workload=${it} nameOf=${nameOf} />`)}
+    ${isWaiting && ask("Ask again")}`;
+}

@@ -1,0 +1,43 @@
+// Help: the states, the words and the first commands.
+
+import { Section } from "./parts.js";
+import { Badge, STATES } from "./states.js";
+import { html } from "./vendor/preact.js";
+
+const WORDS = {
+  Intent: "An application that should run, with its needs. Tombolo finds machines for it.",
+  Workload: "One program of an intent. Its copies are replicas.",
+  Node: "A machine on which Tombolo runs.",
+  Domain: "The nodes of one organisation. A supernode represents it.",
+  Partner: "Another domain, with which this one shares capacity.",
+  Zone: "A set of nodes that partners may use.",
+  Offer: "Capacity of a node, with its price.",
+  Contract: "The right to use a part of an offer for some time.",
+};
+
+const COMMANDS = [
+  ["Run an image", "tombolo submit --image nginx --port 80"],
+  ["Lend this machine", "tombolo lend"],
+  ["Use a lent machine", "tombolo join INVITATION"],
+  ["Find problems", "tombolo doctor"],
+  ["Show this on a wall", "tombolo ui --screen"],
+  ["List all commands", "tombolo --help"],
+];
+
+const Pairs = ({ all }) =>
+  html`<dl class="pairs">${all.map(([term, text]) => html`<dt>${term}</dt><dd>${text}</dd>`)}</dl>`;
+
+export const Help = () => html`
+  <div class="halves">
+    <${Section} title="States"><${Pairs} all=${Object.entries(STATES).map(([state, [, , text]]) => [html`<${Badge} state=${state} />`, text])} /><//>
+    <${Section} title="Words"><${Pairs} all=${Object.entries(WORDS)} /><//>
+  </div>
+  <div class="halves">
+    <${Section} title="Commands"><${Pairs} all=${COMMANDS.map(([purpose, text]) => [purpose, html`<code>${text}</code>`])} /><//>
+    <${Section} title="This dashboard">
+      <p>Pages update by themselves. Each dialog shows the command that does the same.</p>
+      <p>The key <kbd>/</kbd> goes to the search, and <kbd>Esc</kbd> closes a dialog.</p>
+      <p>A bookmark works for 30 days in this browser, or until you log out. <code>tombolo ui</code> logs you in again.</p>
+      <p>The manual is in <code>/usr/share/doc/tombolo</code>, and in the folder <code>docs</code> of the source. Programs use <a href="openapi.json" target="_blank">the same API</a> as this page.</p>
+    <//>
+  </div>`;

@@ -1,0 +1,113 @@
+// The page of one intent: its problem, its workloads, its use, its events and its log.
+
+import { Addresses } from "./addresses.js";
+import { useApi, useReadings } from "./api.js";
+import { Chart, CPU, MEMORY } from "./chart.js";
+import { Controls } from "./controls.js";
+import { Explanation } from "./explain.js";
+import { UsedGpus } from "./gpus.js";
+import { Log } from "./log.js";
+import { useNames, Words } from "./names.js";
+import { Age, Copy, Section, Table } from "./parts.js";
+import { may } from "./session.js";
+import { Badge, hasEnded, progress, Sign, WARNING } from "./states.js";
+import { Story } from "./story.js";
+import { price, sum } from "./values.js";
+import { html } from "./vendor/preact.js";
+
+/** Milliseconds between two requests for the use. */
+const USAGE_INTERVAL = 5000;
+
+function Workloads({ intent, usage, nameOf }) {
+  const readings = new Map(usage?.replicas.map((it) => [it.workload, it]));
+  const use =
+    ({ field, write }) =>
+    (it) =>
+      readings.get(it.name)?.[field] != null && write(readings.get(it.name)[field]);
+  const has = (isSo) => intent.workloads.some(isSo);
+  const columns = [
+    ["Workload", (it) => it.name],
+    [
+      "State",
+      (it) =>
+        html`<${Badge} state=${it.state} />${intent.workloads.length > 1 && it.problem && html`<br /><small><${Words} text=${it.problem} /></small>`}`,
+    ],
+    has((it) => it.restarts) && ["Restarts", (it) => it.restarts],
+    has((it) => it.node) && ["Machine", (it) => nameOf(it.node)],
+    readings.size > 0 && ["Processor", use(CPU)],
+    readings.size > 0 && ["Memory", use(MEMORY)],
+    has((it) => it.price) && ["Price", (it) => price(it.price)],
+  ].filter(Boolean);
+  return html`<${Table} data=${{ value: intent.workloads }} columns=${columns} label="Workloads" id=${(it) => it.name} empty="It has no workloads." />`;
+}
+
+function Use({ usage: { replicas, history } }) {
+  const chart = (resource, reserved) => {
+    const known = replicas.filter((it) => it[resource.field] != null);
+    const now = known.length ? sum(known, (it) => it[resource.field]) : null;
+    const points = [...history.map((it) => [it.at, it[resource.field]]), [Date.now(), now]].filter(
+      ([, value]) => value != null,
+    );
+    const limit = sum(replicas, (it) => it[reserved]);
+    const text = now == null ? "no reading now" : `${resource.write(now)} in use, ${resource.write(limit)} reserved`;
+    return html`<${Chart} resource=${resource} text=${text} series=${[{ points }]} />`;
+  };
+  return html`<${Section} title="Use"><div class="halves">${chart(CPU, "reservedMillicores")}${chart(MEMORY, "reservedMemoryBytes")}</div><//>`;
+}
+
+function Events({ id }) {
+  const { value: events, error } = useApi(`/v1/intents/${id}/events`, `intent:${id}`);
+  return html`
+    <${Section} title="Events">
+      ${
+        events?.length
+          ? html`
+          <div class="events" tabindex="0" role="region" aria-label="Events"><ol>${events.toReversed().map(
+            (it) => html`
+            <li><${Age} at=${it.at} /><span>${it.warning && html`<${Sign} path=${WARNING} /> `}<${Words} text=${it.text} />${it.count > 1 && html` <small>${it.count} times</small>`}</span></li>`,
+          )}
+          </ol></div>`
+          : html`<p class="soft">${error ?? (events ? "Nothing has happened since the start of this node." : "Loading…")}</p>`
+      }
+    <//>`;
+}
+
+const BACK = html`<p class="back"><a href="#/intents"><span aria-hidden="true">← </span>All intents</a></p>`;
+
+export function Intent({ id }) {
+  const { value: intent, error } = useApi(`/v1/intents/${id}`, `intent:${id}`);
+  const isPlaced = Boolean(intent?.workloads.some((it) => it.node));
+  const { value: usage } = useReadings(isPlaced && !hasEnded(intent) && `/v1/intents/${id}/usage`, USAGE_INTERVAL);
+  const nameOf = useNames();
+  if (!intent) return html`${BACK}<h1>Intent</h1><p class=${error ? "problem" : "soft"}>${error ?? "Loading…"}</p>`;
+  const hasLog = may("operate") && isPlaced && ["Deploying", "Running", "Succeeded", "Failed"].includes(intent.phase);
+  return html`
+    ${BACK}
+    <div class="title">
+      <h1>${intent.name} <${Badge} state=${intent.state} /></h1>
+      <p class="soft">${progress(intent)}</p>
+      <div class="actions"><${Controls} intent=${intent} /></div>
+    </div>
+    ${intent.problem && html`<p class=${`cause is-${intent.state}`}><${Words} text=${intent.problem} /></p>`}
+    <section class="stack">
+      <${Addresses} intent=${intent} />
+      <${Workloads} intent=${intent} usage=${usage} nameOf=${nameOf} />
+      <${Explanation} intent=${intent} nameOf=${nameOf} />
+    </section>
+    <div class="halves">
+      <${Events} id=${id} />
+      ${hasLog && html`<${Log} intent=${intent} />`}
+    </div>
+    ${usage && usage.replicas.length + usage.history.length > 0 && html`<${Use} usage=${usage} />`}
+    <${UsedGpus} intent=${intent} />
+    <section class="stack">
+      <details>
+        <summary>Change it, and other commands</summary>
+        ${["submit --replace FILE", `intents show ${intent.id}`, `explain ${intent.id}`, `logs ${intent.id}`].map((it) => html`<${Copy} text=${`tombolo ${it}`} />`)}
+      </details>
+      <details>
+        <summary>Steps of the protocol</summary>
+        <${Story} steps=${intent.steps} phases=${intent.phasesMs} nameOf=${nameOf} hasNames=${intent.workloads.length > 1} />
+      </details>
+    </section>`;
+}

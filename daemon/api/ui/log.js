@@ -1,0 +1,83 @@
+// The log of an intent, which grows while the user looks at it.
+
+import { Section } from "./parts.js";
+import { call } from "./session.js";
+import { hasEnded } from "./states.js";
+import { count } from "./values.js";
+import { html, useEffect, useRef, useState } from "./vendor/preact.js";
+
+/** Colours in a log, as the API's calls return them. */
+const COLOURS = /\\u\{1b\}\[[\d;]*m/g;
+/** Lines of a log that the page keeps. */
+const MOST_LINES = 2000;
+/** Milliseconds before a failed request for a log is repeated. */
+const RETRY_PAUSE = 1000;
+
+export function Log({ intent }) {
+  const [workload, setWorkload] = useState("");
+  const [lines, setLines] = useState([]);
+  const [error, setError] = useState(null);
+  const box = useRef(null);
+  const isAtEnd = useRef(true);
+  useEffect(() => {
+    const abort = new AbortController();
+    setLines([]);
+    const follow = async () => {
+      let from = 0;
+      let replica = null;
+      let key = 0;
+      const show = (added) => {
+        const keyed = added.map((line) => ({ ...line, key: key++ }));
+        if (keyed.length) setLines((before) => [...before, ...keyed].slice(-MOST_LINES));
+      };
+      const note = (text) => show([{ stream: "soft", text: `(${text})` }]);
+      while (!abort.signal.aborted) {
+        const query = new URLSearchParams({ from, waitMs: 20_000, ...(workload && { workload }) });
+        const log = await call("GET", `/v1/intents/${intent.id}/logs?${query}`, undefined, abort.signal).catch(
+          (problem) => {
+            if (!abort.signal.aborted) setError(problem.message);
+          },
+        );
+        if (!log) {
+          // The replica of a live intent gets a place again, and daemons restart.
+          if (hasEnded(intent)) return;
+          await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE));
+          continue;
+        }
+        setError(null);
+        const hasBegunAgain = log.next < from || Boolean(replica && log.workload && log.workload !== replica);
+        replica = log.workload;
+        if (hasBegunAgain) {
+          note("The workload has restarted or moved: its log follows from its start.");
+          from = 0;
+          continue;
+        }
+        const missing = (log.lines[0]?.seq ?? log.next) - from;
+        if (missing > 0) note(`${count(missing, "line")} missing: logs keep only the latest.`);
+        from = log.next;
+        show(log.lines);
+        if (log.ended) return;
+        await new Promise((resolve) => setTimeout(resolve, 300));
+      }
+    };
+    follow();
+    return () => abort.abort();
+  }, [intent.id, workload, intent.phase]);
+  useEffect(() => {
+    if (isAtEnd.current) box.current.scrollTop = box.current.scrollHeight;
+  }, [lines]);
+  // The log follows new lines, unless the user has scrolled up.
+  const scrolled = ({ target }) =>
+    (isAtEnd.current = target.scrollHeight - target.scrollTop - target.clientHeight < 40);
+  return html`
+    <${Section} title="Log" actions=${
+      intent.workloads.length > 1 &&
+      html`
+      <select aria-label="Workload" value=${workload} onChange=${(event) => setWorkload(event.target.value)}>
+        ${intent.workloads.map((it, number) => html`<option value=${number ? it.name : ""}>${it.name}</option>`)}
+      </select>`
+    }>
+      ${error && html`<p class="soft">${error}</p>`}
+      <pre ref=${box} onScroll=${scrolled} tabindex="0" role="region" aria-label="Log">${lines.length ? lines.map((line) => html`<span key=${line.key} class=${line.stream}>${line.text.replace(COLOURS, "")}${"\n"}</span>`) : "No output yet."}</pre>
+    <//>`;
+}

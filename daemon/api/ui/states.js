@@ -1,0 +1,70 @@
+// The states of intents and workloads, as people say them. Each has a word, a sign and a colour.
+
+import { count, relative, span } from "./values.js";
+import { html } from "./vendor/preact.js";
+
+const RING = "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2";
+
+/** The states of the API, the most urgent first, each with its word, its sign as a path, and its meaning. */
+export const STATES = {
+  failed: ["failed", "M4 4l8 8M12 4l-8 8", "It has ended with an error, and doesn't try again."],
+  silent: [
+    "not responding",
+    "M5 5.5a3 3 0 1 1 4.5 2.6c-1 .6-1.5 1-1.5 2M8 13.5v.01",
+    "The machine that runs it doesn't answer.",
+  ],
+  restarting: [
+    "restarting",
+    "M13 8a5 5 0 1 1-2-4l2 1.5M13.5 2v4h-4",
+    "It has ended or can't start, and tries again after a pause.",
+  ],
+  waiting: ["waiting for room", `${RING}M8 5v3l2 1.5`, "No known machine has the capacity that it needs."],
+  starting: ["starting", "M5 3l8 5-8 5z", "It has a machine, and isn't ready yet."],
+  running: ["running", "M3 8.5l3.5 3.5L13 4.5", "All its replicas are ready."],
+  done: ["done", `${RING}M5.5 8l2 2 3-3.5`, "It has ended without an error."],
+  stopped: ["stopped", "M4 4h8v8H4z", "A user has stopped it."],
+  deleted: ["deleted", "M4 8h8", "A user has deleted it."],
+};
+
+export const WARNING = "M8 2l6.5 12h-13zM8 7v2M8 11.5v.01";
+
+const ORDER = Object.keys(STATES);
+
+const hasRun = (intent) => intent.phasesMs.total != null;
+
+/** Compares intents by their need for attention. In one state, those that have run are first, since users miss them; then new ones. */
+export const byUrgency = (one, two) =>
+  ORDER.indexOf(one.state) - ORDER.indexOf(two.state) ||
+  hasRun(two) - hasRun(one) ||
+  (two.createdAt ?? 0) - (one.createdAt ?? 0);
+
+/** Whether it should run, and neither runs nor is about to. An intent whose local port is taken stays at its start, with a problem. */
+export const hasTrouble = ({ state, problem }) =>
+  ["failed", "silent", "restarting", "waiting"].includes(state) || (state === "starting" && Boolean(problem));
+
+export const hasEnded = ({ phase }) => ["Failed", "Succeeded", "Deleted"].includes(phase);
+
+export const wordOf = (state) => STATES[state]?.[0] ?? state;
+
+export const Sign = ({ path }) =>
+  html`<svg class="sign" viewBox="0 0 16 16" aria-hidden="true"><path d=${path} /></svg>`;
+
+/** The state of an intent or a workload. */
+export const Badge = ({ state }) =>
+  html`<span class=${`badge is-${state}`}><${Sign} path=${STATES[state]?.[1]} />${wordOf(state)}</span>`;
+
+/** Writes the restarts of an intent, its position in the line, and the counts of its tasks. */
+export function progress({ restarts, position, tasks }) {
+  const isJob = tasks?.count > 1;
+  return [
+    restarts > 0 && count(restarts, "restart"),
+    position && `number ${position.number} in line`,
+    position?.startsAt > Date.now() && `starts ${relative(position.startsAt)}`,
+    isJob && `${tasks.succeeded} of ${count(tasks.count, "task")} succeeded`,
+    isJob && tasks.failed > 0 && `${tasks.failed} failed`,
+    isJob && tasks.running.length > 0 && `${tasks.running.length} running`,
+    isJob && tasks.remainingMs >= 1000 && `about ${span(tasks.remainingMs / 1000)} left`,
+  ]
+    .filter(Boolean)
+    .join(", ");
+}

@@ -1,0 +1,77 @@
+// The main subject of the overview: everything that doesn't run, with the reason, the most urgent first.
+
+import { useApi } from "./api.js";
+import { lostNodes } from "./map.js";
+import { Words } from "./names.js";
+import { Link, Remedy } from "./parts.js";
+import { Badge, byUrgency, hasTrouble, progress, Sign, STATES, WARNING, wordOf } from "./states.js";
+import { count } from "./values.js";
+import { html } from "./vendor/preact.js";
+
+/** Rows for each state, so that many failed jobs don't hide a service that restarts. */
+const MOST_ROWS = 4;
+
+/** Returns the warnings of the node, and those about nodes that are not there and domains that wait for a decision. */
+function useWarnings(node, map) {
+  const requests = useApi(node.role === "supernode" && "/v1/partners/requests", "requests").value ?? [];
+  const waiting = requests.filter((it) => it.state === "Waiting").map((it) => it.domain);
+  const lost = lostNodes(map);
+  // The rows of the intents say more than the warning about them.
+  const own = node.warnings.filter((it) => it.kind !== "intents");
+  return [
+    ...own.map((it) => ({ text: it.text, remedy: html`<${Remedy} warning=${it} />` })),
+    lost.length > 0 && {
+      text: `not connected: ${lost.slice(0, 5).join(", ")}${lost.length > 5 ? ` and ${lost.length - 5} more` : ""}`,
+      remedy: html`Start the daemon there, or remove the node under <${Link} to="domain">Domain<//>.`,
+    },
+    waiting.length > 0 && {
+      text: `${waiting.join(", ")}: a request to become a partner`,
+      remedy: html`Decide under <${Link} to="partners">Partners<//>.`,
+    },
+  ].filter(Boolean);
+}
+
+const IntentRow = ({ intent }) => html`
+  <li class=${`is-${intent.state}`}>
+    <h3><${Link} to=${`intents/${intent.id}`}>${intent.name}<//></h3>
+    <div><${Badge} state=${intent.state} /></div>
+    <p><${Words} text=${intent.problem ?? STATES[intent.state][2]} /> <small>${progress(intent)}</small></p>
+  </li>`;
+
+const WarningRow = ({ warning: { text, remedy } }) => html`
+  <li class="is-warning">
+    <h3>Node</h3>
+    <div><span class="badge is-warning"><${Sign} path=${WARNING} />warning</span></div>
+    <p><${Words} text=${text} /> <small>${remedy}</small></p>
+  </li>`;
+
+function headline(troubled, live, warnings) {
+  if (troubled.length === 1) return `${troubled[0].name} doesn't run`;
+  if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} intents don't run`;
+  if (warnings.length) return count(warnings.length, "warning");
+  return live.length && live.every((it) => it.state === "running") ? "Everything runs" : "No problems";
+}
+
+/** `live` are the intents that run or start. */
+export function Trouble({ node, map, intents, live }) {
+  const warnings = useWarnings(node, map);
+  const troubled = intents.filter(hasTrouble).sort(byUrgency);
+  const states = [...Map.groupBy(troubled, (it) => it.state)];
+  const hidden = states
+    .filter(([, all]) => all.length > MOST_ROWS)
+    .map(([state, all]) => `${all.length - MOST_ROWS} more ${wordOf(state)}`);
+  const isWell = !troubled.length && !warnings.length;
+  return html`
+    <section class=${isWell ? "attention is-running" : "attention"} aria-label="Problems">
+      <h2>${isWell && html`<${Sign} path=${STATES.running[1]} />`}${headline(troubled, live, warnings)}</h2>
+      ${
+        !isWell &&
+        html`
+        <ul>
+          ${states.flatMap(([, all]) => all.slice(0, MOST_ROWS)).map((it) => html`<${IntentRow} key=${it.id} intent=${it} />`)}
+          ${warnings.map((it) => html`<${WarningRow} key=${it.text} warning=${it} />`)}
+        </ul>`
+      }
+      ${hidden.length > 0 && html`<p><${Link} to="intents">${hidden.join(", ")}<//></p>`}
+    </section>`;
+}
