@@ -9,7 +9,7 @@
 //! | `messages.rs` | frames, messages, bundles and tokens of other nodes |
 //! | `library.rs` | messages between libraries, and the manifests of images and files |
 //! | `stored.rs` | ledgers |
-//! | `texts.rs` | selectors, quantities, prices, intents and manifests of users |
+//! | `texts.rs` | selectors, quantities, prices, intents, manifests and compose files of users |
 //! | `seeds.rs` | valid inputs for all of them |
 
 mod library;
@@ -40,6 +40,7 @@ pub const CHECKS: &[Check] = &[
     Check { name: "quantities", run: texts::quantities, seeds: seeds::quantities },
     Check { name: "intents", run: texts::intents, seeds: seeds::intents },
     Check { name: "manifests", run: texts::manifests, seeds: seeds::manifests },
+    Check { name: "compose", run: texts::compose, seeds: seeds::compose },
 ];
 
 /// Runs the check with this name.

@@ -174,7 +174,19 @@ pub(crate) fn manifests() -> Vec<Vec<u8>> {
         "{apiVersion: batch/v1, kind: CronJob, metadata: {name: a}, spec: {schedule: '*/5 * * * *', jobTemplate: {spec: \
          {template: {spec: {restartPolicy: Never, containers: [{name: a, image: b, command: [sh, -c, 'echo $(X)'], env: \
          [{name: X, value: y}]}]}}}}}}",
-        "services: {web: {image: nginx, ports: ['80:80']}}",
     ]));
     seeds
+}
+
+pub(crate) fn compose() -> Vec<Vec<u8>> {
+    texts(&[
+        include_str!("../../examples/compose/compose.yaml"),
+        "services: {web: {image: 'a:${TAG:-1}', ports: ['[::1]:80-81:90-91/udp'], env_file: .env, command: sh -c 'a $$(b)', \
+         volumes: ['./other:/a', './.env:/b:ro', 'v:/c'], secrets: [s], user: 'a:1', shm_size: 1.5g}}\nvolumes: {v: }\n\
+         secrets: {s: {environment: A}}\0A=\"1\\n$B\" # c\nexport B='2'\0services: {web: {ports: !override [1], user: !reset a}}",
+        "include: [other/compose.yaml]\nx-tombolo: {reach: [a.org], price: {max: 1}}\nservices: {a_b: {extends: {file: \
+         other/compose.yaml, service: c}, depends_on: {c: {condition: service_healthy}}, network_mode: 'service:c', links: \
+         ['c:d'], gpus: all}}\0\0\0services: {c: {image: $I, healthcheck: {test: [CMD, a], interval: 1m3s}}}\0I=a",
+        "services: {web: {image: a, volumes: ['../key:/a', '~/key:/b'], env_file: ../key}}",
+    ])
 }

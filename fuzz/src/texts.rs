@@ -1,6 +1,6 @@
 //! Texts that users write.
 
-use std::{fmt::Display, str::FromStr};
+use std::{fmt::Display, path::Path, str::FromStr};
 
 use kernel::{ContractId, Digest, FlavourId, IntentId, NodeId, Quantity, Span};
 use orchestrator::{Intent, intent::Image};
@@ -74,23 +74,48 @@ pub(crate) fn intents(bytes: &[u8]) {
     }
 }
 
-/// Kubernetes objects and compose files.
+/// Kubernetes objects.
 pub(crate) fn manifests(bytes: &[u8]) {
     let text = text(bytes);
-    let _ = (manifests::is_kubernetes(text), manifests::is_compose(text));
+    let _ = manifests::is_kubernetes(text);
     match manifests::convert("app", &[("app.yaml".to_owned(), text.to_owned())], || [7; 32]) {
+        Ok(application) => check_application(&application.intent, &application.bundles),
+        Err(errors) => assert!(!errors.to_string().is_empty()),
+    }
+}
+
+/// Compose projects: the input has the texts of their files, with a zero byte between two.
+pub(crate) fn compose(bytes: &[u8]) {
+    const PRIVATE: &str = "outside of the project";
+    let mut machine = compose::Memory::default();
+    let names = ["compose.yaml", ".env", "compose.override.yaml", "other/compose.yaml", "other/.env"];
+    for (name, text) in names.iter().zip(text(bytes).split('\0')) {
+        machine.files.insert(Path::new("/home/app").join(name), text.into());
+    }
+    machine.files.insert("/home/key".into(), format!("KEY={PRIVATE}").into());
+    machine.variables.insert("HOME".to_owned(), "/home".to_owned());
+    let _ = compose::is_compose(text(bytes));
+    let files = compose::files_in(Path::new("/home/app"), &machine).into_iter();
+    let files = files.filter_map(|path| Some((path.clone(), compose::Machine::text(&machine, &path).ok()?)));
+    match compose::convert(&compose::Project::new(files.collect(), Some("/home/app".into())), &machine, || [7; 32]) {
         Ok(application) => {
-            check_intent(&application.intent);
-            for bundle in &application.bundles {
-                assert!(Bundle::decode(bundle).is_ok());
-            }
-            for component in &application.intent.workloads {
-                if let Image::Pod(pod) = &component.workload.image {
-                    assert_eq!(Pod::from_json(&pod.to_json()).as_ref(), Ok(&**pod));
-                }
-            }
+            check_application(&application.intent, &application.bundles);
+            assert!(application.bundles.iter().all(|bundle| !String::from_utf8_lossy(bundle).contains(PRIVATE)));
         }
         Err(errors) => assert!(!errors.to_string().is_empty()),
+    }
+}
+
+/// Checks that providers can read the pods and the bundles of an accepted application.
+fn check_application(intent: &Intent, bundles: &[Vec<u8>]) {
+    check_intent(intent);
+    for bundle in bundles {
+        assert!(Bundle::decode(bundle).is_ok());
+    }
+    for component in &intent.workloads {
+        if let Image::Pod(pod) = &component.workload.image {
+            assert_eq!(Pod::from_json(&pod.to_json()).as_ref(), Ok(&**pod));
+        }
     }
 }
 

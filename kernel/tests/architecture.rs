@@ -25,6 +25,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("federation", TYPES),
     ("library", TYPES),
     ("manifests", &["kernel", "rear-proto", "orchestrator"]),
+    ("compose", &["kernel", "rear-proto", "orchestrator", "manifests"]),
     ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "kubernetes", "memory-cluster"]),
     (
         "agent",
@@ -91,6 +92,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "worker",
             "virtual-node",
             "manifests",
+            "compose",
         ],
     ),
     (
@@ -100,6 +102,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "rear-proto",
             "orchestrator",
             "manifests",
+            "compose",
             "rear",
             "federation",
             "agent",
@@ -116,7 +119,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "benchmarks",
         &["kernel", "rear-proto", "discovery", "federation", "simulations", "transport", "daemon", "tombolo"],
     ),
-    ("fuzz", &["kernel", "rear-proto", "orchestrator", "manifests", "ledger", "blob-store", "transport"]),
+    ("fuzz", &["kernel", "rear-proto", "orchestrator", "manifests", "compose", "ledger", "blob-store", "transport"]),
 ];
 
 /// The parts of the daemon, each with the other parts that it uses directly. Besides these, they may use the same crates as `daemon`.
@@ -156,6 +159,7 @@ const PURE: &[&str] = &[
     "library",
     "agent",
     "manifests",
+    "compose",
 ];
 
 /// The crates that do I/O.

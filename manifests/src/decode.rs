@@ -35,14 +35,19 @@ pub(crate) fn decode<T: DeserializeOwned>(node: &Node, at: &At) -> Option<T> {
 pub(crate) fn check_keys(node: &Node, known: &[&str], at: &At) {
     let Value::Map(entries) = &node.value else { return };
     for (key, _) in entries.iter().filter(|(key, _)| !known.contains(&key.as_str())) {
-        let distance = |name: &&&str| strsim::jaro_winkler(&key.to_lowercase(), &name.to_lowercase());
-        let nearest = known.iter().max_by(|one, two| distance(one).total_cmp(&distance(two)));
-        let hint = match nearest.filter(|name| distance(name) >= SIMILAR) {
+        let hint = match nearest(key, known) {
             Some(name) => format!("Kubernetes has no such field: did you mean '{name}'?"),
             None => "Kubernetes has no such field: remove it".to_owned(),
         };
         at.field(key).refuse(hint);
     }
+}
+
+/// Returns the known key that a mistyped one probably means.
+pub fn nearest<'a>(key: &str, known: &[&'a str]) -> Option<&'a str> {
+    let similarity = |name: &str| strsim::jaro_winkler(&key.to_lowercase(), &name.to_lowercase());
+    let nearest = known.iter().copied().max_by(|one, two| similarity(one).total_cmp(&similarity(two)));
+    nearest.filter(|name| similarity(name) >= SIMILAR)
 }
 
 /// A value of the wrong type.

@@ -56,6 +56,18 @@ pub use crate::placement::chooses_place;
 pub use crate::reach::REACH;
 pub use crate::report::{InvalidManifests, Note};
 
+/// The parts of a conversion that other formats share with manifests.
+pub mod shared {
+    pub use crate::{
+        decode::nearest,
+        reach::is_entry as is_reach_entry,
+        report::Report,
+        resources::{DEFAULT_CPU, with_volumes},
+        security::{GivenCapabilities, capabilities},
+        values::Contents,
+    };
+}
+
 /// The most bytes of all texts: a few times those of the largest published applications.
 const MAX_TEXT: usize = 4 << 20;
 
@@ -92,12 +104,6 @@ pub fn is_kubernetes(text: &str) -> bool {
         Some(value.trim_start().trim_start_matches(['"', '\'']).to_owned())
     });
     version.is_some_and(|version| !version.starts_with("tombolo/"))
-}
-
-/// Returns whether a text is a compose file, as Docker and Podman use.
-pub fn is_compose(text: &str) -> bool {
-    let documents = tree::read(text).unwrap_or_default();
-    documents.iter().any(|node| node.get("services").is_some() && node.get("apiVersion").is_none())
 }
 
 /// Converts all objects of one application to an intent.

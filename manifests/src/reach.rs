@@ -36,7 +36,7 @@ pub(crate) fn read(template: &Template, has_gpus: bool) -> Vec<String> {
 }
 
 /// Returns whether a text is a name or a pattern, with or without a port. Containers can't open addresses.
-fn is_entry(entry: &str) -> bool {
+pub fn is_entry(entry: &str) -> bool {
     let (host, port) = entry.split_once(':').unwrap_or((entry, "80"));
     let name = host.strip_prefix("*.").unwrap_or(host);
     let is_plain = name.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));

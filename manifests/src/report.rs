@@ -45,7 +45,7 @@ impl std::error::Error for InvalidManifests {}
 
 /// The notes and errors so far.
 #[derive(Debug, Default)]
-pub(crate) struct Report {
+pub struct Report {
     notes: RefCell<Vec<Entry>>,
     errors: RefCell<Vec<Entry>>,
 }
@@ -60,6 +60,12 @@ struct Entry {
     place: Option<String>,
     /// Whether other objects can have the same problem, which then is one.
     is_shared: bool,
+}
+
+impl From<Note> for Entry {
+    fn from(Note { object, path, text }: Note) -> Self {
+        Self { kind: String::new(), name: object, path, text, place: None, is_shared: false }
+    }
 }
 
 /// An object in its source.
@@ -164,13 +170,23 @@ impl At {
 }
 
 impl Report {
+    /// Adds an error, with the source and the line of its cause.
+    pub fn refuse(&self, error: Note, place: Option<String>) {
+        add(&mut self.errors.borrow_mut(), Entry { place, ..error.into() });
+    }
+
+    /// Adds a note.
+    pub fn note(&self, note: Note) {
+        add(&mut self.notes.borrow_mut(), note.into());
+    }
+
     /// Returns whether there are errors.
-    pub(crate) fn has_errors(&self) -> bool {
+    pub fn has_errors(&self) -> bool {
         !self.errors.borrow().is_empty()
     }
 
     /// Returns all errors.
-    pub(crate) fn errors(&self) -> InvalidManifests {
+    pub fn errors(&self) -> InvalidManifests {
         let errors = self.errors.borrow();
         let merged = merge(&errors, |one, other| one.is_shared && one.text == other.text);
         let located = merged.into_iter().map(|(entry, mut note)| {
@@ -183,7 +199,7 @@ impl Report {
     }
 
     /// Returns all notes. Equal ones on several objects become one that lists their names.
-    pub(crate) fn notes(&self) -> Vec<Note> {
+    pub fn notes(&self) -> Vec<Note> {
         let notes = self.notes.borrow();
         merge(&notes, |one, other| (&one.kind, &one.path, &one.text) == (&other.kind, &other.path, &other.text))
             .into_iter()

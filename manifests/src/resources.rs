@@ -15,7 +15,7 @@ use rear_proto::{
 use crate::{gpus::is_gpu_resource, report::At};
 
 /// For a container without a limit. Most small services need less, and small machines offer as much.
-const DEFAULT_CPU: Quantity = Quantity::millis(250);
+pub const DEFAULT_CPU: Quantity = Quantity::millis(250);
 /// The same for memory.
 const DEFAULT_MEMORY: Quantity = Quantity::bytes(256 << 20);
 /// Less than this is a slip.
@@ -151,7 +151,7 @@ impl Shares {
 }
 
 /// Adds the sizes of a pod's volumes.
-pub(crate) fn with_volumes(mut total: Resources, pod: &Pod) -> Resources {
+pub fn with_volumes(mut total: Resources, pod: &Pod) -> Resources {
     for volume in &pod.volumes {
         let (resource, size) = match &volume.source {
             VolumeSource::Empty { memory: true, size } => (Resource::Memory, *size),

@@ -89,23 +89,39 @@ pub(crate) fn read(context: Option<&SecurityContext>, inherited: Inherited, cont
     container.non_root = run_as_non_root.unwrap_or(non_root);
     container.read_only = *read_only_root_filesystem == Some(true);
     let Some(Capabilities { add, drop }) = capabilities else { return };
-    let names = |list: &Option<Vec<String>>| {
-        let names = list.iter().flatten().map(|name| name.to_uppercase().trim_start_matches("CAP_").to_owned());
-        names.collect::<Vec<_>>()
-    };
+    let given = self::capabilities(add.as_deref().unwrap_or_default(), drop.as_deref().unwrap_or_default());
+    given.note.into_iter().for_each(|text| at.field("capabilities.add").note(text));
+    given.refusal.into_iter().for_each(|text| at.field("capabilities.add").refuse(text));
+    (container.add_capabilities, container.drop_capabilities) = (given.added, given.dropped);
+}
+
+/// The capabilities that a container gets and loses.
+#[derive(Debug)]
+pub struct GivenCapabilities {
+    pub added: Vec<String>,
+    pub dropped: Vec<String>,
+    /// A sentence on the capabilities that are left out.
+    pub note: Option<String>,
+    /// A sentence on those that no container can get.
+    pub refusal: Option<String>,
+}
+
+/// Sorts the capabilities that a container wants to add and to drop.
+pub fn capabilities(add: &[String], drop: &[String]) -> GivenCapabilities {
+    let name = |name: &String| name.to_uppercase().trim_start_matches("CAP_").to_owned();
     let is_known = |name: &String| CAPABILITIES.contains(&name.as_str());
-    let (known, others): (Vec<_>, Vec<_>) = names(add).into_iter().partition(is_known);
+    let (added, others): (Vec<_>, Vec<_>) = add.iter().map(name).partition(is_known);
     let (optional, unknown): (Vec<_>, Vec<_>) = others.into_iter().partition(|name| OPTIONAL.contains(&name.as_str()));
-    if !optional.is_empty() {
-        at.field("capabilities.add").note(format!("left out: {}, which programs can do without", optional.join(", ")));
+    GivenCapabilities {
+        added,
+        // Containers never have the others.
+        dropped: drop.iter().map(name).filter(|name| name == "ALL" || is_known(name)).collect(),
+        note: (!optional.is_empty())
+            .then(|| format!("left out: {}, which programs can do without", optional.join(", "))),
+        refusal: (!unknown.is_empty()).then(|| {
+            format!("containers cannot get {}, only {}: remove the others", unknown.join(", "), CAPABILITIES.join(", "))
+        }),
     }
-    if !unknown.is_empty() {
-        let (unknown, all) = (unknown.join(", "), CAPABILITIES.join(", "));
-        at.field("capabilities.add").refuse(format!("containers cannot get {unknown}, only {all}: remove the others"));
-    }
-    container.add_capabilities = known;
-    // Containers never have the others.
-    container.drop_capabilities = names(drop).into_iter().filter(|name| name == "ALL" || is_known(name)).collect();
 }
 
 fn check_profiles(

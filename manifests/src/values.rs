@@ -106,14 +106,14 @@ fn join(bytes: Option<Data>, texts: Option<BTreeMap<String, String>>) -> Data {
 
 /// The values of one bundle.
 #[derive(Debug, Default)]
-pub(crate) struct Contents {
+pub struct Contents {
     values: Vec<Vec<u8>>,
     numbers: BTreeMap<Vec<u8>, u32>,
 }
 
 impl Contents {
     /// Adds a value, if it isn't there, and returns a reference to it.
-    pub(crate) fn add(&mut self, value: &[u8]) -> Value {
+    pub fn add(&mut self, value: &[u8]) -> Value {
         Value::Bundled(self.number(value))
     }
 
@@ -130,7 +130,7 @@ impl Contents {
     }
 
     /// Returns the bundle, encoded; `None` if the pod needs none.
-    pub(crate) fn encode(self, random: impl FnOnce() -> [u8; 32]) -> Option<Vec<u8>> {
+    pub fn encode(self, random: impl FnOnce() -> [u8; 32]) -> Option<Vec<u8>> {
         (!self.values.is_empty()).then(|| Bundle::new(random(), self.values).encode())
     }
 }

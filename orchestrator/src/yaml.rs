@@ -6,7 +6,7 @@ use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, SeqAccess, Visitor},
 };
-use serde_saphyr::{DuplicateKeyPolicy, Error, Location, Spanned, UserMessageFormatter, budget::BudgetBreach};
+use serde_saphyr::{DuplicateKeyPolicy, Error, Location, Spanned, Tagged, UserMessageFormatter, budget::BudgetBreach};
 
 /// A value with its position.
 #[derive(Debug, Clone)]
@@ -14,6 +14,8 @@ pub struct Node {
     pub value: Value,
     /// Line and column, from 1, if known.
     pub at: Option<(u64, u64)>,
+    /// Its tag, such as `!reset`.
+    pub tag: Option<Box<str>>,
     /// Byte range in the text, if known.
     bytes: Option<Range<usize>>,
 }
@@ -107,14 +109,14 @@ impl Value {
 
 impl From<Value> for Node {
     fn from(value: Value) -> Self {
-        Self { value, at: None, bytes: None }
+        Self { value, at: None, tag: None, bytes: None }
     }
 }
 
 impl Node {
     /// Returns an empty value at a position.
     pub const fn empty(at: Option<(u64, u64)>) -> Self {
-        Self { value: Value::Null, at, bytes: None }
+        Self { value: Value::Null, at, tag: None, bytes: None }
     }
 
     /// Returns the value of a key, if this is a map that has it.
@@ -221,8 +223,8 @@ fn bytes(location: Location) -> Option<Range<usize>> {
 
 impl<'de> Deserialize<'de> for Node {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let Spanned { value, referenced, defined } = Spanned::<Value>::deserialize(deserializer)?;
-        Ok(Self { value, at: position(referenced), bytes: bytes(defined) })
+        let Spanned { value: Tagged(value, tag), referenced, defined } = Spanned::deserialize(deserializer)?;
+        Ok(Self { value, at: position(referenced), tag: tag.map(String::into_boxed_str), bytes: bytes(defined) })
     }
 }
 

@@ -1,0 +1,99 @@
+//! The merged project: chooses the services that run, and joins their workloads to an intent.
+
+use kernel::Digest;
+use orchestrator::intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Priority};
+
+use crate::{Project, field::Field, groups, names, order, ports, service::Service, settings, volumes, workload};
+
+const KEYS: &str = "version name include services networks volumes secrets configs models";
+
+/// Returns the intent and its bundles.
+pub(crate) fn read(
+    top: &Field<'_>,
+    name: Option<String>,
+    project: &Project,
+    random: &mut dyn FnMut() -> [u8; 32],
+) -> Option<(Intent, Vec<Vec<u8>>)> {
+    top.check_keys(KEYS);
+    let chosen = choose(top, project);
+    if chosen.is_empty() {
+        top.refuse("there is nothing to run: add a service, or name a profile with '--profile'");
+        return None;
+    }
+    if chosen.len() > MAX_WORKLOADS {
+        let count = chosen.len();
+        top.refuse(format!("{count} services exceed the limit of {MAX_WORKLOADS}: submit several applications"));
+        return None;
+    }
+    let mut services: Vec<_> = chosen.into_iter().map(|(name, field)| Service::read(name, field, top)).collect();
+    order::resolve(&mut services, top, &project.without);
+    volumes::resolve(&mut services);
+    ports::choose_local(&mut services, project.may_listen);
+    let groups = groups::form(&services);
+    let (mut workloads, mut bundles) = (Vec::new(), Vec::new());
+    for group in &groups {
+        let (mut component, contents) = workload::build(group, &services);
+        if let (Some(bundle), Image::Pod(pod)) = (contents.encode(&mut *random), &mut component.workload.image) {
+            workload::check_size(group, pod, bundle.len());
+            pod.bundle = Some(Digest::of(&bundle));
+            bundles.push(bundle);
+        }
+        workloads.push(component);
+    }
+    order::apply(&groups, &mut workloads);
+    names::apply(&groups, &services, &mut workloads);
+    let first = workloads.first().map(|component: &Component| component.workload.name.clone());
+    let mut intent = Intent {
+        name: name.or(first)?,
+        workloads,
+        place: Default::default(),
+        ceiling: None,
+        gpu_ceiling: None,
+        term: DEFAULT_TERM,
+        wait: None,
+        priority: Priority::default(),
+        away: None,
+        services: Vec::new(),
+        namespace: None,
+        capacity: None,
+        within: None,
+        schedules: Vec::new(),
+        run: None,
+        uses: Vec::new(),
+    };
+    settings::apply(top, &services, &mut intent);
+    // Only a complete intent can be checked.
+    if !top.cx.report.has_errors()
+        && let Err(InvalidIntent { path, why }) = intent.check()
+    {
+        let number = path.strip_prefix("spec.workloads[").and_then(|rest| rest.split_once(']')?.0.parse().ok());
+        number.and_then(|number: usize| groups.get(number)).map_or(top, |group| &group.first.field).refuse(why);
+    }
+    Some((intent, bundles))
+}
+
+/// Returns the services that the profiles and the user leave.
+fn choose<'a>(top: &Field<'a>, project: &Project) -> Vec<(&'a str, Field<'a>)> {
+    let listed = top.item.origin.variables.get("COMPOSE_PROFILES", top.cx).unwrap_or_default().text;
+    let active: Vec<_> = if project.profiles.is_empty() {
+        listed.split(',').map(str::trim).collect()
+    } else {
+        project.profiles.iter().map(String::as_str).collect()
+    };
+    let all = top.map("services");
+    for name in project.without.iter().filter(|name| all.iter().all(|(known, _)| known != name)) {
+        let known: Vec<_> = all.iter().map(|(name, _)| *name).collect();
+        top.cx.refuse("--without", format!("there is no service '{name}': name one of {}", known.join(", ")));
+    }
+    let wanted = all.into_iter().filter(|(name, _)| project.without.iter().all(|unwanted| unwanted != name));
+    let mut services: Vec<_> = wanted.map(|(name, field)| (name, Field::new(top.cx, name, field.item))).collect();
+    let profiles: Vec<_> = services.iter().flat_map(|(_, field)| field.texts("profiles")).collect();
+    for name in project.profiles.iter().filter(|name| *name != "*" && !profiles.contains(name)) {
+        top.cx.note("--profile", format!("no service has the profile '{name}'"));
+    }
+    services.retain(|(_, field)| {
+        let own = field.texts("profiles");
+        own.is_empty() || active.contains(&"*") || own.iter().any(|name| active.contains(&name.as_str()))
+    });
+    services
+}

@@ -1,0 +1,104 @@
+//! The container of a service: its image, command, user and health check.
+
+use manifests::shared::capabilities;
+use rear_proto::pod::{Check, Container, Probe};
+
+use crate::{amounts, field::Field, names, words};
+
+/// Compose's defaults for a health check: the seconds between checks and for each, and the failures in a row.
+const INTERVAL: u32 = 30;
+const RETRIES: u32 = 3;
+
+pub(crate) fn read(name: &str, service: &Field<'_>) -> Container {
+    let mut container = Container {
+        name: names::label(name),
+        image: image(name, service).unwrap_or_default().to_owned(),
+        always_pull: service.word("pull_policy") == Some("always"),
+        working_dir: service.word("working_dir").map(str::to_owned),
+        read_only: service.is_set("read_only"),
+        // There is no terminal, but programs that wait for one don't end.
+        stdin: service.is_set("stdin_open") || service.is_set("tty"),
+        readiness_probe: service.get("healthcheck").and_then(|check| probe(&check)),
+        ..Container::default()
+    };
+    read_command(service, &mut container);
+    read_user(service, &mut container);
+    let given = capabilities(&service.texts("cap_add"), &service.texts("cap_drop"));
+    if let Some(field) = service.get("cap_add") {
+        given.note.into_iter().for_each(|text| field.note(text));
+        given.refusal.into_iter().for_each(|text| field.refuse(format!("{text}, or add '--without {name}'")));
+    }
+    (container.add_capabilities, container.drop_capabilities) = (given.added, given.dropped);
+    container
+}
+
+fn image<'a>(name: &str, service: &Field<'a>) -> Option<&'a str> {
+    match (service.word("image"), service.get("build")) {
+        (Some(image), build) => {
+            build.inspect(|build| build.note(format!("left out: providers pull the image {image}")));
+            return Some(image);
+        }
+        (None, Some(build)) => build.refuse(format!(
+            "other machines cannot build it: run 'docker compose build {name}', push the image to a registry or the \
+             library ('tombolo library login'), and set 'image'"
+        )),
+        // An invalid one has its own error.
+        (None, None) if service.item.get("image").is_some_and(|image| image.text().is_none()) => {}
+        (None, None) => service.refuse("the image is missing: set 'image'"),
+    }
+    None
+}
+
+fn read_command(service: &Field<'_>, container: &mut Container) {
+    container.args = service.get("command").and_then(|field| words::read(&field)).unwrap_or_default();
+    let Some(field) = service.get("entrypoint") else { return };
+    let Some(entry_point) = words::read(&field) else { return };
+    if entry_point.iter().any(|word| !word.is_empty()) {
+        container.command = entry_point;
+    } else if container.args.is_empty() {
+        field.refuse("an empty one needs a program: set 'command'");
+    } else {
+        container.command = std::mem::take(&mut container.args);
+    }
+}
+
+fn read_user(service: &Field<'_>, container: &mut Container) {
+    // `${UID}:${GID}` leaves a colon in most shells.
+    let Some(written) = service.word("user").map(|text| text.trim_end_matches(':')).filter(|text| !text.is_empty())
+    else {
+        return;
+    };
+    let id = |text: &str| if matches!(text, "root" | "") { Some(0) } else { text.parse().ok() };
+    let (user, group) = written.split_once(':').map_or((written, None), |(user, group)| (user, Some(group)));
+    match (id(user), group.map(id)) {
+        (Some(user), None | Some(Some(_))) => (container.user, container.group) = (Some(user), group.and_then(id)),
+        (None, _) | (_, Some(None)) => container.user_name = Some(written.to_owned()),
+    }
+}
+
+/// Returns whether a service leaves its health check to its image.
+pub(crate) fn has_image_check(service: &Field<'_>) -> bool {
+    service.get("healthcheck").is_none_or(|check| check.get("test").is_none() && !check.is_set("disable"))
+}
+
+/// Reads a health check as a readiness probe: Compose doesn't restart unhealthy containers.
+fn probe(check: &Field<'_>) -> Option<Probe> {
+    check.check_keys("test interval timeout retries start_period start_interval disable");
+    let test = check.get("test").filter(|_| !check.is_set("disable"))?;
+    let shell = |script: &str| ["/bin/sh", "-c", script].map(str::to_owned).to_vec();
+    let command = if test.is_list() {
+        match check.texts("test").split_first().map(|(kind, rest)| (kind.as_str(), rest)) {
+            None | Some(("NONE", _)) => return None,
+            Some(("CMD", command @ [_, ..])) => command.to_vec(),
+            Some(("CMD-SHELL", [script, more @ ..])) => [shell(script), more.to_vec()].concat(),
+            Some(_) => return test.ok(Err("start the list with CMD or CMD-SHELL and a command, or write [NONE]")),
+        }
+    } else {
+        shell(test.text()?)
+    };
+    // Zero stands for the default.
+    let seconds = |key| check.get(key).and_then(|it| amounts::seconds(&it)).filter(|it| *it > 0).unwrap_or(INTERVAL);
+    let failures = check.get("retries").and_then(|it| it.number()).filter(|it| *it > 0).unwrap_or(RETRIES);
+    let (period, timeout) = (seconds("interval"), seconds("timeout"));
+    Some(Probe { check: Check::Command(command), delay: 0, period, timeout, failures, successes: 1 })
+}

@@ -1,0 +1,80 @@
+//! Finds the services that must run in one pod: those with common written data, or with a common network.
+
+use std::collections::BTreeMap;
+
+use crate::{mounts::Store, ports, service::Service, volumes};
+
+/// The services of one pod.
+pub(crate) struct Group<'a> {
+    /// The one whose name the workload has.
+    pub(crate) first: &'a Service<'a>,
+    /// All of them with their numbers, in the order of the file.
+    pub(crate) members: Vec<(usize, &'a Service<'a>)>,
+}
+
+impl Group<'_> {
+    pub(crate) fn has(&self, service: usize) -> bool {
+        self.members.iter().any(|(number, _)| *number == service)
+    }
+}
+
+pub(crate) fn form<'a>(services: &'a [Service<'a>]) -> Vec<Group<'a>> {
+    let mut group_of: Vec<_> = (0..services.len()).collect();
+    let mut join = |one: usize, other: usize| {
+        let (kept, gone) = (group_of[one].min(group_of[other]), group_of[one].max(group_of[other]));
+        group_of.iter_mut().filter(|group| **group == gone).for_each(|group| *group = kept);
+    };
+    let mut users = BTreeMap::<_, Vec<_>>::new();
+    for (number, service) in services.iter().enumerate().filter(|(_, service)| service.replicas > 0) {
+        for mount in &service.mounts {
+            volumes::store(mount).into_iter().for_each(|store| users.entry(store).or_default().push((number, mount)));
+        }
+        if let Some(host) = services.iter().position(|other| Some(other.name) == service.host("network_mode")) {
+            join(host, number);
+        }
+    }
+    for users in users.values().filter(|users| users.iter().any(|(_, mount)| !mount.read_only)) {
+        for (number, mount) in users {
+            join(users[0].0, *number);
+            let replicas = services[*number].replicas;
+            if replicas > 1 && !matches!(volumes::store(mount), Some(Store::Unnamed(..))) {
+                mount.field.refuse(format!(
+                    "{replicas} replicas cannot share written data, since each has its own volumes: use one replica, or \
+                     mount it with ':ro'"
+                ));
+            }
+        }
+    }
+    let leaders = services.iter().enumerate().filter(|(number, _)| group_of[*number] == *number);
+    let groups = leaders.map(|(leader, first)| {
+        let members = services.iter().enumerate().filter(|(number, _)| group_of[*number] == leader).collect();
+        Group { first, members }
+    });
+    groups.inspect(check).collect()
+}
+
+fn check(group: &Group<'_>) {
+    if group.members.len() == 1 {
+        return;
+    }
+    let names: Vec<_> = group.members.iter().map(|(_, service)| service.name).collect();
+    let (names, first) = (names.join(", "), &group.first.container.name);
+    let text = format!(
+        "they share data or a network, so they run as one workload '{first}', and must listen on different ports"
+    );
+    group.first.field.cx.note(&names, text);
+    let mut listeners = BTreeMap::new();
+    for (_, service) in &group.members {
+        if service.replicas != group.first.replicas {
+            service.field.refuse(format!("{names} run as one workload: give them the same number of replicas"));
+        }
+        for port in ports::listening(service) {
+            if let Some(other) = listeners.insert(port, service.name).filter(|other| *other != service.name) {
+                service.field.refuse(format!(
+                    "{other} listens on port {port}, too, and both run in one network to share their data: change one of \
+                     the ports, or mount the data with ':ro' in both"
+                ));
+            }
+        }
+    }
+}

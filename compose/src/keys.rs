@@ -1,0 +1,118 @@
+//! The keys of a service that have no effect here: refuses those that an application needs, and notes the others.
+
+use crate::{field::Field, tree::Value};
+
+/// The keys that other files read.
+const READ: &str = "build cap_add cap_drop command configs container_name cpus depends_on deploy entrypoint env_file \
+    environment expose extends gpus group_add healthcheck hostname image links mem_limit mem_reservation networks platform \
+    ports profiles pull_policy read_only restart scale secrets shm_size stdin_open stop_grace_period tmpfs tty user volumes \
+    volumes_from working_dir";
+/// The keys whose values decide, below.
+const CHECKED: &str = "extra_hosts ipc labels network_mode pid privileged security_opt";
+/// The keys that only matter to the tools of one's own machine.
+const IGNORED: &str = "annotations attach develop isolation label_file logging pull_refresh_after";
+
+const NOTED: [(&str, &str); 9] = [
+    (
+        "ulimits pids_limit runtime storage_opt userns_mode uts credential_spec cgroup",
+        "each machine has its own setting",
+    ),
+    ("sysctls", "containers cannot change settings of the kernel"),
+    ("init", "the program is the first process of its container"),
+    ("dns dns_opt dns_search domainname mac_address", "the provider sets up the network"),
+    ("external_links", "only services of this application have names"),
+    (
+        "blkio_config cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset",
+        "'cpus' sets the limit",
+    ),
+    ("mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "'mem_limit' sets the limit"),
+    ("stop_signal", "the image chooses the signal"),
+    ("pre_stop", "the program gets its signal at once"),
+];
+
+const REFUSED: [(&str, &str); 4] = [
+    ("devices device_cgroup_rules", "the devices of a machine are not available to containers"),
+    ("use_api_socket", "the engine of a machine is not available to containers"),
+    ("provider models", "providers have no plugins of Docker"),
+    ("post_start", "no command can run after the start"),
+];
+
+pub(crate) fn check(name: &str, service: &Field<'_>) {
+    let listed = NOTED.iter().chain(&REFUSED).map(|(keys, _)| *keys);
+    service.check_keys(&[READ, CHECKED, IGNORED].into_iter().chain(listed).collect::<Vec<_>>().join(" "));
+    let present = |keys: &'static str| keys.split_whitespace().filter_map(|key| service.get(key)).filter(has_effect);
+    for (keys, why) in NOTED {
+        present(keys).for_each(|field| field.note(format!("left out: {why}")));
+    }
+    for (keys, why) in REFUSED {
+        present(keys).for_each(|field| refuse(name, &field, why));
+    }
+    if let Some(field) = service.get("privileged").filter(|_| service.is_set("privileged")) {
+        refuse(name, &field, "containers cannot get all rights on a machine");
+    }
+    if let Some(field) = service.get("pid").filter(has_effect) {
+        refuse(name, &field, "containers cannot see other processes");
+    }
+    if let Some(field) =
+        service.get("ipc").filter(|_| !matches!(service.word("ipc"), None | Some("private" | "shareable")))
+    {
+        refuse(name, &field, "containers cannot share memory with others");
+    }
+    check_network(name, service);
+    if let Some(field) = service.get("security_opt")
+        && service.texts("security_opt").iter().any(|option| !option.starts_with("no-new-privileges"))
+    {
+        field.note("left out: each machine has its own profile");
+    }
+    if let Some(labels) =
+        service.get("labels").filter(|it| it.entries().iter().any(|(key, _)| key.starts_with("traefik.")))
+    {
+        labels.note("left out: no proxy reads them, and each published port is open anyway");
+    }
+    if let Some(deploy) = service.get("deploy") {
+        deploy.check_keys(
+            "endpoint_mode labels mode placement replicas resources restart_policy rollback_config update_config",
+        );
+        deploy.get("placement").inspect(|it| it.note("left out: 'where' in 'x-tombolo' chooses the place"));
+    }
+}
+
+/// Refuses a key that needs the user's own machine.
+pub(crate) fn refuse(service: &str, field: &Field<'_>, why: &str) {
+    field.refuse(format!("{why}: remove it, or add '--without {service}'"));
+}
+
+fn has_effect(field: &Field<'_>) -> bool {
+    match &field.item.value {
+        Value::Null | Value::Invalid(_) => false,
+        Value::Text(filled) => !matches!(&*filled.text, "" | "false"),
+        Value::List(items) => !items.is_empty(),
+        Value::Map(entries) => !entries.is_empty(),
+    }
+}
+
+fn check_network(name: &str, service: &Field<'_>) {
+    if let Some((field, mode)) = service.get("network_mode").zip(service.word("network_mode")) {
+        match mode {
+            "host" if service.list("ports").is_empty() => field.refuse(format!(
+                "containers cannot use the network of a machine: list its ports under 'ports', or add '--without {name}'"
+            )),
+            "host" => field.note("left out: the service has its own network, and its ports can be reached"),
+            _ if mode.starts_with("container:") => refuse(name, &field, "other containers are not available"),
+            _ => {}
+        }
+    }
+    for (_, network) in service.map("networks") {
+        let addresses = ["ipv4_address", "ipv6_address"].iter().filter_map(|key| network.get(key));
+        addresses.for_each(|field| field.note("left out: services reach each other by their names"));
+    }
+    if let Some(hosts) = service.get("extra_hosts").filter(has_effect) {
+        let all = if hosts.is_list() { hosts.items() } else { hosts.entries().into_iter().map(|(_, it)| it).collect() };
+        let is_own = all.iter().any(|host| host.item.text().is_some_and(|text| text.contains("host-gateway")));
+        hosts.note(if is_own {
+            "left out: containers cannot reach your machine, which host-gateway means"
+        } else {
+            "left out: only services and hosts of the internet have names"
+        });
+    }
+}

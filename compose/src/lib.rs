@@ -1,0 +1,181 @@
+//! Compose: turns the files of Docker Compose, as people write and publish them, into an [`Intent`] of Tombolo.
+//!
+//! ```text
+//!   texts ─ interpolate ─► trees ─ extend, include, merge ─► one tree ─ read ─► services ─ group ─► workloads
+//! ```
+//!
+//! Each service becomes a workload with a pod, except that services with a common volume or network share one. Mounted files
+//! and the values of variables travel in bundles. Keys that only one's own machine can honour are left out with a [`Note`]. If
+//! an application would not work without a key, the conversion fails, and names all such keys at once.
+//!
+//! This crate has no file system: it asks a [`Machine`] for files and variables.
+
+mod amounts;
+mod application;
+mod choice;
+mod container;
+mod context;
+mod env_file;
+mod environment;
+mod field;
+mod groups;
+mod interpolation;
+mod keys;
+mod load;
+mod machine;
+mod merge;
+mod mounts;
+mod names;
+mod order;
+mod ports;
+mod resources;
+mod secrets;
+mod service;
+mod settings;
+mod travel;
+mod tree;
+mod variables;
+mod volumes;
+mod words;
+mod workload;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    path::{Path, PathBuf},
+    rc::Rc,
+};
+
+use manifests::{InvalidManifests, Note};
+use orchestrator::intent::Intent;
+
+use crate::{
+    context::Context,
+    field::Field,
+    load::Loader,
+    tree::Origin,
+    variables::{Filled, Variables},
+};
+
+pub use crate::choice::{files_in, is_compose};
+pub use crate::machine::{Found, Kind, Machine, Memory};
+
+/// The variable with the name of a project.
+const NAME: &str = "COMPOSE_PROJECT_NAME";
+
+/// The compose files of an application, and the choices of its user.
+#[derive(Debug, Clone)]
+pub struct Project {
+    /// Paths and texts, in the order in which they merge.
+    pub files: Vec<(PathBuf, String)>,
+    /// The absolute path of the first file's folder. Without one, the texts can use no files.
+    pub folder: Option<PathBuf>,
+    /// The application's name; by default that of the project.
+    pub name: Option<String>,
+    /// The active profiles; by default those of `COMPOSE_PROFILES`.
+    pub profiles: Vec<String>,
+    /// Services to leave out.
+    pub without: Vec<String>,
+    /// Absolute paths outside of the folder whose files may go to providers.
+    pub allowed: Vec<PathBuf>,
+    /// Returns whether the node has the right to listen on a local port.
+    pub may_listen: fn(u16) -> bool,
+}
+
+/// An application, converted from its compose files.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Application {
+    pub intent: Intent,
+    /// Encoded bundles with files and private values; pods name theirs by digest.
+    pub bundles: Vec<Vec<u8>>,
+    /// Keys that are left out or changed.
+    pub notes: Vec<Note>,
+    pub sent: Sent,
+}
+
+/// The data of the user's machine that goes to providers, besides the compose files.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Sent {
+    /// Sizes by paths. Of a file with variables, only the used values go.
+    pub files: BTreeMap<String, u64>,
+    /// The names of the shell's variables.
+    pub variables: BTreeSet<String>,
+}
+
+impl fmt::Debug for Application {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Bundles contain secrets.
+        f.debug_struct("Application").field("intent", &self.intent).field("notes", &self.notes).finish_non_exhaustive()
+    }
+}
+
+impl Project {
+    /// Creates a project without choices.
+    pub fn new(files: Vec<(PathBuf, String)>, folder: Option<PathBuf>) -> Self {
+        let (profiles, without, allowed) = Default::default();
+        Self { files, folder, name: None, profiles, without, allowed, may_listen: |_| true }
+    }
+}
+
+/// Converts a project to an intent. `random` returns secret random bytes for each bundle.
+///
+/// # Errors
+/// Everything that cannot run, with the reason and a remedy.
+pub fn convert(
+    project: &Project,
+    machine: &dyn Machine,
+    mut random: impl FnMut() -> [u8; 32],
+) -> Result<Application, InvalidManifests> {
+    let cx = Context::new(machine, project.folder.as_deref(), &project.allowed);
+    match read(project, &cx, &mut random) {
+        Some((intent, bundles)) if !cx.report.has_errors() => {
+            Ok(Application { intent, bundles, notes: cx.report.notes(), sent: cx.sent.take() })
+        }
+        Some(_) | None => Err(cx.report.errors()),
+    }
+}
+
+fn read(project: &Project, cx: &Context<'_>, random: &mut dyn FnMut() -> [u8; 32]) -> Option<(Intent, Vec<Vec<u8>>)> {
+    let Some((first, _)) = project.files.first() else {
+        cx.refuse("application", "there is no compose file: name one");
+        return None;
+    };
+    let mut variables = Variables::default();
+    if let Some(folder) = &cx.folder {
+        // Without its values, most other errors would mislead.
+        let read = Variables::default().read(&folder.join(".env"), false, &mut variables, cx);
+        read.map_err(|why| cx.refuse(".env", why)).ok()?;
+        note_override(project, first, cx);
+    }
+    let name = name(project, &variables, cx);
+    variables.0.entry(NAME.to_owned()).or_insert_with(|| Filled::from(name.as_deref().unwrap_or_default()));
+    let variables = Rc::new(variables);
+    let file = |(path, text): &(PathBuf, String)| {
+        let origin = Origin { name: cx.shown(path), folder: cx.folder.clone(), variables: Rc::clone(&variables) };
+        (origin, text.clone())
+    };
+    let tree = Loader::new(cx).project(project.files.iter().map(file).collect(), 0)?;
+    let shown = cx.shown(first);
+    application::read(&Field::new(cx, &shown, &tree), name, project, random)
+}
+
+/// Returns the application's name, unless the project has none that can be one.
+fn name(project: &Project, variables: &Variables, cx: &Context<'_>) -> Option<String> {
+    // The files may use the name as a variable, so it is needed before their interpolation.
+    let written = project.files.iter().rev().filter_map(|(_, text)| {
+        let documents = tree::parse(text).ok()?;
+        Some(variables.fill(documents.iter().rev().find_map(|node| node.text("name"))?, cx).ok()?.text)
+    });
+    let of_folder = project.folder.as_deref().and_then(Path::file_name).map(|name| {
+        name.to_string_lossy().replace(|letter: char| !letter.is_ascii_alphanumeric() && !"_-".contains(letter), "")
+    });
+    let names = variables.get(NAME, cx).map(|filled| filled.text).into_iter().chain(written).chain(of_folder);
+    project.name.clone().or_else(|| names.map(|name| names::label(&name)).find(|name| !name.is_empty()))
+}
+
+fn note_override(project: &Project, first: &Path, cx: &Context<'_>) {
+    let unused = choice::override_of(first, cx.machine).filter(|_| project.files.len() == 1);
+    if let Some(unused) = unused {
+        cx.note(&cx.shown(&unused), "left out: name it after the first file, or submit the folder");
+    }
+}

@@ -1,0 +1,102 @@
+//! The files and variables of the user's machine, which the caller provides.
+
+use std::{
+    collections::BTreeMap,
+    path::{Component, Path, PathBuf},
+};
+
+/// The machine on which a project lies. Errors are the reasons for a message, such as "permission denied".
+pub trait Machine {
+    /// Returns a variable of the shell.
+    fn variable(&self, name: &str) -> Option<String>;
+
+    /// Returns the name of the time zone, such as `Europe/Rome`.
+    fn time_zone(&self) -> Option<String>;
+
+    /// Returns the file or folder at a path, after following links; `None` if there is none.
+    fn find(&self, path: &Path) -> Result<Option<Found>, String>;
+
+    /// Returns the names in a folder.
+    fn list(&self, folder: &Path) -> Result<Vec<String>, String>;
+
+    /// Returns the content of a file, unchanged.
+    fn bytes(&self, file: &Path) -> Result<Vec<u8>, String>;
+
+    /// Returns the content of a text file, decoded.
+    fn text(&self, file: &Path) -> Result<String, String>;
+}
+
+/// An existing file or folder.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Found {
+    /// Its absolute path, without links.
+    pub path: PathBuf,
+    pub kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    File {
+        size: u64,
+        mode: u32,
+    },
+    Folder,
+    /// A socket, a pipe or a device.
+    Special,
+}
+
+/// A machine whose files and variables are in memory. The default has none.
+#[derive(Debug, Clone, Default)]
+pub struct Memory {
+    pub variables: BTreeMap<String, String>,
+    /// Contents by absolute paths.
+    pub files: BTreeMap<PathBuf, Vec<u8>>,
+}
+
+impl Machine for Memory {
+    fn variable(&self, name: &str) -> Option<String> {
+        self.variables.get(name).cloned()
+    }
+
+    fn time_zone(&self) -> Option<String> {
+        self.variable("TZ")
+    }
+
+    fn find(&self, path: &Path) -> Result<Option<Found>, String> {
+        let path = plain(path);
+        let kind = match self.files.get(&path) {
+            Some(bytes) => Kind::File { size: bytes.len() as u64, mode: 0o644 },
+            None if self.files.keys().any(|file| file.starts_with(&path)) => Kind::Folder,
+            None => return Ok(None),
+        };
+        Ok(Some(Found { path, kind }))
+    }
+
+    fn list(&self, folder: &Path) -> Result<Vec<String>, String> {
+        let inside = self.files.keys().filter_map(|file| file.strip_prefix(folder).ok()?.iter().next());
+        let mut names: Vec<_> = inside.map(|name| name.to_string_lossy().into_owned()).collect();
+        names.dedup();
+        Ok(names)
+    }
+
+    fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {
+        self.files.get(&plain(file)).cloned().ok_or_else(|| "there is no such file".to_owned())
+    }
+
+    fn text(&self, file: &Path) -> Result<String, String> {
+        String::from_utf8(self.bytes(file)?).map_err(|error| error.to_string())
+    }
+}
+
+/// Returns an absolute path without `.` and `..`, regardless of links.
+pub(crate) fn plain(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::ParentDir => drop(plain.pop()),
+            Component::CurDir => {}
+            Component::Prefix(_) | Component::RootDir | Component::Normal(_) => plain.push(part),
+        }
+    }
+    plain
+}

@@ -1,0 +1,67 @@
+//! Merges a later file into an earlier one, and a service into the one that it extends.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    mounts,
+    tree::{Item, Rule, Value},
+    variables::Filled,
+};
+
+/// Brings the keys of a service that have two forms into the one that merges.
+pub(crate) fn lengthen(service: &mut Item) {
+    for (key, item) in service.entries_mut() {
+        item.value = match (key.as_str(), &item.value) {
+            ("environment" | "labels", Value::List(items)) => as_map(items, assignment),
+            ("depends_on" | "networks", Value::List(items)) => {
+                as_map(items, |item, name| (name.text.clone(), item.with(Value::Null)))
+            }
+            ("env_file" | "tmpfs", Value::Text(_)) => Value::List(vec![item.with(item.value.clone())]),
+            _ => continue,
+        };
+    }
+}
+
+/// Turns a list of texts into a mapping, in which the last of equal keys counts. An item of another type keeps its number as its key.
+fn as_map(items: &[Item], entry: impl Fn(&Item, &Filled) -> (String, Item)) -> Value {
+    let entries = items.iter().enumerate().map(|(at, item)| match &item.value {
+        Value::Text(filled) => entry(item, filled),
+        Value::Null | Value::Invalid(_) | Value::List(_) | Value::Map(_) => (at.to_string(), item.clone()),
+    });
+    Value::Map(entries.collect::<BTreeMap<_, _>>().into_iter().collect())
+}
+
+fn assignment(item: &Item, filled: &Filled) -> (String, Item) {
+    let Some((name, text)) = filled.text.split_once('=') else { return (filled.text.clone(), item.with(Value::Null)) };
+    (name.to_owned(), item.with(Value::Text(Filled { text: text.to_owned(), uses: filled.uses.clone() })))
+}
+
+/// Merges `later` into `earlier`; both are the values of `key`.
+pub(crate) fn merge(earlier: &mut Item, later: Item, key: &str) {
+    let is_replaced = matches!(key, "command" | "entrypoint" | "test") && !matches!(earlier.value, Value::Map(_));
+    if is_replaced || later.rule != Rule::Merge {
+        *earlier = later;
+        return;
+    }
+    match (&mut earlier.value, later.value) {
+        (Value::Map(entries), Value::Map(more)) => {
+            let places: BTreeMap<_, _> = entries.iter().enumerate().map(|(at, (key, _))| (key.clone(), at)).collect();
+            for (key, item) in more {
+                match places.get(&key) {
+                    Some(at) => merge(&mut entries[*at].1, item, &key),
+                    None => entries.push((key, item)),
+                }
+            }
+        }
+        // The readers of ports, secrets and configs drop repeated items.
+        (Value::List(items), Value::List(more)) => {
+            if key == "volumes" {
+                let targets: BTreeSet<_> = more.iter().filter_map(mounts::target).collect();
+                items.retain(|item| mounts::target(item).is_none_or(|target| !targets.contains(&target)));
+            }
+            items.extend(more);
+        }
+        (Value::Map(_) | Value::List(_), Value::Null) => {}
+        (_, value) => *earlier = Item { value, ..later },
+    }
+}

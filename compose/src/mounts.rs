@@ -1,0 +1,243 @@
+//! The mounts of a service: volumes, paths of the user's machine, and folders in memory.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use rear_proto::library::Reference;
+
+use crate::{
+    amounts,
+    field::Field,
+    keys,
+    machine::{Kind, plain},
+    settings,
+    travel::{self, Content},
+    tree::Item,
+    variables::Filled,
+};
+
+/// Size of folders in memory without one, as engines give to `/dev/shm`.
+const DEFAULT_MEMORY: u64 = 64 << 20;
+/// The parts of a machine that describe or control it.
+const SYSTEM: [&str; 7] = ["/proc", "/sys", "/dev", "/run", "/var/run", "/lib/modules", "/var/lib/docker"];
+const TIME_ZONE: [&str; 3] = ["/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo"];
+/// Endings of names that stand for files; folders have others, as in `conf.d` and `example.org`.
+const FILE_ENDINGS: &str = "cer cfg cnf conf crt db env html ini js json key log lua pem php properties py rb sh sock sql \
+    sqlite toml txt xml yaml yml";
+
+#[derive(Clone)]
+pub(crate) struct Mounted<'a> {
+    pub(crate) field: Field<'a>,
+    pub(crate) target: String,
+    pub(crate) read_only: bool,
+    pub(crate) source: Source,
+}
+
+#[derive(Clone)]
+pub(crate) enum Source {
+    /// Data that containers can write. `size` is `None` without a setting.
+    Kept {
+        store: Store,
+        size: Option<u64>,
+        start: Start,
+    },
+    Folder(Vec<Content>),
+    File(Content),
+    Memory(u64),
+    Library(String),
+}
+
+/// The identity of written data: mounts with the same one see the same files.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Store {
+    /// A named volume, and the mounted folder in it.
+    Named(String, Option<String>),
+    /// A service and the path in it.
+    Unnamed(String, String),
+    Folder(PathBuf),
+}
+
+/// The first content of written data.
+#[derive(Clone)]
+pub(crate) enum Start {
+    Empty,
+    /// Empty, since the folder doesn't exist.
+    Missing,
+    Image,
+    Files(Vec<Content>),
+}
+
+/// An entry of `volumes`, in either form.
+struct Entry<'a> {
+    kind: &'a str,
+    source: &'a str,
+    read_only: bool,
+    copies: bool,
+}
+
+/// Returns the path at which an entry of `volumes` is mounted.
+pub(crate) fn target(item: &Item) -> Option<String> {
+    let target = match item.text() {
+        Some(text) => split(text).1,
+        None => item.get("target")?.text()?,
+    };
+    Some(plain_target(target))
+}
+
+pub(crate) fn plain_target(target: &str) -> String {
+    plain(&Path::new("/").join(target)).display().to_string()
+}
+
+/// Splits the short form into source, target and options.
+fn split(text: &str) -> (&str, &str, &str) {
+    let has_drive = matches!(text.as_bytes(), [letter, b':', b'\\', ..] if letter.is_ascii_alphabetic());
+    let Some((colon, _)) = text.match_indices(':').nth(usize::from(has_drive)) else { return ("", text, "") };
+    let rest = &text[colon + 1..];
+    let (target, options) = rest.split_once(':').unwrap_or((rest, ""));
+    (&text[..colon], target, options)
+}
+
+/// Reads the mounts. A mounted time zone becomes a variable.
+pub(crate) fn read<'a>(
+    name: &str,
+    service: &Field<'a>,
+    top: &Field<'a>,
+    environment: &mut BTreeMap<String, Filled>,
+) -> Vec<Mounted<'a>> {
+    let mut mounts = Vec::new();
+    for field in service.list("volumes") {
+        let Some((entry, target)) = entry(&field).zip(target(field.item)) else { continue };
+        if entry.kind == "bind" && TIME_ZONE.iter().any(|path| Path::new(entry.source).starts_with(path)) {
+            if let Some(zone) = field.cx.machine.time_zone() {
+                environment.entry("TZ".to_owned()).or_insert_with(|| zone.as_str().into());
+            }
+            continue;
+        }
+        let source = match entry.kind {
+            "volume" => volume(name, &entry, &target, &field, service, top),
+            "bind" => bind(name, &entry, &field, settings::size(&[&field, service, top])),
+            "tmpfs" => Some(memory(field.at(&["tmpfs", "size"]).and_then(|size| amounts::bytes(&size)))),
+            "image" if Reference::is_one(entry.source) => Some(Source::Library(entry.source.to_owned())),
+            "image" => field.ok(Err(
+                "only files of the library are available, such as library.internal/heart:3: publish them there",
+            )),
+            other => field.ok(Err(format!("the type '{other}' is not available: use volume, bind, tmpfs or image"))),
+        };
+        mounts.extend(source.map(|source| Mounted { field, target, read_only: entry.read_only, source }));
+    }
+    let mut add = |field: Field<'a>, target: &str, size| {
+        mounts.push(Mounted { field, target: plain_target(target), read_only: false, source: memory(size) });
+    };
+    for field in service.list("tmpfs") {
+        let Some(text) = field.text() else { continue };
+        let (target, options) = text.split_once(':').unwrap_or((text, ""));
+        add(field, target, options.split(',').find_map(|option| amounts::parse_bytes(option.strip_prefix("size=")?)));
+    }
+    if let Some(field) = service.get("shm_size") {
+        let size = amounts::bytes(&field);
+        add(field, "/dev/shm", size);
+    }
+    mounts
+}
+
+fn memory(size: Option<u64>) -> Source {
+    Source::Memory(size.filter(|size| *size > 0).unwrap_or(DEFAULT_MEMORY))
+}
+
+fn entry<'a>(field: &Field<'a>) -> Option<Entry<'a>> {
+    if field.is_map() {
+        field.check_keys("type source target read_only bind volume tmpfs image consistency");
+        field.required("target")?.text()?;
+        let (kind, source) = (field.required("type")?.text()?, field.word("source").unwrap_or_default());
+        let copies = !field.get("volume").is_some_and(|volume| volume.is_set("nocopy"));
+        return Some(Entry { kind, source, read_only: field.is_set("read_only"), copies });
+    }
+    let text = field.text()?;
+    let (source, target, options) = split(text);
+    if target.is_empty() || (source.is_empty() && text.contains(':')) {
+        return field.ok(Err(format!("'{text}' lacks a path: write SOURCE:TARGET, and set the variables in it")));
+    }
+    let is_path = source.starts_with(['.', '~', '/']) || source.contains('\\');
+    let has = |wanted| options.split(',').any(|option| option == wanted);
+    Some(Entry { kind: if is_path { "bind" } else { "volume" }, source, read_only: has("ro"), copies: !has("nocopy") })
+}
+
+fn volume(
+    name: &str,
+    entry: &Entry<'_>,
+    target: &str,
+    field: &Field<'_>,
+    service: &Field<'_>,
+    top: &Field<'_>,
+) -> Option<Source> {
+    let start = if entry.copies { Start::Image } else { Start::Empty };
+    if entry.source.is_empty() {
+        let store = Store::Unnamed(name.to_owned(), target.to_owned());
+        return Some(Source::Kept { store, size: settings::size(&[field, service, top]), start });
+    }
+    let source = entry.source;
+    let declared = top.map("volumes").into_iter().find(|(name, _)| *name == source);
+    let missing =
+        || format!("there is no volume '{source}': declare it under 'volumes', or write ./{source} for a folder");
+    let (_, declared) = field.ok(declared.ok_or_else(missing))?;
+    declared.check_variables();
+    declared.check_keys("driver driver_opts external labels name");
+    declared.get("x-tombolo").inspect(|settings| settings.check_keys("size"));
+    let is_external = declared.get("external").is_some_and(|external| external.is_map() || declared.is_set("external"));
+    if is_external || declared.get("driver_opts").is_some() {
+        declared.note("it is a new volume at the provider, without the files that it has here");
+    }
+    let folder = field.get("volume").and_then(|volume| volume.word("subpath"));
+    let store = Store::Named(source.to_owned(), folder.map(str::to_owned));
+    Some(Source::Kept { store, size: settings::size(&[&declared, field, service, top]), start })
+}
+
+/// Reads a path of the user's machine. A folder counts as written data until all services are known.
+fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> Option<Source> {
+    let (cx, written) = (field.cx, entry.source);
+    let check = |path: &Path| {
+        let is_engine = path.ends_with("docker.sock") || path.ends_with("podman.sock");
+        let is_system = path == Path::new("/") || SYSTEM.iter().any(|system| path.starts_with(system));
+        let why = match (is_engine, is_system && !cx.is_inside(path)) {
+            (true, _) => format!("the engine of a machine ({written}) is not available to containers"),
+            (false, true) => format!("{written} of a machine is not available to containers"),
+            (false, false) => return Some(()),
+        };
+        keys::refuse(name, field, &why);
+        None
+    };
+    if written.starts_with('/') {
+        check(&plain(Path::new(written)))?;
+    }
+    let path = field.path(field.ok(Some(written).filter(|it| !it.is_empty()).ok_or("'source' is missing: add it"))?)?;
+    let Some(found) = field.ok(cx.find(&path))? else {
+        let is_file =
+            path.extension().is_some_and(|ending| FILE_ENDINGS.split_whitespace().any(|known| ending == known));
+        if is_file || written.ends_with("file") || written.ends_with("/.env") {
+            return field.ok(Err(format!("{written} doesn't exist: create it")));
+        }
+        return Some(Source::Kept { store: Store::Folder(plain(&path)), size, start: Start::Missing });
+    };
+    check(&found.path)?;
+    let is_data = found.kind == Kind::Folder && !entry.read_only;
+    let remedy = if is_data { "; to start without its files, mount a named volume instead" } else { "" };
+    let mut files = field.ok(travel::read(&found, cx).map_err(|why| why + remedy))?;
+    match found.kind {
+        Kind::File { .. } => {
+            if !entry.read_only {
+                cx.note(written, "containers get a copy that they can only read");
+            }
+            files.pop().map(Source::File)
+        }
+        Kind::Folder => {
+            let start = if files.is_empty() { Start::Empty } else { Start::Files(files) };
+            Some(Source::Kept { store: Store::Folder(found.path), size, start })
+        }
+        Kind::Special => {
+            keys::refuse(name, field, &format!("{written} is a socket or a device, which cannot travel"));
+            None
+        }
+    }
+}

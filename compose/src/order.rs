@@ -1,0 +1,130 @@
+//! The order in which services start: between workloads, and between the containers of one pod.
+
+use std::collections::BTreeSet;
+
+use orchestrator::intent::{Component, Condition};
+use rear_proto::workload::Restart;
+
+use crate::{container, field::Field, groups::Group, service::Service};
+
+/// A service that starts before another one.
+pub(crate) struct Need<'a> {
+    field: Field<'a>,
+    service: usize,
+    /// `None` if its start is enough.
+    condition: Option<Condition>,
+}
+
+/// The place of a container in its pod.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It must succeed before the next ones start.
+    Init,
+    /// It must be ready before the next ones start.
+    Sidecar,
+    Main,
+}
+
+/// Reads the needs of all services, and prepares the needed ones.
+pub(crate) fn resolve<'a>(services: &mut [Service<'a>], top: &Field<'a>, without: &[String]) {
+    let names: Vec<_> = services.iter().map(|service| service.name).collect();
+    let missing = |field: &Field<'_>, name: &str| match top.at(&["services", name]) {
+        Some(_) => field.refuse(format!("'{name}' doesn't run: name one of its profiles with '--profile'")),
+        None => field.refuse(format!("there is no service '{name}': remove it")),
+    };
+    for number in 0..services.len() {
+        let own = services[number].field.clone();
+        if let Some((field, host)) = own.get("network_mode").zip(services[number].host("network_mode"))
+            && !names.contains(&host)
+        {
+            field.refuse(format!("no service '{host}' runs: remove it"));
+        }
+        for (name, field) in own.map("depends_on") {
+            field.check_keys("condition required restart");
+            let condition = field.get("condition").and_then(|condition| read_condition(&condition)).flatten();
+            let Some(service) = names.iter().position(|known| *known == name) else {
+                if field.flag("required") != Some(false) && !without.iter().any(|unwanted| unwanted == name) {
+                    missing(&field, name);
+                }
+                continue;
+            };
+            if leads_to(service, number, |from| services[from].needs.iter().map(|need| need.service).collect()) {
+                field.refuse("the services wait for each other in a circle: remove one 'depends_on'");
+                continue;
+            }
+            let needed = &mut services[service];
+            match condition {
+                _ if needed.replicas == 0 => continue,
+                Some(Condition::Ready) => needed.container.image_check = container::has_image_check(&needed.field),
+                Some(Condition::Succeeded) if needed.restart == Restart::Always => needed.restart = Restart::OnFailure,
+                Some(Condition::Succeeded) | None => {}
+            }
+            services[number].needs.push(Need { field, service, condition });
+        }
+    }
+}
+
+fn read_condition(field: &Field<'_>) -> Option<Option<Condition>> {
+    field.parse("service_started, service_healthy or service_completed_successfully", |text| match text {
+        "service_started" => Some(None),
+        "service_healthy" => Some(Some(Condition::Ready)),
+        "service_completed_successfully" => Some(Some(Condition::Succeeded)),
+        _ => None,
+    })
+}
+
+fn leads_to(from: usize, to: usize, next: impl Fn(usize) -> Vec<usize>) -> bool {
+    let (mut open, mut seen) = (vec![from], BTreeSet::new());
+    while let Some(at) = open.pop() {
+        if seen.insert(at) {
+            open.extend(next(at));
+        }
+    }
+    seen.contains(&to)
+}
+
+/// Returns the services of a pod in the order of their start.
+pub(crate) fn roles<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> Vec<(&'a Service<'a>, Role)> {
+    let needs = || group.members.iter().flat_map(|(_, service)| &service.needs).filter(|need| group.has(need.service));
+    let mut early = Vec::new();
+    for need in needs().filter(|need| need.condition.is_some()) {
+        add_after_needs(need.service, services, &mut early);
+    }
+    let role = |number| {
+        let is_job = needs().any(|need| need.service == number && need.condition == Some(Condition::Succeeded));
+        (&services[number], if is_job { Role::Init } else { Role::Sidecar })
+    };
+    let main = group.members.iter().filter(|(number, _)| !early.contains(number));
+    let first = early.iter().copied().filter(|number| group.has(*number)).map(role);
+    first.chain(main.map(|(_, service)| (*service, Role::Main))).collect()
+}
+
+fn add_after_needs(number: usize, services: &[Service<'_>], ordered: &mut Vec<usize>) {
+    if !ordered.contains(&number) {
+        services[number].needs.iter().for_each(|need| add_after_needs(need.service, services, ordered));
+        ordered.push(number);
+    }
+}
+
+/// Lets workloads wait for each other.
+pub(crate) fn apply(groups: &[Group<'_>], workloads: &mut [Component]) {
+    let mut edges: Vec<(usize, usize)> = Vec::new();
+    for (own, group) in groups.iter().enumerate() {
+        for Need { field, service, condition } in group.members.iter().flat_map(|(_, service)| &service.needs) {
+            let other = groups.iter().position(|group| group.has(*service)).filter(|other| *other != own);
+            let Some((other, condition)) = other.zip(*condition) else { continue };
+            if leads_to(other, own, |at| edges.iter().filter(|(from, _)| *from == at).map(|(_, to)| *to).collect()) {
+                field.note("left out: services that run as one workload would wait for each other");
+                continue;
+            }
+            edges.push((own, other));
+            // The other containers of a job's pod keep running.
+            let condition = if groups[other].members.len() > 1 { Condition::Ready } else { condition };
+            let name = workloads[other].workload.name.clone();
+            let known = workloads[own].after.entry(name).or_insert(condition);
+            if condition == Condition::Succeeded {
+                *known = condition;
+            }
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Published ports, and their numbers on the user's machine.
+
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+use orchestrator::intent::Protocol;
+use rear_proto::limits::MAX_PORTS;
+
+use crate::{field::Field, service::Service};
+
+/// A port of a service that the user's machine leads to.
+pub(crate) struct Published<'a> {
+    pub(crate) field: Field<'a>,
+    pub(crate) target: u16,
+    pub(crate) protocol: Protocol,
+    /// Its number on the user's machine; `None` for any.
+    pub(crate) local: Option<u16>,
+}
+
+/// An entry of `ports`, in either form.
+struct Entry<'a> {
+    address: &'a str,
+    local: &'a str,
+    target: &'a str,
+    protocol: &'a str,
+}
+
+pub(crate) fn read<'a>(service: &Field<'a>) -> Vec<Published<'a>> {
+    let mut ports: Vec<Published<'a>> = Vec::new();
+    for field in service.list("ports") {
+        for port in read_entry(&field).unwrap_or_default() {
+            match ports.iter().find(|known| (known.target, known.protocol) == (port.target, port.protocol)) {
+                Some(known) if known.local == port.local => {}
+                Some(_) => field.note(format!("left out: port {} has one number on this machine", port.target)),
+                None if ports.len() == MAX_PORTS => {
+                    field.note(format!("some ports are left out: a service publishes at most {MAX_PORTS}"));
+                }
+                None => ports.push(port),
+            }
+        }
+    }
+    ports
+}
+
+fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
+    let Entry { address, local, target, protocol } = if field.is_map() { long(field)? } else { short(field.text()?) };
+    let protocol = match &*protocol.to_lowercase() {
+        "" | "tcp" => Protocol::Tcp,
+        "udp" => Protocol::Udp,
+        other => return field.ok(Err(format!("the protocol '{other}' is not available: use tcp or udp"))),
+    };
+    let invalid = |text| format!("'{text}' is no port from 1 to 65535: write a mapping such as 8080:80");
+    let targets = field.ok(range(target).ok_or_else(|| invalid(target)))?;
+    let locals =
+        if matches!(local, "" | "0") { None } else { Some(field.ok(range(local).ok_or_else(|| invalid(local)))?) };
+    let locals = match locals {
+        Some(locals) if locals.len() == targets.len() => Some(locals),
+        // Compose takes any free port of the range.
+        Some(_) if targets.len() == 1 => None,
+        Some(_) => return field.ok(Err("the two ranges differ in length: make them equal")),
+        None => None,
+    };
+    if !address.starts_with("127.") && !matches!(address, "[::1]" | "::1") {
+        field.cx.note("ports", "they are open on this machine alone, not in its network");
+    }
+    if protocol == Protocol::Udp {
+        field.note("UDP works only at providers with the runtime udp; at others, the port stays closed");
+    }
+    let mut locals = locals.into_iter().flatten();
+    let port = |target| Published { field: field.clone(), target, protocol, local: locals.next() };
+    Some(targets.take(MAX_PORTS + 1).map(port).collect())
+}
+
+fn short(text: &str) -> Entry<'_> {
+    let (numbers, protocol) = text.trim().split_once('/').unwrap_or((text.trim(), ""));
+    let (outside, target) = numbers.rsplit_once(':').unwrap_or(("", numbers));
+    let (address, local) = outside.rsplit_once(':').unwrap_or(("", outside));
+    Entry { address, local, target, protocol }
+}
+
+fn long<'a>(field: &Field<'a>) -> Option<Entry<'a>> {
+    field.check_keys("target published host_ip protocol name app_protocol mode");
+    let word = |key| field.word(key).unwrap_or_default();
+    let target = field.required("target")?.text()?;
+    Some(Entry { address: word("host_ip"), local: word("published"), target, protocol: word("protocol") })
+}
+
+fn range(text: &str) -> Option<RangeInclusive<u16>> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    Some(first.parse().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty() && *range.start() > 0)
+}
+
+/// Returns the TCP ports on which a service is known to listen.
+pub(crate) fn listening(service: &Service<'_>) -> Vec<u16> {
+    let published = service.ports.iter().filter(|port| port.protocol.is_tcp()).map(|port| port.target);
+    let exposed =
+        service.field.texts("expose").into_iter().filter_map(|text| text.trim_end_matches("/tcp").parse().ok());
+    published.chain(exposed).collect()
+}
+
+/// Gives up the local numbers that the node cannot open; it then takes free ones.
+pub(crate) fn choose_local(services: &mut [Service<'_>], may_listen: fn(u16) -> bool) {
+    let mut taken = BTreeMap::new();
+    for Service { name, ports, .. } in services {
+        for port in ports {
+            let Some(local) = port.local else { continue };
+            let why = match taken.insert((port.protocol, local), *name) {
+                Some(other) => format!("port {local} of this machine already leads to {other}"),
+                None if may_listen(local) => continue,
+                None => format!("this user may not listen on port {local}"),
+            };
+            port.field.note(format!("{why}: the service gets a free port, which 'tombolo intents' shows"));
+            port.local = None;
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The processor time, memory and GPUs of a service.
+
+use kernel::{Quantity, Resources};
+use manifests::shared::DEFAULT_CPU;
+
+use crate::{amounts, field::Field, tree::Value};
+
+/// Hardly any compose file has limits, and an idle MySQL already takes 435 MB.
+const DEFAULT_MEMORY: Quantity = Quantity::bytes(1 << 30);
+/// The least limit that Docker accepts; a smaller one lacks its unit.
+const LEAST_MEMORY: u64 = 6 << 20;
+
+pub(crate) fn read(service: &Field<'_>) -> Resources {
+    let deployed = |kind, key| service.at(&["deploy", "resources", kind, key]);
+    service.at(&["deploy", "resources"]).inspect(|it| it.check_keys("limits reservations"));
+    service.at(&["deploy", "resources", "limits"]).inspect(|it| it.check_keys("cpus memory pids"));
+    let cpu = limit(service.get("cpus"), deployed("limits", "cpus"), cpus);
+    let memory = limit(service.get("mem_limit"), deployed("limits", "memory"), bytes);
+    let least_cpu = limit(None, deployed("reservations", "cpus"), cpus).unwrap_or_default();
+    let least_memory = limit(service.get("mem_reservation"), deployed("reservations", "memory"), bytes);
+    let resources = Resources {
+        cpu: cpu.unwrap_or(least_cpu.max(DEFAULT_CPU)),
+        memory: memory.unwrap_or(least_memory.unwrap_or_default().max(DEFAULT_MEMORY)),
+        gpu: Quantity::units(gpu_requests(service).iter().filter_map(gpus).map(u64::from).sum()),
+        ..Resources::default()
+    };
+    match (cpu, memory) {
+        (None, None) => service.note(format!(
+            "a service gets {} cpu and {} memory: 'cpus' and 'mem_limit' set other limits",
+            resources.cpu, resources.memory
+        )),
+        (None, Some(_)) => service.note(format!("a service gets {} cpu: 'cpus' sets another limit", resources.cpu)),
+        (Some(_), None) => {
+            service.note(format!("a service gets {} memory: 'mem_limit' sets another limit", resources.memory));
+        }
+        (Some(_), Some(_)) => {}
+    }
+    resources
+}
+
+/// Reads an amount that has two keys; zero stands for none.
+fn limit(
+    short: Option<Field<'_>>,
+    long: Option<Field<'_>>,
+    read: fn(&Field<'_>) -> Option<Quantity>,
+) -> Option<Quantity> {
+    let amount = |field: &Option<Field<'_>>| field.as_ref().and_then(read).filter(|amount| !amount.is_zero());
+    let (one, other) = (amount(&short), amount(&long));
+    if let Some(short) = short.filter(|_| one.zip(other).is_some_and(|(one, other)| one != other)) {
+        short.refuse("'deploy.resources' has another amount: keep one of them");
+    }
+    one.or(other)
+}
+
+fn cpus(field: &Field<'_>) -> Option<Quantity> {
+    field.parse("a number such as 0.5", |text| text.parse().ok())
+}
+
+fn bytes(field: &Field<'_>) -> Option<Quantity> {
+    let bytes = amounts::bytes(field)?;
+    if (1..LEAST_MEMORY).contains(&bytes) {
+        field.refuse(format!("{bytes} bytes are less than the least limit of 6m: add a unit, as in 512m"));
+    }
+    Some(Quantity::bytes(bytes))
+}
+
+/// Returns the entries with which a service asks for GPUs.
+pub(crate) fn gpu_requests<'a>(service: &Field<'a>) -> Vec<Field<'a>> {
+    let mut requests =
+        service.at(&["deploy", "resources", "reservations", "devices"]).map_or(Vec::new(), |it| it.items());
+    requests.retain(|device| {
+        let is_gpu = device.texts("capabilities").iter().any(|name| name == "gpu");
+        if !is_gpu {
+            device.refuse("GPUs are the only devices of containers: add the capability 'gpu', or remove it");
+        }
+        is_gpu
+    });
+    match service.get("gpus") {
+        Some(all) if matches!(all.item.value, Value::Text(_)) => requests.push(all),
+        Some(_) | None => requests.extend(service.list("gpus")),
+    }
+    requests
+}
+
+fn gpus(request: &Field<'_>) -> Option<u32> {
+    let ids = request.list("device_ids").len();
+    let count = if request.is_map() { request.get("count") } else { Some(request.clone()) };
+    match count.filter(|count| !matches!(count.item.text(), Some("all" | "-1"))) {
+        Some(count) => count.number(),
+        None if ids > 0 => u32::try_from(ids).ok(),
+        None => {
+            request.note("the service gets one GPU: 'count' sets another number");
+            Some(1)
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! One service, with all its keys read.
+
+use std::collections::BTreeMap;
+
+use kernel::Resources;
+use orchestrator::intent::MAX_REPLICAS;
+use rear_proto::{pod::Container, workload::Restart};
+
+use crate::{
+    container, environment,
+    field::Field,
+    keys,
+    mounts::{self, Mounted},
+    order::Need,
+    ports::{self, Published},
+    resources, secrets, settings,
+    variables::Filled,
+};
+
+pub(crate) struct Service<'a> {
+    /// Its name as written.
+    pub(crate) name: &'a str,
+    pub(crate) field: Field<'a>,
+    /// Its container, without variables, mounts and limits.
+    pub(crate) container: Container,
+    pub(crate) environment: BTreeMap<String, Filled>,
+    pub(crate) mounts: Vec<Mounted<'a>>,
+    pub(crate) ports: Vec<Published<'a>>,
+    pub(crate) resources: Resources,
+    pub(crate) replicas: u16,
+    pub(crate) restart: Restart,
+    pub(crate) reach: Vec<String>,
+    /// The services that start before it.
+    pub(crate) needs: Vec<Need<'a>>,
+}
+
+impl<'a> Service<'a> {
+    pub(crate) fn read(name: &'a str, field: Field<'a>, top: &Field<'a>) -> Self {
+        field.check_variables();
+        keys::check(name, &field);
+        let container = container::read(name, &field);
+        let mut environment = environment::read(&field);
+        let mut mounts = mounts::read(name, &field, top, &mut environment);
+        mounts.extend(secrets::read(&field, top));
+        Self {
+            name,
+            container,
+            environment,
+            mounts,
+            ports: ports::read(&field),
+            resources: resources::read(&field),
+            replicas: replicas(&field),
+            restart: restart(&field),
+            reach: settings::reach(&field, top),
+            needs: Vec::new(),
+            field,
+        }
+    }
+
+    /// Returns the service whose network, or whose shared memory, this one uses.
+    pub(crate) fn host(&self, key: &str) -> Option<&'a str> {
+        self.field.word(key)?.strip_prefix("service:")
+    }
+}
+
+fn replicas(service: &Field<'_>) -> u16 {
+    let field = service.at(&["deploy", "replicas"]).or_else(|| service.get("scale"));
+    let wanted = format!("a number from 0 to {MAX_REPLICAS}");
+    let count = field.and_then(|it| it.parse(&wanted, |text| text.parse().ok().filter(|count| *count <= MAX_REPLICAS)));
+    count.unwrap_or(1)
+}
+
+fn restart(service: &Field<'_>) -> Restart {
+    let field = service.get("restart").or_else(|| service.at(&["deploy", "restart_policy", "condition"]));
+    let restart = field.as_ref().and_then(|field| {
+        field.parse("always, unless-stopped, on-failure or \"no\"", |text| match text {
+            "always" | "unless-stopped" | "any" => Some(Restart::Always),
+            "on-failure" | "" => Some(Restart::OnFailure),
+            "no" | "none" | "false" => Some(Restart::Never),
+            _ => text.strip_prefix("on-failure:").map(|_| {
+                field.note("the number is left out: the service starts again after each failure");
+                Restart::OnFailure
+            }),
+        })
+    });
+    // Compose's default is never. Then a lost provider would end the service; jobs end either way.
+    restart.unwrap_or(Restart::OnFailure)
+}

@@ -1,0 +1,89 @@
+//! The settings for which Compose has no word, under `x-tombolo`, and the conditions on machines.
+
+use manifests::shared::is_reach_entry;
+use orchestrator::{
+    ParseError,
+    intent::{Intent, NO_HOSTS, PERMITTED_HOSTS},
+    parse,
+};
+use rear_proto::{
+    gpu::{GpuFilter, Vendor},
+    selector::WordTest,
+};
+
+use crate::{amounts, field::Field, resources, service::Service};
+
+const KEY: &str = "x-tombolo";
+/// Enough for the databases of small applications, and several of them fit into a small offer.
+pub(crate) const DEFAULT_SIZE: u64 = 2 << 30;
+
+/// Returns the first of these places that has a setting.
+fn setting<'a>(places: &[&Field<'a>], key: &str) -> Option<Field<'a>> {
+    places.iter().find_map(|place| place.at(&[KEY, key]))
+}
+
+/// Returns the hosts of the internet that a service asks for.
+pub(crate) fn reach<'a>(service: &Field<'a>, top: &Field<'a>) -> Vec<String> {
+    service.get(KEY).inspect(|settings| settings.check_keys("reach size"));
+    if service.word("network_mode") == Some("none") {
+        return vec![NO_HOSTS.to_owned()];
+    }
+    let Some(field) = setting(&[service, top], "reach") else {
+        top.note("containers reach only those hosts of the internet that their provider permits, by default none");
+        return vec![PERMITTED_HOSTS.to_owned()];
+    };
+    let entries = if field.is_list() { field.items() } else { vec![field] };
+    let host = |entry: &Field<'_>| {
+        let is_valid = |text: &&str| *text == NO_HOSTS || is_reach_entry(text);
+        entry.parse("a host such as example.org, *.example.org or db.example.org:5432", |text| {
+            Some(text).filter(is_valid).map(str::to_owned)
+        })
+    };
+    let hosts: Vec<_> = entries.iter().filter_map(host).collect();
+    if hosts.is_empty() { vec![NO_HOSTS.to_owned()] } else { hosts }
+}
+
+/// Returns the size of a volume from the first of these places that has one.
+pub(crate) fn size(places: &[&Field<'_>]) -> Option<u64> {
+    let field = places.iter().find_map(|place| place.at(&[KEY, "size"]))?;
+    field.parse("a size such as 20Gi", |text| amounts::parse_bytes(text).filter(|bytes| *bytes >= 1 << 20))
+}
+
+/// Sets the price and the place of the application.
+pub(crate) fn apply(top: &Field<'_>, services: &[Service<'_>], intent: &mut Intent) {
+    if let Some(settings) = top.get(KEY) {
+        settings.check_variables();
+        settings.check_keys("reach size price where");
+    }
+    let reason = |ParseError { path, why, .. }| if path.is_empty() { why } else { format!("{path}: {why}") };
+    if let Some(price) = setting(&[top], "price") {
+        (intent.ceiling, intent.gpu_ceiling) =
+            price.ok(parse::ceilings(&price.item.to_node()).map_err(reason)).unwrap_or_default();
+    }
+    if let Some(place) = setting(&[top], "where") {
+        intent.place = place.ok(parse::place(&place.item.to_node()).map_err(reason)).unwrap_or_default();
+    }
+    for Service { field, .. } in services {
+        let Some((platform, written)) = field.get("platform").zip(field.word("platform")) else { continue };
+        let architecture = match written.split('/').collect::<Vec<_>>()[..] {
+            ["linux"] => continue,
+            ["linux", "x86_64", ..] => "amd64",
+            ["linux", "aarch64", ..] => "arm64",
+            ["linux", name, ..] | [name @ ("amd64" | "arm64")] => name,
+            _ => {
+                platform.refuse("only Linux is supported: write a platform such as linux/amd64");
+                continue;
+            }
+        };
+        let known = intent.place.architecture.get_or_insert_with(|| architecture.to_owned());
+        if known != architecture {
+            platform.refuse(format!("another service needs {known}: an application has one architecture"));
+        }
+    }
+    let mut requests = services.iter().flat_map(|service| resources::gpu_requests(&service.field));
+    if intent.place.gpu.is_empty() && requests.any(|request| request.word("driver") == Some("nvidia")) {
+        // Offers of earlier versions name no vendor.
+        let others = [Vendor::Amd, Vendor::Intel].map(|vendor| vendor.name().to_owned());
+        intent.place.gpu.0.push(GpuFilter::Vendor(WordTest::NotIn(others.into())));
+    }
+}

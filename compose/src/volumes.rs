@@ -1,0 +1,151 @@
+//! Decides for all services together which mounts are written data, and turns mounts into the volumes of a pod.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::Quantity;
+use manifests::shared::Contents;
+use rear_proto::pod::{File, MAX_VOLUMES, Mount, Pod, Seed, SeedSource, Volume, VolumeSource};
+
+use crate::{
+    mounts::{Mounted, Source, Start, Store},
+    names,
+    service::Service,
+    settings::DEFAULT_SIZE,
+    travel::Content,
+};
+
+/// Adds the mounts of `volumes_from`, and turns the folders that no service writes into plain files.
+pub(crate) fn resolve(services: &mut [Service<'_>]) {
+    let inherited: Vec<_> = services.iter().map(|service| inherited(service, services)).collect();
+    for (service, inherited) in services.iter_mut().zip(inherited) {
+        // The last mount of each path counts.
+        let all = inherited.into_iter().chain(std::mem::take(&mut service.mounts));
+        service.mounts = all.map(|it| (it.target.clone(), it)).collect::<BTreeMap<_, _>>().into_values().collect();
+    }
+    let all = services.iter().flat_map(|service| &service.mounts);
+    let written: BTreeSet<_> = all.filter(|mount| !mount.read_only).filter_map(store).cloned().collect();
+    for Mounted { field, source, .. } in services.iter_mut().flat_map(|service| &mut service.mounts) {
+        let Source::Kept { store: store @ Store::Folder(_), start, .. } = source else { continue };
+        let Store::Folder(path) = &*store else { continue };
+        let shown = field.cx.shown(path);
+        let is_around =
+            |other: &Store| matches!(other, Store::Folder(outer) if outer != path && path.starts_with(outer));
+        if written.iter().any(is_around) {
+            field
+                .note(format!("it doesn't see the files that containers write into the mounted folder around {shown}"));
+        }
+        match (written.contains(store), start) {
+            (true, Start::Files(_)) => field.cx.note(
+                &shown,
+                "a volume at the provider starts with a copy of its files; later changes stay on each side",
+            ),
+            (true, _) => field.cx.note(&shown, "an empty volume takes its place; the files stay at the provider"),
+            (false, Start::Files(files)) => *source = Source::Folder(std::mem::take(files)),
+            (false, Start::Missing) => field.refuse(format!("{shown} doesn't exist: create it")),
+            (false, Start::Empty | Start::Image) => *source = Source::Folder(Vec::new()),
+        }
+    }
+}
+
+fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted<'a>> {
+    let mut mounts = Vec::new();
+    for field in service.field.list("volumes_from") {
+        let Some(text) = field.text() else { continue };
+        let (name, mode) = text.split_once(':').unwrap_or((text, ""));
+        let Some(other) = services.iter().find(|other| other.name == name) else {
+            field.refuse(format!("no service '{name}' runs: remove it"));
+            continue;
+        };
+        let shared = other.mounts.iter().filter(|mount| !matches!(mount.source, Source::Memory(_)));
+        mounts.extend(shared.map(|it| Mounted { read_only: it.read_only || mode == "ro", ..it.clone() }));
+        field.note(format!("it gets the mounts that {name} lists, not the volumes that its image declares"));
+        if mounts.len() > MAX_VOLUMES {
+            break;
+        }
+    }
+    mounts
+}
+
+pub(crate) const fn store<'a>(mount: &'a Mounted<'_>) -> Option<&'a Store> {
+    match &mount.source {
+        Source::Kept { store, .. } => Some(store),
+        Source::Folder(_) | Source::File(_) | Source::Memory(_) | Source::Library(_) => None,
+    }
+}
+
+/// The volumes of one pod.
+#[derive(Default)]
+pub(crate) struct Volumes {
+    volumes: Vec<Volume>,
+    seeds: Vec<Seed>,
+    kept: BTreeMap<Store, String>,
+}
+
+impl Volumes {
+    /// Adds the volume of a mount, unless another container has added it.
+    pub(crate) fn mount(&mut self, mounted: &Mounted<'_>, contents: &mut Contents) -> Mount {
+        let Mounted { field, target, read_only, source } = mounted;
+        let mut files = |files: &[Content]| {
+            let file = |it: &Content| File { path: it.path.clone(), content: contents.add(&it.bytes), mode: it.mode };
+            files.iter().map(file).collect()
+        };
+        let mut mount = Mount { path: target.clone(), read_only: *read_only, ..Mount::default() };
+        if let Some(known) = store(mounted).and_then(|store| self.kept.get(store)) {
+            return Mount { volume: known.clone(), ..mount };
+        }
+        // The name leads to the data, so it must not depend on the other mounts.
+        let wanted = match store(mounted) {
+            Some(Store::Named(name, None)) => name,
+            Some(Store::Named(_, Some(_)) | Store::Unnamed(..) | Store::Folder(_)) | None => target,
+        };
+        mount.volume = names::unused(wanted, |name| self.volumes.iter().any(|volume| volume.name == name));
+        let source = match source {
+            Source::Kept { store, size, start } => {
+                self.kept.insert(store.clone(), mount.volume.clone());
+                let from = match start {
+                    Start::Empty | Start::Missing => None,
+                    Start::Image => Some(SeedSource::Image),
+                    Start::Files(first) => Some(SeedSource::Files(files(first))),
+                };
+                self.seeds.extend(from.map(|from| Seed { volume: mount.volume.clone(), from }));
+                if size.is_none() {
+                    let size = Quantity::bytes(DEFAULT_SIZE);
+                    field
+                        .cx
+                        .note("volumes", format!("each holds {size}: 'x-tombolo: {{ size: 20Gi }}' sets another size"));
+                }
+                VolumeSource::Kept { size: size.unwrap_or(DEFAULT_SIZE) }
+            }
+            Source::Folder(all) => {
+                mount.read_only = true;
+                VolumeSource::Files { files: files(all) }
+            }
+            Source::File(file) => {
+                (mount.sub_path, mount.read_only) = (Some(file.path.clone()), true);
+                VolumeSource::Files { files: files(std::slice::from_ref(file)) }
+            }
+            Source::Memory(size) => VolumeSource::Empty { memory: true, size: *size },
+            Source::Library(reference) => {
+                mount.read_only = true;
+                VolumeSource::Library { reference: reference.clone() }
+            }
+        };
+        self.volumes.push(Volume { name: mount.volume.clone(), source });
+        mount
+    }
+
+    pub(crate) fn add_to(self, pod: &mut Pod) {
+        (pod.volumes, pod.seeds) = (self.volumes, self.seeds);
+    }
+}
+
+/// Returns whether a service gets a file that names Docker's name server.
+pub(crate) fn names_resolver(service: &Service<'_>) -> bool {
+    const RESOLVER: &[u8] = b"127.0.0.11";
+    let mut files = service.mounts.iter().flat_map(|mount| match &mount.source {
+        Source::Kept { start: Start::Files(files), .. } | Source::Folder(files) => files.as_slice(),
+        Source::File(file) => std::slice::from_ref(file),
+        Source::Kept { .. } | Source::Memory(_) | Source::Library(_) => &[],
+    });
+    files.any(|file| file.bytes.windows(RESOLVER.len()).any(|bytes| bytes == RESOLVER))
+}

@@ -1,0 +1,128 @@
+//! Builds the workload of the services that share a pod.
+
+use kernel::{Quantity, Resources};
+use manifests::shared::{Contents, with_volumes};
+use orchestrator::intent::{Component, Image, NO_HOSTS, Port, Workload};
+use rear_proto::{
+    limits::MAX_ARGUMENT,
+    pod::{Container, MAX_BUNDLE, MAX_POD, Pod, Value, Variable, VolumeSource},
+    workload::Restart,
+};
+
+use crate::{
+    amounts,
+    groups::Group,
+    names,
+    order::{self, Role},
+    service::Service,
+    travel::LIBRARY,
+    volumes::{self, Volumes},
+    words,
+};
+
+/// Returns the workload, and the values of its bundle.
+pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Component, Contents) {
+    let members = || group.members.iter().map(|(_, service)| *service);
+    let (mut pod, mut contents, mut volumes) = (Pod::default(), Contents::default(), Volumes::default());
+    let mut total = Resources::default();
+    for (service, role) in order::roles(group, services) {
+        let mut container = container(service, &mut volumes, &mut contents);
+        if group.members.len() > 1 {
+            let Resources { cpu, memory, gpu, .. } = service.resources;
+            (container.cpu, container.memory) = (cpu, memory);
+            container.gpus = u32::try_from(gpu.to_units()).unwrap_or(u32::MAX);
+        }
+        total = total.saturating_add(&service.resources);
+        // A provider with this field also answers at Docker's name server.
+        pod.open_unready |=
+            container.readiness_probe.is_some() || container.image_check || volumes::names_resolver(service);
+        match role {
+            Role::Init => {
+                pod.init_containers.push(Container { readiness_probe: None, image_check: false, ..container })
+            }
+            Role::Sidecar => pod.init_containers.push(Container { sidecar: true, ..container }),
+            Role::Main => pod.containers.push(container),
+        }
+    }
+    volumes.add_to(&mut pod);
+    members().for_each(|service| read_pod_keys(service, &mut pod));
+    let resources = with_memory_for_volumes(with_volumes(total, &pod), &pod);
+    let workload = Workload::new(&group.first.container.name, Image::Pod(Box::new(pod)), resources);
+    let mut component = Component::new(workload, group.first.replicas);
+    let restarts = [Restart::Always, Restart::OnFailure].into_iter();
+    let mut wanted = restarts.filter(|restart| members().any(|service| service.restart == *restart));
+    component.workload.restart = wanted.next().unwrap_or(Restart::Never);
+    for service in members() {
+        add_ports(service, &mut component);
+        let reach = &mut component.workload.reach;
+        let more: Vec<_> = service.reach.iter().filter(|host| !reach.contains(host)).cloned().collect();
+        reach.extend(more);
+    }
+    if component.workload.reach.len() > 1 {
+        component.workload.reach.retain(|host| host != NO_HOSTS);
+    }
+    (component, contents)
+}
+
+fn container(service: &Service<'_>, volumes: &mut Volumes, contents: &mut Contents) -> Container {
+    let mut container = service.container.clone();
+    for (name, filled) in &service.environment {
+        // Ledgers and tables show the texts of a pod, but not its bundle.
+        let value = if filled.is_private() || filled.text.len() > MAX_ARGUMENT / 8 {
+            contents.add(filled.text.as_bytes())
+        } else {
+            Value::Text(words::literal(&filled.text))
+        };
+        container.env.push(Variable { name: name.clone(), value });
+    }
+    container.mounts = service.mounts.iter().map(|mounted| volumes.mount(mounted, contents)).collect();
+    container
+}
+
+/// Reads the keys that apply to all containers of a pod.
+fn read_pod_keys(service: &Service<'_>, pod: &mut Pod) {
+    let field = &service.field;
+    let hostname = field.word("hostname").and_then(|name| name.split('.').next()).map(names::label);
+    pod.hostname = pod.hostname.take().or(hostname.filter(|name| !name.is_empty()));
+    pod.grace_seconds = pod.grace_seconds.max(field.get("stop_grace_period").and_then(|time| amounts::seconds(&time)));
+    for group in field.list("group_add") {
+        match group.text().map(str::parse) {
+            Some(Ok(id)) => pod.groups.push(id),
+            Some(Err(_)) => group.note("left out: write the number of the group"),
+            None => {}
+        }
+    }
+}
+
+/// Raises the memory as far as its volumes need it: providers give them at most half.
+fn with_memory_for_volumes(resources: Resources, pod: &Pod) -> Resources {
+    let sizes = pod.volumes.iter().map(|volume| match volume.source {
+        VolumeSource::Empty { memory: true, size } => size,
+        VolumeSource::Empty { .. }
+        | VolumeSource::Kept { .. }
+        | VolumeSource::Files { .. }
+        | VolumeSource::Library { .. } => 0,
+    });
+    let least = Quantity::bytes(sizes.fold(0, u64::saturating_add).saturating_mul(2));
+    Resources { memory: resources.memory.max(least), ..resources }
+}
+
+fn add_ports(service: &Service<'_>, component: &mut Component) {
+    for published in &service.ports {
+        let (port, protocol) = (published.target, published.protocol);
+        let name = format!("port-{port}{}", if protocol.is_tcp() { "" } else { "-udp" });
+        component.local.extend(published.local.map(|local| (name.clone(), local)));
+        component.workload.ports.push(Port { name, port, protocol, optional: !protocol.is_tcp() });
+    }
+}
+
+/// Refuses a pod whose files are too large, or whose paths are too long together.
+pub(crate) fn check_size(group: &Group<'_>, pod: &Pod, bundle: usize) {
+    let field = &group.first.field;
+    if bundle > MAX_BUNDLE {
+        field.refuse(format!("its files have more than {} MiB together: {LIBRARY}", MAX_BUNDLE >> 20));
+    } else if pod.to_json().len() > MAX_POD {
+        field
+            .refuse(format!("its settings and the names of its files have more than {} KiB: {LIBRARY}", MAX_POD >> 10));
+    }
+}

@@ -1,0 +1,124 @@
+//! Volumes, and the files that travel.
+
+use kernel::Quantity;
+use rear_proto::pod::{SeedSource, VolumeSource};
+
+use crate::sample::{sample, web};
+
+#[test]
+fn volumes_are_kept_and_start_with_the_files_of_the_image() {
+    let text = "services:
+  web: { image: a, volumes: ['my_data:/data', /cache, 'bare:/bare:nocopy'], tmpfs: /tmp, shm_size: 2g }
+volumes: { my_data: { x-tombolo: { size: 20Gi } }, bare: }";
+    let app = sample(text).runs();
+    assert_eq!(app.mounted("web", "/data"), &VolumeSource::Kept { size: 20 << 30 });
+    assert_eq!(app.mounted("web", "/dev/shm"), &VolumeSource::Empty { memory: true, size: 2 << 30 });
+    let seeds: Vec<_> = app.pod("web").seeds.iter().map(|seed| (&*seed.volume, &seed.from)).collect();
+    assert_eq!(seeds, [("cache", &SeedSource::Image), ("my-data", &SeedSource::Image)]);
+    let resources = app.component("web").workload.resources;
+    assert_eq!((resources.storage, resources.memory), (Quantity::bytes(24 << 30), Quantity::bytes((4096 + 128) << 20)));
+    web("volumes: ['data:/data']").is_refused(&["there is no volume 'data'"]);
+    web("volumes: ['${UNSET}:/data']").is_refused(&["':/data' lacks a path"]);
+}
+
+#[test]
+fn paths_become_files_or_volumes() {
+    let mounts = "['./a.conf:/etc/a.conf', './www:/www:ro', './conf:/conf', './data:/data', '/mnt/big:/big']";
+    let project = web(&format!("volumes: {mounts}")).file("a.conf", "a").file("conf/c", "cc");
+    let app = project.file("www/b", "b").file("www/a/deep", "deep").runs();
+    assert_eq!(app.contents("web", "/etc/a.conf"), ["a"]);
+    assert_eq!(app.contents("web", "/www"), ["deep", "b"]);
+    assert!(
+        ["/conf", "/data", "/big"].iter().all(|path| matches!(app.mounted("web", path), VolumeSource::Kept { .. }))
+    );
+    let [seed] = &app.pod("web").seeds[..] else { panic!("only one folder has files") };
+    assert!(matches!(&seed.from, SeedSource::Files(files) if app.value("web", &files[0].content) == "cc"));
+    let sent: Vec<_> = app.0.sent.files.iter().map(|(path, size)| (&**path, *size)).collect();
+    assert_eq!(sent, [("a.conf", 1), ("conf/c", 2), ("www/a/deep", 4), ("www/b", 1)]);
+    app.has_note("data: an empty volume takes its place");
+    web("volumes: ['./cert.pem:/c', './www:/www:ro']").is_refused(&["cert.pem doesn't exist", "www doesn't exist"]);
+}
+
+#[test]
+fn files_outside_of_the_folder_travel_only_with_consent() {
+    let secret = "services: { web: { image: a, secrets: [key] } }\nsecrets: { key: { file: ~/.ssh/key } }";
+    let projects = [
+        web("volumes: ['~/.ssh:/keys']"),
+        web("volumes: ['../.ssh/key:/key:ro']"),
+        web("env_file: /home/ada/.ssh/key"),
+        sample(secret),
+        sample(secret).with(|it| it.folder = Some("/home/ada".into())),
+        sample("include: [{ path: b.yaml, env_file: ../.ssh/key }]").file("b.yaml", "services: { b: { image: a } }"),
+    ];
+    for project in projects {
+        let project = project.file("/home/ada/.ssh/key", "KEY=1");
+        project.is_refused(&["no part of the project", "--allow /home/ada/.ssh"]);
+        project.with(|it| it.allowed = vec!["/home/ada/.ssh".into()]).runs();
+    }
+}
+
+#[test]
+fn the_machine_itself_cannot_be_mounted() {
+    let mounts = "volumes: ['/var/run/docker.sock:/s', '/:/host:ro', '/sys/fs:/sys', '/tmp/../proc:/p']";
+    let errors = web(mounts).with(|it| it.allowed = vec!["/".into()]).is_refused(&["web: volumes[0]: the engine"]);
+    assert_eq!(errors.matches("--without web").count(), 4, "{errors}");
+    let clock = web("volumes: ['/etc/localtime:/etc/localtime:ro']").shell("TZ", "Europe/Rome").runs();
+    assert_eq!((clock.env("web"), clock.pod("web").volumes.len()), (vec!["TZ=Europe/Rome".to_owned()], 0));
+}
+
+#[test]
+fn large_folders_belong_into_the_library() {
+    let project = || web("volumes: ['./www:/www:ro']");
+    (0..1025)
+        .fold(project(), |it, at| it.file(&format!("www/{at}"), ""))
+        .is_refused(&["1024 files", "library publish"]);
+    (0..999).fold(project(), |it, at| it.file(&format!("www/{at:040}"), "")).is_refused(&["64 KiB", "library publish"]);
+    project().file("www/a", &"x".repeat(9 << 20)).is_refused(&["8 MiB", "library publish"]);
+    let app = web("volumes: [{ type: image, source: 'library.internal/www:1', target: /www }]").runs();
+    assert!(matches!(app.mounted("web", "/www"), VolumeSource::Library { .. }));
+}
+
+#[test]
+fn secrets_and_configs_are_files() {
+    let text = "services:
+  web: { image: a, secrets: [a, { source: b, target: other, mode: 0400 }], configs: [c] }
+secrets: { a: { file: a.txt }, b: { environment: B }, unused: { external: true } }
+configs: { c: { content: 'port $PORT' } }";
+    let app = sample(text).file("a.txt", "one").file(".env", "B=two\nPORT=80").runs();
+    let contents = ["/run/secrets/a", "/run/secrets/other", "/c"].map(|path| app.contents("web", path).concat());
+    assert_eq!(contents, ["one", "two", "port 80"]);
+    assert!(
+        matches!(app.mounted("web", "/run/secrets/other"), VolumeSource::Files { files } if files[0].mode == 0o400)
+    );
+    sample(&text.replace("[a,", "[unused, a,")).is_refused(&["secrets.unused", "a.txt doesn't exist", "B is not set"]);
+}
+
+#[test]
+fn a_text_without_a_folder_can_use_no_files() {
+    let posted = |keys: &str| {
+        let file = ("text".into(), format!("services: {{ web: {{ image: a, {keys} }} }}"));
+        web("").file(".env", "A=1").with(|it| (it.files, it.folder) = (vec![file], None))
+    };
+    let app = posted("volumes: [/data], environment: [A]").runs();
+    assert_eq!((&*app.0.intent.name, app.env("web").len()), ("web", 0));
+    for keys in ["volumes: ['./data:/data']", "env_file: /home/ada/My_Shop/.env", "extends: { file: a, service: a }"] {
+        posted(keys).is_refused(&["run 'tombolo submit FOLDER'"]);
+    }
+}
+
+#[test]
+fn services_with_common_written_data_share_a_pod() {
+    let text = "services:
+  web: { image: a, volumes: ['data:/www:ro', './conf:/conf:ro'], ports: ['8080:80'] }
+  db: { image: a, volumes: ['./conf:/conf:ro'] }
+  php_fpm: { image: a, volumes: ['data:/app'], expose: [9000], mem_limit: 512m }
+volumes: { data: }";
+    let app = sample(text).file("conf/a", "a").runs();
+    assert_eq!(app.names(), ["web", "db"]);
+    assert_eq!(app.component("web").aliases, ["php_fpm"]);
+    let pod = app.pod("web");
+    assert_eq!((pod.containers[1].mounts[0].volume.as_str(), pod.volumes.len(), pod.seeds.len()), ("data", 2, 1));
+    assert_eq!(app.component("web").workload.resources.memory, Quantity::bytes(1536 << 20));
+    sample(&text.replace("9000", "80")).file("conf/a", "a").is_refused(&["web listens on port 80, too"]);
+    web("volumes: ['./data:/data'], scale: 2").is_refused(&["2 replicas cannot share"]);
+}

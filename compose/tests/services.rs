@@ -1,0 +1,145 @@
+//! The keys of services.
+
+use kernel::Quantity;
+use orchestrator::intent::Condition;
+use rear_proto::{pod::Check, workload::Restart};
+
+use crate::sample::{sample, web};
+
+#[test]
+fn ports_are_read_in_all_forms() {
+    let ports = "[80, '81:81', '127.0.0.1:82:82', '[::1]:83:83', '127.0.0.1::84', 85-86:95-96, 53:53/udp, 1-9:87]";
+    let app = web(&format!("ports: {ports}")).runs();
+    let same = |port| (Some(port), port);
+    let ranged = [(Some(85), 95), (Some(86), 96)];
+    let wanted = [(None, 80), same(81), same(82), same(83), (None, 84), ranged[0], ranged[1], same(53), (None, 87)];
+    assert_eq!(app.local_ports("web"), wanted);
+    web("ports: ['80:http', 70000, 1-2:1-3]").is_refused(&["ports[0]: 'http'", "ports[1]", "ports[2]: the two ranges"]);
+    let app = web("ports: ['80:80', '8443:443']").with(|it| it.may_listen = |port| port >= 1024).runs();
+    assert_eq!(app.local_ports("web"), [(None, 80), (Some(8443), 443)]);
+    app.has_note("may not listen on port 80");
+}
+
+#[test]
+fn commands_are_split_as_a_shell_does() {
+    let text =
+        "services:\n  web:\n    image: a\n    command: sh -c 'a; b' \"c \\\" d\" e\\ f '' #*\n    entrypoint: run *#";
+    let app = sample(text).runs();
+    assert_eq!(app.container("web").args, ["sh", "-c", "a; b", "c \" d", "e f", ""]);
+    assert_eq!(app.container("web").command, ["run", "*#"]);
+    assert_eq!(web("entrypoint: '', command: ls").runs().container("web").command, ["ls"]);
+    web("command: 'a && b', entrypoint: \"'a\"").is_refused(&["sh -c", "not closed"]);
+}
+
+#[test]
+fn limits_have_defaults_and_units_of_1024() {
+    let resources = |keys| web(keys).runs().component("web").workload.resources;
+    assert_eq!(resources("").memory, Quantity::bytes(1 << 30));
+    let limited = resources("mem_limit: 1536mb, deploy: { resources: { limits: { memory: 1.5G, cpus: '0.5' } } }");
+    assert_eq!((limited.memory, limited.cpu), (Quantity::bytes(1536 << 20), Quantity::millis(500)));
+    web("mem_limit: 1g, deploy: { resources: { limits: { memory: 2g } } }").is_refused(&["another amount"]);
+    web("mem_limit: 512, cpus: many").is_refused(&["add a unit", "'many'"]);
+    let devices = "deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], device_ids: [0, 3] }] } } }";
+    assert_eq!([resources(devices).gpu, resources("gpus: all").gpu], [2, 1].map(Quantity::units));
+}
+
+#[test]
+fn users_restarts_and_health_checks_become_fields_of_the_pod() {
+    let user = |text| {
+        let container = web(&format!("user: '{text}'")).runs().container("web").clone();
+        (container.user, container.group, container.user_name)
+    };
+    assert_eq!(
+        [user("root"), user("5:6"), user(":")],
+        [(Some(0), None, None), (Some(5), Some(6), None), (None, None, None)]
+    );
+    assert_eq!(user("5:staff"), (None, None, Some("5:staff".to_owned())));
+    let restarts =
+        ["", "restart: no", "restart: unless-stopped"].map(|it| web(it).runs().component("web").workload.restart);
+    assert_eq!(restarts, [Restart::OnFailure, Restart::Never, Restart::Always]);
+    let app = web("healthcheck: { test: 'echo $$(id)', interval: 1m30s, timeout: 500ms }").runs();
+    let probe = app.container("web").readiness_probe.clone().unwrap();
+    assert_eq!(probe.check, Check::Command(["/bin/sh", "-c", "echo $(id)"].map(str::to_owned).to_vec()));
+    assert_eq!((probe.period, probe.timeout, probe.failures), (90, 1, 3));
+    assert!(app.pod("web").open_unready && app.container("web").liveness_probe.is_none());
+}
+
+#[test]
+fn all_names_of_a_service_lead_to_all_its_ports() {
+    let text = "services:
+  web: { image: a, links: ['My_DB:database'], container_name: web }
+  My_DB: { image: a, container_name: shop-db, hostname: db.example.org, networks: { back: { aliases: [sql, web] } } }";
+    let app = sample(text).runs();
+    assert_eq!(app.names(), ["web", "my-db"]);
+    assert_eq!(app.component("my-db").aliases, ["my_db", "shop-db", "db.example.org", "sql", "database"]);
+    assert!(app.component("my-db").workload.all_ports && app.component("web").aliases.is_empty());
+    app.has_note("the name 'web' leads to another service");
+}
+
+const ORDERED: &str = "services:
+  web:
+    image: a
+    depends_on: { migrate: { condition: service_completed_successfully }, cache: { condition: service_started } }
+  migrate: { image: a, restart: always, depends_on: { db: { condition: service_healthy } } }
+  db: { image: a }
+  cache: { image: a }
+";
+
+#[test]
+fn workloads_wait_for_health_and_success() {
+    let app = sample(ORDERED).runs();
+    assert_eq!(app.component("web").after, [("migrate".to_owned(), Condition::Succeeded)].into());
+    assert_eq!(app.component("migrate").after, [("db".to_owned(), Condition::Ready)].into());
+    assert!(app.container("db").image_check && !app.container("cache").image_check);
+    sample(&ORDERED.replace("db: { image: a", "db: { depends_on: [web], image: a")).is_refused(&["in a circle"]);
+}
+
+#[test]
+fn containers_of_one_pod_keep_their_order() {
+    let changes = "services: { migrate: { network_mode: 'service:web' }, db: { network_mode: 'service:web' } }";
+    let app = sample(ORDERED).file("compose.override.yaml", changes).runs();
+    let first: Vec<_> = app.pod("web").init_containers.iter().map(|it| (&*it.name, it.sidecar)).collect();
+    assert_eq!((first, app.names()), (vec![("db", true), ("migrate", false)], vec!["web", "cache"]));
+    assert!(app.component("web").after.is_empty());
+}
+
+#[test]
+fn all_refusals_come_at_once_and_services_can_be_left_out() {
+    let text = "services:
+  web: { image: a, build: ., ulimits: { nofile: 9 }, depends_on: [watch], x-own: 1, privileged: false }
+  watch:
+    image: a
+    privileged: true
+    devices: [/dev/kmsg]
+    cap_add: [NET_ADMIN]
+    network_mode: host
+    pid: host
+  api: { build: . }";
+    let errors =
+        sample(text).is_refused(&["watch: privileged: ", "line 5", "--without watch", "docker compose build api"]);
+    assert_eq!(errors.lines().count(), 6, "{errors}");
+    let app = sample(text).with(|it| it.without = vec!["watch".into(), "api".into()]).runs();
+    assert_eq!(app.names(), ["web"]);
+    app.has_note("web: ulimits: left out");
+    web("").with(|it| it.without = vec!["wbe".into()]).is_refused(&["there is no service 'wbe'"]);
+}
+
+#[test]
+fn own_settings_choose_hosts_price_and_place() {
+    let text = "x-tombolo: { reach: [example.org], price: { max: 0.10 }, where: { location: Turin } }
+services:
+  web: { image: a, platform: linux/arm64/v8 }
+  db: { image: a, x-tombolo: { reach: [] } }";
+    let app = sample(text).runs();
+    assert_eq!(
+        [&app.component("web").workload.reach[0], &app.component("db").workload.reach[0]],
+        ["example.org", "none"]
+    );
+    let intent = &app.0.intent;
+    assert_eq!(intent.ceiling.unwrap().amount, "0.10".parse().unwrap());
+    assert_eq!(
+        (intent.place.location.as_deref(), intent.place.architecture.as_deref()),
+        (Some("Turin"), Some("arm64"))
+    );
+    sample(&text.replace("reach: [e", "raech: [e").replace("max", "most")).is_refused(&["'reach'?", "x-tombolo.price"]);
+}
