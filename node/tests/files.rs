@@ -136,14 +136,6 @@ async fn a_followed_log_ends_with_its_reader() {
     node.stop().await.unwrap();
 }
 
-#[test]
-fn a_compose_file_is_named_as_such() {
-    let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("compose.yml"), "services:\n  web: { image: nginx }\n").unwrap();
-    let refused = tombolo(dir.path(), &["submit", "--dry-run", "compose.yml"]).output().unwrap();
-    assert!(stderr_text(&refused).contains("is a compose file: convert it with `kompose convert`"), "{refused:?}");
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_daemon_keeps_running_if_its_log_is_not_read() {
     let sandbox = support::sandbox();

@@ -24,7 +24,7 @@ const SOURCE: &str = "manifest";
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Options {
-    /// The name of an application from Kubernetes manifests; replaces the live intent of that name.
+    /// The name of an application from a compose file or Kubernetes manifests; replaces the live intent of that name.
     name: Option<String>,
     /// Whether only to check the text.
     #[serde(default)]
@@ -46,7 +46,7 @@ pub(super) async fn submit(
         Err(error) => Problem::malformed(format!("{error:#}")),
     })?;
     let mut checked = Vec::new();
-    for Described { mut intent, bundles, notes, origin } in all {
+    for Described { mut intent, bundles, notes, origin, sent: _ } in all {
         if matches!(origin, Origin::Job { .. }) {
             return Err(posted_intent::unreadable_input());
         }

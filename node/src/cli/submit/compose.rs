@@ -1,0 +1,153 @@
+//! `tombolo submit` with compose files: gives their reader the files and variables of this machine.
+
+use std::{
+    fs, io,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+};
+
+use anyhow::bail;
+use clap::Args;
+use compose::{Found, Kind, Machine, Project, Sent};
+use daemon::{
+    documents::{self, Described, Source},
+    text,
+};
+
+use super::MAX_FILE;
+use crate::{
+    cells::{self, Cell},
+    cli::paths,
+    terminal::{self, DIM},
+};
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Compose files")]
+pub(super) struct ComposeArgs {
+    /// Also run the services of this profile [default: those of COMPOSE_PROFILES]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    profile: Vec<String>,
+    /// Leave out a service
+    #[arg(long, value_name = "SERVICE", value_delimiter = ',')]
+    without: Vec<String>,
+    /// Send the files at this path to providers, although it is outside of the compose file's folder
+    #[arg(long, value_name = "PATH", value_parser = paths())]
+    allow: Vec<PathBuf>,
+}
+
+/// The machine on which the command runs.
+struct Local;
+
+impl ComposeArgs {
+    /// Converts the sources if they are compose files.
+    pub(super) fn read(
+        &self,
+        name: Option<&str>,
+        files: &[PathBuf],
+        sources: &[Source],
+    ) -> anyhow::Result<Option<Described>> {
+        if !sources.iter().any(|source| compose::is_compose(&source.text)) {
+            if !(self.profile.is_empty() && self.without.is_empty() && self.allow.is_empty()) {
+                bail!("--profile, --without and --allow are for compose files: leave them out");
+            }
+            return Ok(None);
+        }
+        let is_other = |text: &str| !compose::is_compose(text) && text.contains("apiVersion");
+        if let Some(other) = sources.iter().find(|source| is_other(&source.text)) {
+            bail!("{} is no compose file: submit it apart from the compose files", other.name);
+        }
+        let located: Vec<_> = files.iter().map(|file| located(file)).collect();
+        let folder = located.first().and_then(|file| Some(file.as_ref()?.parent()?.to_owned()));
+        let file = |(path, source): (Option<PathBuf>, &Source)| {
+            (path.unwrap_or_else(|| source.name.clone().into()), source.text.clone())
+        };
+        let project = Project {
+            name: name.map(str::to_owned),
+            profiles: self.profile.clone(),
+            without: self.without.clone(),
+            allowed: self.allow.iter().map(std::path::absolute).collect::<io::Result<_>>()?,
+            ..Project::new(located.into_iter().zip(sources).map(file).collect(), folder)
+        };
+        documents::read_compose(project, &Local).map(Some)
+    }
+}
+
+/// Returns the compose files of a folder; none if it holds other documents.
+pub(super) fn files_in(folder: &Path) -> Vec<PathBuf> {
+    let files = compose::files_in(&folder.canonicalize().unwrap_or_else(|_| folder.to_owned()), &Local);
+    let first = files.first().and_then(|file| Local.text(file).ok());
+    if first.is_some_and(|text| !compose::is_compose(&text)) { Vec::new() } else { files }
+}
+
+/// Returns the absolute path of a file; `None` for standard input or a pipe, which have no folder.
+fn located(file: &Path) -> Option<PathBuf> {
+    let path = std::path::absolute(file).ok().filter(|path| file != "-" && path.is_file())?;
+    Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+}
+
+/// Prints each file and each variable of the shell that would go to providers.
+pub(super) fn print_sent(Sent { files, variables }: &Sent) -> anyhow::Result<()> {
+    for (path, size) in files {
+        terminal::print_line(&format!("  sends {} {DIM}({}){DIM:#}", path.cell(), cells::size(*size)))?;
+    }
+    variables
+        .iter()
+        .try_for_each(|name| Ok(terminal::print_line(&format!("  sends the shell's variable {}", name.cell()))?))
+}
+
+/// Prints one line on the files and variables that go to providers, if any do.
+pub(super) fn note_sent(Sent { files, variables }: &Sent) {
+    let files = (!files.is_empty()).then(|| cells::count(files.len(), "file"));
+    let parts: Vec<_> = files.into_iter().chain(variables.iter().map(|name| format!("${name}"))).collect();
+    if !parts.is_empty() {
+        terminal::eprint_line(&format!("note: providers get {}; `--dry-run` lists them", parts.join(", ").cell()));
+    }
+}
+
+impl Machine for Local {
+    fn variable(&self, name: &str) -> Option<String> {
+        std::env::var_os(name).map(|value| value.to_string_lossy().into_owned())
+    }
+
+    fn time_zone(&self) -> Option<String> {
+        jiff::tz::TimeZone::try_system().ok()?.iana_name().map(str::to_owned)
+    }
+
+    fn find(&self, path: &Path) -> Result<Option<Found>, String> {
+        let path = match path.canonicalize() {
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
+                return Ok(None);
+            }
+            found => found.map_err(reason)?,
+        };
+        let metadata = fs::metadata(&path).map_err(reason)?;
+        let kind = if metadata.is_file() {
+            Kind::File { size: metadata.len(), mode: metadata.permissions().mode() }
+        } else if metadata.is_dir() {
+            Kind::Folder
+        } else {
+            Kind::Special
+        };
+        Ok(Some(Found { path, kind }))
+    }
+
+    fn list(&self, folder: &Path) -> Result<Vec<String>, String> {
+        let name = |entry: io::Result<fs::DirEntry>| {
+            let name = entry.map_err(reason)?.file_name();
+            name.into_string().map_err(|name| format!("the name {} is not valid UTF-8: rename it", name.display()))
+        };
+        fs::read_dir(folder).map_err(reason)?.map(name).collect()
+    }
+
+    fn bytes(&self, file: &Path) -> Result<Vec<u8>, String> {
+        fs::read(file).map_err(reason)
+    }
+
+    fn text(&self, file: &Path) -> Result<String, String> {
+        text::read(file, MAX_FILE).map_err(reason)
+    }
+}
+
+fn reason(error: io::Error) -> String {
+    error.to_string()
+}

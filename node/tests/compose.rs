@@ -1,0 +1,123 @@
+//! `submit` with compose files: their files on a real disk, and an application on a real engine.
+
+use std::{
+    fs,
+    os::unix::fs::{PermissionsExt as _, symlink},
+    path::{Path, PathBuf},
+};
+
+use serde_json::{Value, json};
+use tombolo::sandbox::Sandbox;
+
+use crate::{
+    containers::{IMAGE, SETTINGS, container_offer, create_image, leftovers},
+    support::{self, FAST, Pair, refused, rows, running, text},
+};
+
+const SHOP: &str = include_str!("containers/compose.yaml");
+
+fn project(sandbox: &Sandbox, files: &[(&str, &[u8])]) -> PathBuf {
+    let folder = sandbox.path().join("shop");
+    for (name, bytes) in files {
+        let path = folder.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, bytes).unwrap();
+    }
+    folder
+}
+
+fn word(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn application_runs_with_its_names_order_files_and_volumes() {
+    if !create_image() {
+        return;
+    }
+    let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
+    let pair = Pair::new(&offer, SETTINGS).await;
+    let env = format!("IMAGE={IMAGE}\nPASSWORD='s3$cret'\n");
+    let page = b"#!/bin/sh\nprintf 'Content-Type: text/plain\\r\\n\\r\\n'\necho $PASSWORD $(cat /shared/* /motto /seeded/note)\n";
+    let files: [(_, &[u8]); 5] = [
+        ("compose.yaml", SHOP.as_bytes()),
+        (".env", env.as_bytes()),
+        ("www/cgi-bin/index.cgi", page),
+        ("motto.txt", b"fresh\n"),
+        ("seeded/note", b"daily\n"),
+    ];
+    let folder = project(&pair.sandbox, &files);
+    fs::set_permissions(folder.join("www/cgi-bin/index.cgi"), fs::Permissions::from_mode(0o755)).unwrap();
+
+    let id = support::submit(&pair.consumer, &folder).await;
+    let shop = running(&pair.consumer, &id).await;
+    let web = rows(&shop["workloads"]).iter().find(|it| it["name"] == "web").unwrap();
+    // The container runs before its program listens.
+    let page = loop {
+        if let Ok(response) = reqwest::get(text(&web["endpoints"][0], "url")).await {
+            break response.text().await.unwrap();
+        }
+    };
+    assert_eq!(page, "s3$cret page of a container migrated fresh daily\n");
+    assert!(!shop.to_string().contains("s3$cret"));
+
+    let again = pair.consumer.command(&["submit", word(&folder.join("compose.yaml"))]).await.unwrap();
+    assert!(again.stderr.contains("application shop unchanged"), "{again:?}");
+    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    assert_eq!(leftovers(pair.provider.id()), "");
+    pair.audited().await;
+}
+
+#[tokio::test]
+async fn files_are_read_as_people_save_them() {
+    let sandbox = support::sandbox();
+    let node = sandbox.node("node");
+    let texts = ["services:\n  web:\n    image: nginx:${TAG}\n    command: >\n      a\n      b\n", "TAG=\"1.27\"\n"];
+    let encodings: [fn(&str) -> Vec<u8>; 3] = [
+        |text| text.into(),
+        |text| format!("\u{feff}{}", text.replace('\n', "\r\n")).into(),
+        |text| format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect(),
+    ];
+    for encode in encodings {
+        let folder = project(&sandbox, &[("docker-compose.yml", &encode(texts[0])), (".env", &encode(texts[1]))]);
+        let plan = node.json(&["submit", "--dry-run", word(&folder)]).await.unwrap();
+        let container = plan.pointer("/intent/workloads/0/workload/image/Pod/containers/0");
+        assert_eq!(container, Some(&json!({ "name": "web", "image": "nginx:1.27", "args": ["a", "b"] })));
+    }
+}
+
+#[tokio::test]
+async fn links_that_leave_the_folder_need_consent() {
+    let sandbox = support::sandbox();
+    let node = sandbox.node("node");
+    let text = b"services:\n  web: { image: nginx, volumes: ['./www:/www:ro'] }\n";
+    let folder = project(&sandbox, &[("compose.yaml", text), ("www/index.html", b"page")]);
+    let key = sandbox.path().canonicalize().unwrap().join("key");
+    fs::write(&key, "private").unwrap();
+    symlink("../../key", folder.join("www/logo")).unwrap();
+    let args = ["submit", "--dry-run", word(&folder)];
+    refused(&node.command(&args).await.unwrap(), 1, &["web: volumes[0]", &format!("--allow {}", word(&key)), "line 2"]);
+
+    let args = [&args[..], &["--allow", word(&key)]].concat();
+    assert_eq!(node.json(&args).await.unwrap()["files"], json!({ "www/index.html": 4, word(&key): 7 }));
+    assert!(node.expect(&args).await.unwrap().contains("sends www/index.html"));
+    symlink(".", folder.join("www/again")).unwrap();
+    refused(&node.command(&args).await.unwrap(), 1, &["more than 1024 files"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn posted_text_gets_neither_files_nor_variables_of_the_daemon() {
+    let sandbox = support::sandbox();
+    let mut node = sandbox.create_domain("node", "test", FAST).await.unwrap();
+    let client = node.client().unwrap();
+    let post = async |keys: &str| -> String {
+        let text = format!("services: {{ web: {{ image: nginx, {keys} }} }}");
+        let posted: anyhow::Result<Value> = client.upload("/v1/manifests?dryRun=true", text.into_bytes()).await;
+        format!("{:#}", posted.unwrap_err())
+    };
+    assert!(post("env_file: config.toml").await.contains("run 'tombolo submit FOLDER'"));
+    assert!(post("command: ['${PATH:?}']").await.contains("the variable PATH has no value"));
+    // The text itself is valid.
+    assert!(post("ports: [80]").await.contains("can run containers"));
+    node.stop().await.unwrap();
+}
