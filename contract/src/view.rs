@@ -108,6 +108,8 @@ pub struct ContractView {
     pub state: ContractState,
     /// Why it ended, if it has.
     pub reason: Option<EndReason>,
+    /// When it ended, by this node's clock.
+    pub ended: Option<Time>,
     /// Digest of the contract that backs it, at a relay.
     pub backed_by: Option<Digest>,
     /// Whether this node bought or sold it.
@@ -182,6 +184,7 @@ impl From<&ContractEntry> for ContractView {
             renewals: entry.renewals.len(),
             state,
             reason,
+            ended: entry.record.end.map(|end| end.at),
             backed_by: entry.backed_by,
             role: entry.record.side,
             part: Part::of(entry.record.side, entry.record.link.is_some()),

@@ -1,23 +1,28 @@
 //! The life of one intent, from its arrival until everything is released.
 
+mod addresses;
 mod all_ports;
 mod backoff;
 mod capacity_intents;
 mod data;
+mod events;
 mod exit;
 mod finished;
 mod in_line;
 mod job;
 mod local_ports;
+mod order;
 mod persistence;
 mod placing;
 mod replica;
 mod responses;
 mod restarting;
+mod scaling;
 mod scheduled;
 mod services;
 mod silence;
 mod slot;
+mod standing;
 mod update;
 mod uses;
 mod waiting;
@@ -37,11 +42,15 @@ pub(crate) use self::exit::ReplicaExit;
 pub(crate) use self::finished::{MAX_LOG_BYTES, SHORT_LOG, replica_of};
 pub(crate) use self::job::task_row_of;
 pub(crate) use self::replica::{Assignment, State};
+pub(crate) use self::update::UpdateKind;
 use self::{
+    addresses::Addresses,
+    events::Events,
     in_line::InLine,
     job::Job,
     replica::{PhaseTimes, Replica},
     slot::Slot,
+    standing::Course,
     update::Replaced,
     waiting::Search,
 };
@@ -50,7 +59,7 @@ use crate::{
     intent::{Image, Intent},
     messages::Effect,
     story::{RecordedStep, Steps},
-    view::{IntentView, Log, LogPlace, Obstacle, Phase, Times, WorkloadView},
+    view::{Change, IntentView, Log, LogPlace, Obstacle, Phase, Times, WorkloadView},
 };
 
 /// An intent with its replicas and everything requested for them.
@@ -67,6 +76,8 @@ pub(crate) struct IntentState {
     reason: Option<Why>,
     /// Why a provider restarts or restarted a replica. Not written to disk, since it soon recurs or is over.
     restart_reason: Option<String>,
+    /// Why a replica waits for other workloads.
+    order_reason: Option<String>,
     /// Whether all replicas have run at the same time.
     has_run: bool,
     /// Since when a part of an intent that has run lacks a place; after a restart, since then.
@@ -81,7 +92,9 @@ pub(crate) struct IntentState {
     releases: Vec<PendingRelease>,
     /// After a change of the intent: old replicas that run until their replacements do.
     replaced: Vec<Replaced>,
+    addresses: Addresses,
     steps: Steps,
+    events: Events,
     /// Replicas whose exit status must still be written to disk.
     unsaved_exits: Vec<usize>,
     search: Search,
@@ -157,6 +170,7 @@ impl IntentState {
             origin: Key::derive("origin", &[id.as_bytes(), component.as_bytes(), &number.to_le_bytes()]),
             is_pod: intent.component(&component).is_some_and(|it| matches!(it.workload.image, Image::Pod(_))),
             slot: intent.component(&component).and_then(|it| it.tasks.as_ref()).map(|_| Slot::new(number)),
+            awaits_others: intent.component(&component).is_some_and(|it| !it.after.is_empty()),
             component,
             attempt: 0,
             losses: 0,
@@ -170,6 +184,7 @@ impl IntentState {
             data: None,
             result_retries: 0,
             unprepared: 0,
+            course: Course::default(),
         };
         let replicas = intent.replicas(id).map(replica).collect();
         let scheduled = intent.schedules.iter().map(|schedule| (schedule.name.clone(), arrived)).collect();
@@ -183,6 +198,7 @@ impl IntentState {
             target: TargetState::Live,
             reason: None,
             restart_reason: None,
+            order_reason: None,
             has_run: false,
             interrupted: None,
             lost_replicas: 0,
@@ -191,7 +207,9 @@ impl IntentState {
             replicas,
             releases: Vec::new(),
             replaced: Vec::new(),
+            addresses: Addresses::new(),
             steps: Steps::default(),
+            events: Events::default(),
             unsaved_exits: Vec::new(),
             search: Search::default(),
             in_line: None,
@@ -213,6 +231,7 @@ impl IntentState {
     /// Requests capacity for each replica of a new intent; `number` counts the submissions.
     pub(crate) fn submit(&mut self, context: &mut Context<'_>, number: u64) {
         self.number = number;
+        self.events.add(context.now, None, Change::Submitted);
         for index in 0..self.replicas.len() {
             if self.replicas[index].slot.is_none() {
                 self.request_capacity(context, index);
@@ -227,6 +246,7 @@ impl IntentState {
     pub(crate) fn follow_clock(&mut self, set: &ClockCorrection) {
         self.is_dirty |= set.rebase_changes(&mut self.arrived);
         self.interrupted.rebase(set);
+        self.events.rebase(set);
         self.is_dirty |= self.replicas.iter().any(|replica| replica.data.is_some_and(|data| data.until.is_some()));
         self.replicas.rebase(set);
         self.search.rebase(set);
@@ -242,6 +262,7 @@ impl IntentState {
     /// expects it.
     pub(crate) fn resume(&mut self, context: &mut Context<'_>) {
         let is_late = self.target == TargetState::Live && self.is_out_of_time(context.now);
+        self.events.add(context.now, None, Change::Resumed);
         self.note_earlier_data(context);
         self.resume_job(context);
         let keeps: Vec<_> = (0..self.replicas.len()).map(|index| self.keep(index)).collect();
@@ -306,6 +327,7 @@ impl IntentState {
         let waiting: Vec<_> = (0..self.replicas.len()).filter(|index| waits(&self.replicas[*index])).collect();
         self.cancel_wait_timer(context);
         self.target = TargetState::Deleting { was };
+        self.events.add(context.now, None, Change::Deleted);
         self.reason = Some("it is being deleted".to_owned().into());
         self.stop_replaced(context, |_| true);
         (0..self.replicas.len()).for_each(|index| self.note_custody(context.now, index));
@@ -325,6 +347,8 @@ impl IntentState {
         self.cancel_wait_timer(context);
         self.target = TargetState::Failed;
         self.reason = Some(why.into());
+        let problem = self.standing().problem.unwrap_or_default();
+        self.events.add(context.now, None, Change::Failed(problem));
         self.stop_replaced(context, |_| true);
         (0..self.replicas.len()).for_each(|index| self.note_custody(context.now, index));
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(context, index));
@@ -339,6 +363,7 @@ impl IntentState {
 
     /// Writes and reports the changes made while handling one event.
     pub(crate) fn close(&mut self, context: &mut Context<'_>) {
+        self.follow_order(context);
         self.leave_line();
         self.tend_job(context);
         self.update_line(context);
@@ -412,6 +437,7 @@ impl IntentState {
                 let slots = self.slots().map(|index| of(&self.replicas[index])).max();
                 let slots = slots.map(|phase| if self.has_working_job() { phase.max(Phase::Running) } else { phase });
                 let phase = others.chain(slots).min().unwrap_or(Phase::Running);
+                let phase = if self.address_trouble().is_some() { phase.min(Phase::Deploying) } else { phase };
                 // An intent with schedules waits for their times.
                 if self.intent.schedules.is_empty() { phase } else { phase.min(Phase::Running) }
             }
@@ -429,9 +455,11 @@ impl IntentState {
             phase: self.phase(),
             reason: self.reason().map(str::to_owned),
             obstacle: self.obstacle(),
+            standing: self.standing(),
             story: self.steps.story(me),
             arrived: self.arrived,
             workloads: self.workloads(),
+            addresses: self.address_views(),
             times: self.times(),
             steps,
             kept: self.kept_data(),
@@ -442,8 +470,10 @@ impl IntentState {
 
     /// Returns the views of all replicas.
     pub(crate) fn workloads(&self) -> Vec<WorkloadView> {
+        let works = self.has_working_job();
         let view = |(index, replica): (usize, &Replica)| {
-            let mut view = replica.view();
+            let mut view = replica.view(self.standing_of(replica, works));
+            view.reason = view.reason.or_else(|| Some(format!("it {}", self.order_wait(replica)?)));
             if let Some(old) = self.old_endpoints(index) {
                 view.endpoints = old.to_vec();
             }
@@ -465,7 +495,8 @@ impl IntentState {
         let is_live = self.target == TargetState::Live;
         let is_stopped = is_live && self.replicas.iter().all(Replica::is_service) && self.intent.schedules.is_empty();
         let restart_reason = self.restart_reason.as_deref().or(self.schedule_trouble.as_deref()).filter(|_| is_live);
-        restart_reason.or(self.reason.as_ref().map(|why| &*why.text)).or(is_stopped.then_some(NO_REPLICAS))
+        let own = self.reason.as_ref().map(|why| &*why.text).or(self.order_reason.as_deref());
+        restart_reason.or(own).or_else(|| self.address_trouble()).or(is_stopped.then_some(NO_REPLICAS))
     }
 
     /// Returns the cause for which the intent lacks a place.

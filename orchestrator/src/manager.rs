@@ -1,6 +1,7 @@
 //! The manager: keeps the intents and routes each response to its intent.
 
 mod applications;
+mod observing;
 mod queries;
 mod revisions;
 mod turns;
@@ -17,7 +18,9 @@ use crate::{
     config::Config,
     context::{Context, Requests, Timer, TimerKind},
     intent::Intent,
-    intent_state::{Assignment, CapacityState, IntentState, MAX_LOG_BYTES, SHORT_LOG, replica_of, task_row_of},
+    intent_state::{
+        Assignment, CapacityState, IntentState, MAX_LOG_BYTES, SHORT_LOG, UpdateKind, replica_of, task_row_of,
+    },
     line::Line,
     messages::{Control, Effect, Input},
     view::IntentView,
@@ -234,7 +237,7 @@ impl Manager {
                 Ok(())
             } else {
                 let intent = intent.without_new_defaults(state.intent());
-                state.update(context, intent)
+                state.update(context, intent, UpdateKind::Submission)
             };
         });
         if result.is_ok() {
@@ -294,6 +297,11 @@ impl Manager {
         self.with(cx, id, |state, context| {
             result = match control {
                 Control::Restart(workload) => state.restart_replicas(context, workload.as_deref()),
+                Control::Scale(replicas) => state.scale(context, &replicas),
+                Control::Address { workload, port, opened } => {
+                    state.address_opened(context, &workload, &port, opened);
+                    Ok(())
+                }
                 Control::StopTasks => state.stop_tasks(context),
                 Control::RetryTasks => state.retry_tasks(context),
                 Control::Report(news) => {
@@ -484,6 +492,7 @@ impl kernel::Manager for Manager {
                 }
                 TimerKind::EndOfData => self.with(cx, intent, IntentState::data_expired),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
+                TimerKind::Drained => self.with(cx, intent, IntentState::stop_removed),
                 TimerKind::Accounts => self.with(cx, intent, IntentState::request_accounts),
             }
             self.move_line(cx);

@@ -1,15 +1,19 @@
 //! Views of intents for tables, the API and the demo.
 
+mod standing;
+
 use std::fmt;
 
-use kernel::{ContractId, IntentId, NodeId, RequestId, Span, Time};
+use kernel::{ContractId, IntentId, NodeId, RequestId, Resources, Span, Time};
 use rear_proto::{
     Action, Code, Selector, StepManager,
+    local::Placement,
     price::Rate,
     workload::{Cause, LogLine},
 };
 use serde::{Deserialize, Serialize};
 
+pub use self::standing::{Change, Condition, Event, Standing};
 use crate::intent::Out;
 
 /// Progress of an intent: that of its slowest replica.
@@ -88,6 +92,9 @@ pub struct IntentView {
     /// The cause in that reason, if the intent lacks a place; not known after a restart.
     #[serde(skip)]
     pub obstacle: Option<Obstacle>,
+    /// Its state for people.
+    #[serde(skip)]
+    pub standing: Standing,
     /// Number of the intent's story: 0 if everything runs here, 1 if another node of the domain offered capacity, 2 if
     /// a supernode of the domain was asked, 3 if the capacity is in another domain, 4 if a catalogue led to it.
     pub story: u8,
@@ -95,6 +102,9 @@ pub struct IntentView {
     pub arrived: Time,
     /// The replicas.
     pub workloads: Vec<WorkloadView>,
+    /// The addresses of the workloads' ports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<AddressView>,
     /// When each phase ended.
     pub times: Times,
     /// Steps taken for the intent, by time.
@@ -188,6 +198,12 @@ pub struct KeptData {
 pub struct WorkloadView {
     /// Name of the replica.
     pub name: String,
+    /// Name of its workload in the intent.
+    #[serde(skip)]
+    pub component: String,
+    /// Its state for people.
+    #[serde(skip)]
+    pub standing: Standing,
     /// Node on which it runs, once known.
     pub node: Option<NodeId>,
     /// Status, as one word.
@@ -238,6 +254,17 @@ pub struct Need {
     pub ceiling: Option<Rate>,
 }
 
+/// A replica whose program runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Running {
+    /// Name of the replica.
+    pub replica: String,
+    /// Its place.
+    pub on: Placement,
+    /// Its resources.
+    pub resources: Resources,
+}
+
 /// The log of a replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Log<'a> {
@@ -254,6 +281,17 @@ pub enum LogPlace<'a> {
     Live(RequestId),
     /// With the intent, because the replica has ended.
     Kept(&'a [LogLine]),
+}
+
+/// The address of a workload's port, for all its replicas.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddressView {
+    /// Name of the workload.
+    pub workload: String,
+    /// Name of the port.
+    pub name: String,
+    /// Address on this machine.
+    pub url: String,
 }
 
 /// Local address of a port.

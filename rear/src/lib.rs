@@ -41,3 +41,4 @@ pub use manager::{EarlyRemoval, Manager};
 pub use messages::{Effect, Input};
 pub use rank::{Ranked, Why};
 pub use rating::Rating;
+pub use request::Choice;

@@ -238,6 +238,11 @@ impl Manager {
         self.capacity.live_allocations()
     }
 
+    /// Returns the result of a request's search, if it has searched since the start of this node.
+    pub fn choice(&self, request: RequestId) -> Option<crate::Choice> {
+        self.requests.get(&request)?.choice
+    }
+
     /// Returns the number of open requests and operators' orders.
     pub fn pending(&self) -> usize {
         self.requests.len() + self.operator_orders.len()

@@ -14,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
+use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
 use rear_proto::{
     Code, Epoch, Mode, Refusal, Selector, Trace,
     flavour::Party,
@@ -39,6 +39,8 @@ pub(crate) struct Request {
     pub(crate) search: Option<Search>,
     /// The offer that it has bought, with the seller.
     pub(crate) bought: Option<(NodeId, FlavourId)>,
+    /// The result of its search, once it has ordered something.
+    pub(crate) choice: Option<Choice>,
     /// Where its data is, once it has a contract.
     pub(crate) place: Option<DataPlace>,
     /// Orders and contracts that are being ended.
@@ -51,6 +53,15 @@ pub(crate) struct Request {
 }
 
 kernel::rebase!(Request: search);
+
+/// The result of a search, for people.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Choice {
+    /// Number of suitable offers that it has found.
+    pub offers: usize,
+    /// The domain of the chosen one.
+    pub domain: DomainKey,
+}
 
 /// The stage of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,6 +136,7 @@ kernel::rebase!(Search: outdated, queue, current);
 pub(crate) struct Attempt {
     pub(crate) seller: Party,
     pub(crate) flavour: FlavourId,
+    pub(crate) domain: DomainKey,
     /// The owner according to the seller, and the origin that all paths to the capacity share.
     pub(crate) capacity: (NodeId, FlavourId),
     /// Whether the seller is the owner, and not a relay.
@@ -151,6 +163,7 @@ impl Attempt {
             seen,
             seller: flavour.provider,
             flavour: flavour.id,
+            domain: flavour.domain.key,
             capacity: (flavour.owner, flavour.origin),
             direct,
             detours: VecDeque::new(),
@@ -186,6 +199,7 @@ impl Request {
             stage,
             search: None,
             bought: None,
+            choice: None,
             place: None,
             ending: BTreeSet::new(),
             releasing: false,

@@ -10,9 +10,11 @@ use serde_json::Value;
 use super::{
     access::{Route, Routes},
     applications, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, manifests, openapi,
-    operators, overview, partners, reachability, routes,
+    operators, overview, partners, reachability, routes, scale,
     schema::Scope,
-    subscriptions, tokens, zones,
+    subscriptions,
+    tokens::{self, sessions},
+    usage, zones,
 };
 
 /// Maximum size of a JSON body: enough for an intent with the largest environment.
@@ -29,6 +31,13 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/status", routes::status, "The identity and state of this node, as a list with one row")
         .list(Read, "/v1/peers", routes::peers, "The nodes to which this one is or was connected")
         .get(Read, "/v1/map", overview::map, "The nodes of this domain and its partners, with their capacity")
+        .list(
+            Read,
+            "/v1/history",
+            usage::of_node,
+            "The capacity that this node has offered, used, lent and borrowed for an hour",
+        )
+        .list(Read, "/v1/lending", overview::lending, "The capacity that each customer has had in the last 30 days")
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
         .list(Read, "/v1/virtual-nodes", overview::virtual_nodes, "Virtual nodes of this node's cluster")
         .get(Read, "/metrics", routes::metrics, "Metrics for Prometheus")
@@ -37,12 +46,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Admin, "/v1/tokens", tokens::list, "The tokens of this API")
         .post(Admin, "/v1/tokens", tokens::create, "Creates a token")
         .delete(Admin, "/v1/tokens/{name}", tokens::revoke, "Revokes a token")
-        .post(
-            Read,
-            "/v1/sessions",
-            tokens::open_session,
-            "Creates a code with which a browser gets the rights of this token",
-        )
+        .post(Read, "/v1/sessions", sessions::open, "Creates a code with which a browser gets the rights of this token")
+        .delete(Read, "/v1/sessions", sessions::log_out, "Logs the calling browser out")
         .list(
             Operate,
             "/v1/reachability",
@@ -79,6 +84,13 @@ pub(super) fn guarded(modules: usize) -> Routes {
             explain::explain,
             "Why an intent waits, or runs where it does; asks other nodes",
         )
+        .list(Read, "/v1/intents/{id}/events", routes::intent_events, "The last 32 events of an intent, oldest first")
+        .get(
+            Read,
+            "/v1/intents/{id}/usage",
+            usage::of_intent,
+            "An intent's use of processors and memory, now and for an hour",
+        )
         .get(Operate, "/v1/intents/{id}/logs", routes::logs, "Lines of a replica's log")
         .list(
             Read,
@@ -95,6 +107,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Operate, "/v1/intents/{id}/files", inside::read, "A file or a folder of a container, as a tar archive")
         .post(Operate, "/v1/intents/{id}/files", inside::write, "Unpacks a tar archive into a folder of a container")
         .post(Operate, "/v1/intents/{id}/restart", inside::restart, "Restarts workloads in their places")
+        .get(Read, "/v1/intents/{id}/scale", scale::read, "The number of replicas of each workload")
+        .post(Operate, "/v1/intents/{id}/scale", scale::change, "Changes numbers of replicas, and returns all of them")
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")
@@ -135,6 +149,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .list(Read, "/v1/routers", routes::routers, "Virtual routers")
         .list(Read, "/v1/ratings", routes::ratings, "Ratings of other nodes")
         .group("Domain")
+        .get(Read, "/v1/domain", overview::domain, "The capacity of the whole domain, and a page of its nodes")
         .list(Read, "/v1/domain/members", routes::members, "The domain's present and former nodes, this one first")
         .delete(Admin, "/v1/domain/members/{node}", routes::remove, "Removes a node from the domain")
         .get(Read, "/v1/domain/names", routes::names, "The names of the domain's nodes, by their ids")
@@ -173,6 +188,19 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
+        .post(
+            Admin,
+            "/v1/loans",
+            super::loans::lend,
+            "Lends a machine, and creates an invitation that includes its use",
+        )
+        .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")
+        .post(
+            Admin,
+            "/v1/loans/accept",
+            super::loans::accept,
+            "Accepts an invitation, and registers the lender's zones",
+        )
         .group("Zones")
         .get(Read, "/v1/federator", zones::federator, "This domain's description as an operator")
         .put(Admin, "/v1/federator", zones::describe, "Changes that description")
@@ -261,7 +289,8 @@ pub(super) fn public() -> Routes {
         .group("This node")
         .public("/healthz", routes::healthy, "Whether the daemon runs")
         .public("/readyz", routes::ready, "Whether it also answers requests")
-        .public_post("/v1/sessions/exchange", tokens::exchange, "Logs a browser in")
+        .public_post("/v1/sessions/exchange", sessions::exchange, "Logs a browser in")
+        .public_post("/v1/sessions/resume", sessions::resume, "Logs a browser in again, with its key")
         .public("/openapi.json", description, "This API as an OpenAPI 3.1 document")
 }
 

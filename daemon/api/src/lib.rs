@@ -13,12 +13,14 @@ mod events;
 mod explain;
 mod federations;
 mod gpus;
+mod history;
 mod inside;
 mod interconnect;
 mod invitations;
 mod jobs;
 mod library;
 mod list;
+mod loans;
 mod logs;
 mod manifests;
 mod networks;
@@ -32,9 +34,11 @@ mod reachability;
 mod reader;
 mod resolve;
 mod routes;
+mod scale;
 mod subscriptions;
 mod tokens;
 mod ui;
+mod usage;
 mod watched;
 mod zones;
 
@@ -128,6 +132,7 @@ struct Inner {
     seen: events::ChangeLog,
     versions: watched::Versions,
     reader: reader::Reader,
+    history: std::sync::Mutex<history::History>,
     /// Held while an application finds its name.
     applying: tokio::sync::Mutex<()>,
 }
@@ -149,6 +154,7 @@ impl State {
             seen,
             versions: watched::Versions::default(),
             reader,
+            history: std::sync::Mutex::default(),
             applying: tokio::sync::Mutex::default(),
         }))
     }
@@ -165,6 +171,7 @@ impl State {
 /// Serves until stopped.
 pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken) {
     let watching = tokio::spawn(events::follow(state.clone()));
+    let measuring = tokio::spawn(usage::follow(state.clone()));
     let router = router(state);
     let ended = stop.clone();
     let listener = daemon_http::listener::Bounded::new(listener);
@@ -176,6 +183,7 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
         () = async { stop.cancelled().await; tokio::time::sleep(GRACE).await } => {}
     }
     watching.abort();
+    measuring.abort();
 }
 
 /// Serves only the metrics, until stopped.

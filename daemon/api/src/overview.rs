@@ -1,11 +1,14 @@
-//! Handlers for the surroundings of this node: the map, workloads of customers, and virtual nodes.
+//! Handlers for the surroundings of this node: the map, the domain, customers and their workloads, and virtual nodes.
 
 use std::collections::BTreeMap;
 
 use agent::Managers;
 use axum::extract::State as Extract;
-use daemon_http::problem::Problem;
-use daemon_views::page::{Page, deferred, small};
+use daemon_http::{body::UrlQuery, problem::Problem};
+use daemon_views::{
+    capacity,
+    page::{Page, deferred, small},
+};
 use daemon_virtual_nodes as virtual_nodes;
 use kernel::{NodeId, Time};
 use rear_proto::{
@@ -15,9 +18,27 @@ use rear_proto::{
 };
 
 use super::{
-    State, partners,
-    schema::{Amounts, HostedWorkload, Map, MapDomain, MapNode, Rate, VirtualNode},
+    State,
+    answer::Answer,
+    partners,
+    schema::{Amounts, DomainQuery, HostedWorkload, Lending, Map, MapDomain, MapNode, Rate, VirtualNode, WholeDomain},
 };
+
+/// The nodes of one page of the domain, by default and at most.
+const PAGE: usize = 100;
+const LARGEST_PAGE: usize = 1000;
+
+pub(super) async fn domain(
+    Extract(state): Extract<State>,
+    UrlQuery(query): UrlQuery<DomainQuery>,
+) -> Answer<WholeDomain> {
+    let domain = state.0.agent.read(capacity::domain).await?;
+    Ok(axum::Json(capacity::page(domain, query.offset, query.limit.unwrap_or(PAGE).min(LARGEST_PAGE))))
+}
+
+pub(super) async fn lending(Extract(state): Extract<State>) -> Result<Page<Vec<Lending>>, Problem> {
+    Ok(state.0.reader.table("lending", |managers, now| small(capacity::lending(managers, now))).await?)
+}
 
 pub(super) async fn map(Extract(state): Extract<State>) -> Result<Page<Map>, Problem> {
     Ok(state.0.reader.table("map", |managers, now| small(read_map(managers, now))).await?)

@@ -19,6 +19,7 @@ use daemon_host::{
 };
 use daemon_views::{
     page::{Page, Render},
+    providers::{Names, Providers},
     tables as view,
 };
 use futures::FutureExt as _;
@@ -96,6 +97,7 @@ pub(crate) struct Intents {
 #[derive(Debug)]
 struct Row {
     view: IntentView,
+    providers: Providers,
     /// Its entry in the list.
     listed: Page<schema::Intent>,
 }
@@ -111,23 +113,28 @@ impl Intents {
         self.rows.get(id).map(|row| &row.view)
     }
 
+    /// Returns one intent with its steps, and with the number of its latest change.
+    pub(crate) fn shown(&self, id: &IntentId, version: u64) -> Option<schema::Intent> {
+        self.rows.get(id).map(|row| row.providers.add_to(view::intent(&row.view, version)))
+    }
+
     /// Returns the list as JSON.
     pub(crate) fn page(&self) -> Page<Vec<schema::Intent>> {
         let listed = || self.order.iter().filter_map(|id| self.rows.get(id)).map(|row| &row.listed);
         self.page.get_or_init(|| Page::list(listed())).clone()
     }
 
-    /// Returns the snapshot after these changes.
-    fn after(&self, changes: Changes) -> Self {
+    /// Returns the snapshot after these changes; `providers` are those of the changed intents.
+    fn after(&self, changes: Changes, providers: Vec<Providers>) -> Self {
         let Changes { all: order, changed, positions, latest } = changes;
         let mut rows: BTreeMap<_, _> =
             order.iter().filter_map(|id| Some((*id, Arc::clone(self.rows.get(id)?)))).collect();
         let moved = rows.values().filter(|row| row.view.position != positions.get(&row.view.id).copied());
-        let moved: Vec<_> = moved.map(|row| row.view.clone()).collect();
-        for view in moved.into_iter().chain(changed) {
+        let moved: Vec<_> = moved.map(|row| (row.view.clone(), row.providers.clone())).collect();
+        for (view, providers) in moved.into_iter().chain(changed.into_iter().zip(providers)) {
             let view = IntentView { position: positions.get(&view.id).copied(), ..view };
-            let listed = Page::of(&view::listed(&view));
-            rows.insert(view.id, Arc::new(Row { view, listed }));
+            let listed = Page::of(&providers.add_to(view::listed(&view)));
+            rows.insert(view.id, Arc::new(Row { view, providers, listed }));
         }
         Self { rows, order, latest, page: OnceLock::new() }
     }
@@ -195,8 +202,12 @@ impl ReadCache {
     async fn intents(&mut self, arrived: u64) -> Result<Arc<Intents>, NodeStopping> {
         if self.intents_at.is_none_or(|at| at < arrived) {
             let since = self.intents.latest;
-            let (changes, at) = self.read_tables(move |managers, _| managers.orchestrator.changes(since)).await?;
-            self.intents = Arc::new(self.intents.after(changes));
+            let read = move |managers: &Managers, now| {
+                let (changes, names) = (managers.orchestrator.changes(since), Names::new(managers, now));
+                (changes.changed.iter().map(|view| names.providers(view)).collect(), changes)
+            };
+            let ((providers, changes), at) = self.read_tables(read).await?;
+            self.intents = Arc::new(self.intents.after(changes, providers));
             self.intents_at = Some(at);
         }
         Ok(Arc::clone(&self.intents))

@@ -263,8 +263,15 @@ pub(crate) async fn intent(
     // Read before the intents: a change in between is then reported again instead of missed.
     let version = state.0.seen.of(&id);
     let intents = state.0.reader.intents().await?;
-    let seen = intents.get(&id).ok_or_else(|| Problem::not_found(format!("there is no intent {id}")))?;
-    Ok(axum::Json(view::intent(seen, version)))
+    intents.shown(&id, version).map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no intent {id}")))
+}
+
+pub(crate) async fn intent_events(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+) -> Answer<Vec<schema::IntentEvent>> {
+    let id = resolve::intent(&state, &id).await?;
+    Ok(axum::Json(state.0.agent.read(move |managers, now| daemon_views::events::of_intent(managers, now, &id)).await?))
 }
 
 pub(crate) async fn delete_intent(
@@ -356,6 +363,7 @@ pub(crate) async fn offer(
         orchestrator::intent::ALL_PORTS,
         orchestrator::intent::UDP,
         rear_proto::tasks::WORKERS,
+        rear_proto::pod::COMPOSE,
     ];
     let known = state.0.agent.read(move |managers, _| words.map(|word| managers.vfabric.runs(word).then_some(word)));
     add_runtimes(&mut offer, &known.await?.into_iter().flatten().collect::<Vec<_>>());

@@ -1,5 +1,7 @@
 //! Tokens with limited rights, for other people and programs. Only their hashes are stored.
 
+pub(super) mod sessions;
+
 use std::{
     collections::VecDeque,
     fs, io,
@@ -15,14 +17,14 @@ use daemon_http::{
     secrets::same,
 };
 use kernel::{Digest, Span, Time};
-use rear_proto::{Code, Refusal};
 use serde::{Deserialize, Serialize};
 
+use self::sessions::LoginCode;
 use super::{
     State,
     answer::Answer,
     caller::Caller,
-    schema::{ExchangeBody, NewToken, Revoked, Scope, Session, SessionBody, SessionCode, Token, TokenBody},
+    schema::{NewToken, Revoked, Scope, Token, TokenBody},
 };
 
 /// How long a token is valid if nobody says otherwise.
@@ -34,15 +36,6 @@ const LONGEST_TTL: Span = Span::secs(3650 * 86_400);
 const MAX_TOKENS: usize = 256;
 /// The most letters of a name.
 const MAX_NAME: usize = 64;
-/// How long a browser stays logged in.
-const SESSION_TTL: Span = Span::secs(12 * 3600);
-/// How long a code for a browser is valid, by default and at most.
-const CODE_TTL: Span = Span::secs(60);
-const LONGEST_CODE_TTL: Span = Span::secs(600);
-/// The most sessions that one token opens; the oldest ones give way.
-const MAX_SESSIONS: usize = 16;
-/// The most codes; the oldest ones give way.
-const MAX_CODES: usize = 64;
 
 /// Returns the time, for the ends of tokens.
 type WallClock = Arc<dyn Fn() -> Time + Send + Sync>;
@@ -67,16 +60,15 @@ struct StoredToken {
     /// The name of the token that has created it, unless that was the one in `api.token`.
     #[serde(default)]
     creator: Option<String>,
-    /// For the session of a browser: the hash of the code in its link.
+    /// For the session or the key of a browser: the hash of the code in its link.
     #[serde(default)]
     code: Option<Digest>,
-}
-
-/// A code with which a browser can log in once.
-struct LoginCode {
-    hash: Digest,
-    opener: Caller,
-    expires: Time,
+    /// For the key of a browser: the scope of its login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    login: Option<Scope>,
+    /// Whether this run of the node has created it.
+    #[serde(skip)]
+    is_of_this_run: bool,
 }
 
 impl Tokens {
@@ -142,7 +134,9 @@ impl Tokens {
         let created = (self.clock)();
         let expires = created + ttl;
         let hash = Digest::of(secret.as_bytes());
-        let new = StoredToken { name: name.clone(), scope, hash, created, expires, creator, code: None };
+        let (code, login, is_of_this_run) = (None, None, true);
+        let new =
+            StoredToken { name: name.clone(), scope, hash, created, expires, creator, code, login, is_of_this_run };
         self.change(|tokens| {
             tokens.retain(|token| token.expires > created);
             if tokens.iter().any(|token| token.name == name) {
@@ -155,67 +149,6 @@ impl Tokens {
             Ok(())
         })?;
         Ok(NewToken { name, scope, token: secret, expires_at: expires })
-    }
-
-    /// Creates a code with which a browser gets the rights of this caller.
-    fn login_code(&self, opener: Caller, SessionBody { ttl }: SessionBody) -> SessionCode {
-        let code = hex::encode(rand::random::<[u8; 16]>());
-        let expires = (self.clock)() + ttl.unwrap_or(CODE_TTL).min(LONGEST_CODE_TTL);
-        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
-        if codes.len() >= MAX_CODES {
-            codes.pop_front();
-        }
-        codes.push_back(LoginCode { hash: Digest::of(code.as_bytes()), opener, expires });
-        SessionCode { code, expires_at: expires }
-    }
-
-    /// Opens a session. Other users of the machine may see the code in the list of processes: if it comes twice, the first session ends, too,
-    /// with everything that it has created.
-    fn exchange(&self, code: &str) -> Result<Session, Problem> {
-        let (hash, now) = (Digest::of(code.as_bytes()), (self.clock)());
-        self.change(|tokens| {
-            let used = tokens.iter().find(|token| token.code == Some(hash)).map(|session| session.name.clone());
-            used.into_iter().for_each(|session| remove(tokens, &session, |_| true));
-            Ok(())
-        })?;
-        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
-        let at = codes.iter().position(|known| known.hash == hash && known.expires > now);
-        let Some(LoginCode { opener, .. }) = at.and_then(|at| codes.remove(at)) else {
-            let text = "this link has expired, or was used before, which ends that session: run `tombolo ui` again";
-            return Err(Refusal::new(Code::Closed, text).into());
-        };
-        drop(codes);
-        let Caller { name: creator, scope } = opener;
-        let token = hex::encode(rand::random::<[u8; 32]>());
-        let name = format!("dashboard-{}", &hex::encode(rand::random::<[u8; 4]>()));
-        let mut expires = now + SESSION_TTL;
-        self.change(|tokens| {
-            tokens.retain(|token| token.expires > now);
-            if let Some(creator) = &creator {
-                let known = tokens.iter().find(|token| token.name == *creator);
-                let text = "the token that has made this link is no longer valid";
-                expires = expires.min(known.ok_or_else(|| Refusal::new(Code::Closed, text))?.expires);
-            }
-            let is_sibling = |token: &StoredToken| token.code.is_some() && token.creator == creator;
-            if tokens.iter().filter(|token| is_sibling(token)).count() >= MAX_SESSIONS
-                && let Some(oldest) = tokens.iter().position(is_sibling)
-            {
-                tokens.remove(oldest);
-            }
-            let hash_of_token = Digest::of(token.as_bytes());
-            let creator = creator.clone();
-            tokens.push(StoredToken {
-                name,
-                scope,
-                hash: hash_of_token,
-                created: now,
-                expires,
-                creator,
-                code: Some(hash),
-            });
-            Ok(())
-        })?;
-        Ok(Session { token, scope, expires_at: expires })
     }
 
     fn revoke(&self, name: &str) -> Result<(), Problem> {
@@ -280,20 +213,6 @@ pub(super) async fn create(
     state.0.tokens.create(body, caller.name).map(axum::Json)
 }
 
-/// Creates a code for a browser.
-pub(super) async fn open_session(
-    Extract(state): Extract<State>,
-    Extension(caller): Extension<Caller>,
-    Json(body): Json<SessionBody>,
-) -> Answer<SessionCode> {
-    Ok(axum::Json(state.0.tokens.login_code(caller, body)))
-}
-
-/// Logs a browser in.
-pub(super) async fn exchange(Extract(state): Extract<State>, Json(body): Json<ExchangeBody>) -> Answer<Session> {
-    state.0.tokens.exchange(&body.code).map(axum::Json)
-}
-
 pub(super) async fn revoke(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Revoked> {
     state.0.tokens.revoke(&name)?;
     Ok(axum::Json(Revoked { name, revoked: true }))
@@ -304,36 +223,6 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
-
-    #[test]
-    fn a_link_logs_one_browser_in_with_the_rights_of_its_token() {
-        let folder = tempfile::tempdir().unwrap();
-        let tokens = Tokens::open("admin".to_owned(), folder.path().join("tokens"), Arc::new(|| Time(5))).unwrap();
-        let limited = tokens.issue(Scope::Operate);
-        let code = |token: &str| tokens.login_code(tokens.caller(token).unwrap(), SessionBody::default()).code;
-        let scope = |token: &str| tokens.caller(token).map(|caller| caller.scope);
-        let (mine, admin) = (tokens.exchange(&code(&limited)).unwrap(), tokens.exchange(&code("admin")).unwrap());
-        assert_eq!((scope(&mine.token), scope(&admin.token)), (Some(Scope::Operate), Some(Scope::Admin)));
-        tokens.revoke("operate").unwrap();
-        assert_eq!((scope(&mine.token), scope(&admin.token)), (None, Some(Scope::Admin)));
-
-        let stolen = code("admin");
-        let thief = tokens.exchange(&stolen).unwrap();
-        let nested = tokens.exchange(&code(&thief.token)).unwrap();
-        let creator = tokens.caller(&thief.token).unwrap().name;
-        let body = TokenBody { name: "back door".to_owned(), scope: Scope::Admin, ttl: None };
-        let made = tokens.create(body, creator).unwrap();
-        assert!(tokens.exchange(&stolen).is_err() && tokens.exchange("guess").is_err());
-        assert_eq!([&thief.token, &nested.token, &made.token].map(|token| scope(token)), [None; 3]);
-
-        let (guest, late) = (tokens.issue(Scope::Read), code(&tokens.issue(Scope::Operate)));
-        tokens.revoke("operate").unwrap();
-        assert!(tokens.exchange(&late).is_err(), "a code ends with its token");
-        for _ in 0..MAX_TOKENS {
-            tokens.exchange(&code(&guest)).unwrap();
-        }
-        assert!(tokens.exchange(&code("admin")).is_ok(), "sessions of one token don't stop those of others");
-    }
 
     #[test]
     fn tokens_work_until_they_expire_or_are_revoked_and_survive_a_restart() {

@@ -21,6 +21,19 @@ pub struct Intent {
     pub phase: EnumValue,
     /// The reason for its phase, if there is one.
     pub reason: Option<String>,
+    /// Its state as people say it, which is the most urgent one of its replicas: `failed`, `silent`, `restarting`, `waiting`,
+    /// `starting`, `running`, `done`, `stopped` or `deleted`.
+    #[serde(default)]
+    pub state: EnumValue,
+    /// The sum of its replicas' restarts.
+    #[serde(default)]
+    pub restarts: u32,
+    /// The most urgent problem of its replicas, as a sentence for people.
+    #[serde(default)]
+    pub problem: Option<String>,
+    /// Number of suitable offers that its search has found at other nodes; left out if there was no such search.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offers: Option<u32>,
     /// The number of its story, as in `tombolo demo`; 0 if everything runs on this node.
     pub story: u8,
     /// When it was submitted, in milliseconds since 1970.
@@ -55,8 +68,23 @@ pub struct Intent {
 pub struct Workload {
     /// Its name.
     pub name: String,
+    /// The name of its workload in the intent.
+    #[serde(default)]
+    pub workload: String,
+    /// Its state as people say it, with the same words as that of an intent.
+    #[serde(default)]
+    pub state: EnumValue,
+    /// How often its program has ended and got another try, since the start of this node.
+    #[serde(default)]
+    pub restarts: u32,
+    /// The cause that keeps it from running, as a sentence for people.
+    #[serde(default)]
+    pub problem: Option<String>,
     /// The node that runs it, once chosen.
     pub node: Option<NodeId>,
+    /// The name of the partner that runs it, or else of that node; left out if it is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provider: Option<String>,
     /// Its state, as one word.
     pub status: String,
     /// The provider's reason for that state, if any.
@@ -76,6 +104,24 @@ pub struct Workload {
     /// Set while its provider does not respond, and left out otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent: Option<Silent>,
+}
+
+/// An event in the life of an intent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct IntentEvent {
+    /// Its latest time, in milliseconds since 1970.
+    pub at: Time,
+    /// `submitted`, `resumed`, `changed`, `waiting`, `placed`, `moved`, `started`, `ended`, `done`, `lost`, `silent`, `heard`,
+    /// `failed` or `deleted`.
+    pub kind: EnumValue,
+    /// The replica; `null` for the whole intent.
+    pub workload: Option<String>,
+    /// The event as a sentence for people.
+    pub text: String,
+    /// Whether it is a problem.
+    pub warning: bool,
+    /// How often it came in a row.
+    pub count: u32,
 }
 
 /// A provider that does not respond.

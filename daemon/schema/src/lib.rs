@@ -17,6 +17,7 @@
 //! | `intents.rs`, `explain.rs`, `logs.rs` | users' workloads, the reasons for their state, and their output |
 //! | `jobs.rs` | tasks and their results |
 //! | `partners.rs`, `federator.rs`, `zones.rs`, `subscriptions.rs`, `federations.rs` | other domains |
+//! | `usage.rs`, `domain.rs` | the use of capacity over time; the capacity of the whole domain |
 //! | `gpus.rs` | GPUs, with their use and their faults |
 //! | `library.rs` | models, images and other files |
 //! | `tokens.rs`, `sessions.rs` | rights, and how a browser gets them |
@@ -31,6 +32,7 @@ mod contracts;
 mod deals;
 mod discover;
 mod doctor;
+mod domain;
 mod explain;
 mod federations;
 mod federator;
@@ -39,6 +41,7 @@ mod gpus;
 mod intents;
 mod jobs;
 mod library;
+mod loans;
 mod logs;
 mod members;
 mod overview;
@@ -53,6 +56,7 @@ mod sessions;
 mod status;
 mod subscriptions;
 mod tokens;
+mod usage;
 pub mod volatile;
 mod zones;
 
@@ -68,6 +72,7 @@ pub use contracts::{Contract, Renewed};
 pub use deals::{Deal, DrainBody, ReleaseBody};
 pub use discover::{Candidate, DiscoverBody, Discovered, ExcludedOffer, ReportedOffer};
 pub use doctor::{Check, Checkup, Outcome};
+pub use domain::{DomainNode, DomainQuery, WholeDomain};
 pub use explain::{ExplainedWorkload, Explanation, FailedCondition, MatchingOffer, TrafficPath};
 pub use federation::WarningKind;
 pub use federations::{
@@ -78,8 +83,8 @@ pub use federator::{Federator, FederatorBody, OwnFederator, Secret};
 pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, Partitionable, Policies, Properties};
 pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
-    Address, ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, KeptData, Phases, PlannedWorkload, ScaleBody,
-    Silent, Step, SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
+    Address, ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, IntentEvent, KeptData, Phases, PlannedWorkload,
+    ScaleBody, Silent, Step, SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
     FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RunningTask, TaskOutput, TaskResult,
@@ -89,6 +94,7 @@ pub use library::{
     CheckRevisionBody, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody,
     Revision, RevisionBody, ShareItemBody,
 };
+pub use loans::{BorrowBody, EndLoanBody, Lent, Loan, LoanBody, LoanEnded};
 pub use logs::{LogLine, Logs};
 pub use members::{InviteBody, Invited, Member, Removed};
 pub use overview::{HostedWorkload, Map, MapDomain, MapNode, VirtualNode};
@@ -103,10 +109,11 @@ pub use ratings::Rating;
 pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
 pub use rows::Row;
-pub use sessions::{ExchangeBody, Session, SessionBody, SessionCode};
-pub use status::{Domain, DuplicateNode, FederationState, PeerSupernode, Status, Warning};
+pub use sessions::{ExchangeBody, ResumeBody, Session, SessionBody, SessionCode};
+pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, Warning};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
+pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};
 pub use zones::{
     FederationShareBody, Limits, OfferedZone, OwnZone, PartnerBody, ShareBody, Zone, ZoneBody, ZoneFederation,
     ZoneMembers, ZoneUser,

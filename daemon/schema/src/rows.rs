@@ -1,9 +1,9 @@
 //! The key and the state of each kind of row, by which callers choose parts of lists.
 
 use super::{
-    Allocation, Candidate, Contract, Federation, Flavour, HostedWorkload, Intent, IntroducedDomain,
-    LibrarySubscription, ListedPartner, Member, Obstacle, PartnershipRequest, Peer, Rating, Reachability, ReplicaGpu,
-    Reservation, Revision, Router, Status, Subscription, Token, VirtualNode, Zone,
+    Allocation, Candidate, Contract, Federation, Flavour, HostedWorkload, Intent, IntentEvent, IntroducedDomain,
+    Lending, LibrarySubscription, ListedPartner, Member, NodePoint, Obstacle, PartnershipRequest, Peer, Rating,
+    Reachability, ReplicaGpu, Reservation, Revision, Router, Status, Subscription, Token, VirtualNode, Zone,
 };
 
 /// A row of a list.
@@ -58,11 +58,15 @@ rows! {
     HostedWorkload, |it| "contract/workload" => ("{}/{}", it.contract, it.workload),
         short: Some(it.contract.to_string()), "status" => it.status.as_deref();
     Intent, |it| "id" => ("{}", it.id), "phase" => Some(&it.phase);
+    IntentEvent, |it| "at/kind/workload" => ("{}/{}/{}", it.at.0, it.kind, it.workload.as_deref().unwrap_or_default()),
+        "kind" => Some(&it.kind);
     IntroducedDomain, |it| "federationId/via" => ("{}/{}", it.federation_id, it.via), short: Some(it.domain.clone());
+    Lending, |it| "customer" => ("{}", it.customer);
     LibrarySubscription, |it| "id" => ("{}", it.id);
     ListedPartner, |it| "name" => ("{}", it.partner.name), short: it.partner.domain.clone(),
         "state" => Some(&it.partner.state);
     Member, |it| "node" => ("{}", it.node);
+    NodePoint, |it| "at" => ("{}", it.at.0);
     Obstacle, |it| "what" => ("{}", it.what);
     PartnershipRequest, |it| "key" => ("{}", it.key), short: Some(it.domain.clone()), "state" => Some(&it.state);
     Peer, |it| "node" => ("{}", it.node);

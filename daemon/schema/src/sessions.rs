@@ -30,6 +30,20 @@ pub struct SessionCode {
 pub struct ExchangeBody {
     /// The code.
     pub code: String,
+    /// Whether the browser wants a key, with which it opens later sessions.
+    #[serde(default)]
+    pub remember: bool,
+    /// The key that the browser has. If it came from the same code, the second use of the code ends nothing.
+    #[serde(default)]
+    pub key: Option<String>,
+}
+
+/// The body of `POST /v1/sessions/resume`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ResumeBody {
+    /// The key of the browser.
+    pub key: String,
 }
 
 /// The session of a browser.
@@ -42,4 +56,10 @@ pub struct Session {
     pub scope: Scope,
     /// Its end, in milliseconds since 1970.
     pub expires_at: Time,
+    /// A new key for the browser, which lasts 30 days; left out if it has asked for none, or has one from this code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// Whether it may only read, because the node has restarted since the browser got its key.
+    #[serde(default)]
+    pub reduced: bool,
 }

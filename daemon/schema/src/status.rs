@@ -1,6 +1,8 @@
 //! `GET /v1/status`: identity and state of this node.
 
-use kernel::{DomainKey, NodeId, Time};
+use std::collections::BTreeMap;
+
+use kernel::{DomainKey, IntentId, NodeId, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -54,6 +56,9 @@ pub struct Status {
     pub contracts: usize,
     /// Number of its intents.
     pub intents: usize,
+    /// Their numbers by their `state`, without deleted ones.
+    #[serde(default)]
+    pub states: BTreeMap<String, usize>,
     /// Number of ended contracts and intents whose data it keeps.
     #[serde(default)]
     pub kept: usize,
@@ -127,12 +132,24 @@ pub struct Warning {
     pub text: String,
     /// The way to solve it.
     pub remedy: String,
+    /// The intents that its text names; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub intents: Vec<NamedIntent>,
+}
+
+/// An intent that a warning names.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct NamedIntent {
+    /// Its id.
+    pub id: IntentId,
+    /// Its name.
+    pub name: String,
 }
 
 impl From<federation::Warning> for Warning {
     fn from(it: federation::Warning) -> Self {
         let federation::Warning { kind, text, remedy } = it;
-        Self { kind: kind.name().into(), text, remedy }
+        Self { kind: kind.name().into(), text, remedy, intents: Vec::new() }
     }
 }
 

@@ -1,9 +1,12 @@
 //! The agent's tables as the JSON of the API, for the API itself, for metrics, for clusters and for other nodes of the domain.
 
+pub mod capacity;
 pub mod connections;
+pub mod events;
 pub mod federations;
 pub mod gpus;
 pub mod jobs;
 pub mod page;
+pub mod providers;
 pub mod tables;
 pub mod warnings;

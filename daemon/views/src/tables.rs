@@ -23,7 +23,7 @@ use rear_proto::{
 
 use super::{
     page::{Render, deferred, small},
-    warnings::warnings,
+    warnings::{warnings, with_intents},
 };
 use crate::{connections::Connections, federations};
 
@@ -56,7 +56,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         certificate_expires_in_s: own.as_ref().map(|own| now.until(own.expires).as_secs()),
         certificate_expires_at: own.as_ref().map(|own| own.expires),
         warning: joined(&warnings),
-        warnings: warnings.into_iter().map(schema::Warning::from).collect(),
+        warnings: warnings.into_iter().map(|warning| with_intents(managers, now, warning)).collect(),
         twin: duplicate.clone(),
         duplicate,
         members,
@@ -66,6 +66,7 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         catalogued: managers.discovery.catalogued(),
         contracts: managers.contract.contracts().filter(|contract| contract.state.is_live()).count(),
         intents: managers.orchestrator.count(),
+        states: states(managers),
         kept: managers.rear.kept().count(),
         kept_bytes: managers.rear.kept().filter_map(|it| it.kept).fold(0, |sum, it| it.bytes.saturating_add(sum)),
         gpus: crate::gpus::gpus(managers),
@@ -74,6 +75,13 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         turned_away: host.refused_requests,
         version: env!("CARGO_PKG_VERSION").into(),
     }])
+}
+
+/// Returns the number of intents in each state.
+fn states(managers: &Managers) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    managers.orchestrator.conditions().for_each(|condition| *counts.entry(condition).or_default() += 1);
+    counts.into_iter().map(|(condition, count)| (condition.name().to_owned(), count)).collect()
 }
 
 fn joined(warnings: &[Warning]) -> Option<String> {
@@ -386,7 +394,12 @@ pub fn listed(view: &IntentView) -> schema::Intent {
     };
     let workloads = view.workloads.iter().map(|workload| schema::Workload {
         name: workload.name.clone(),
+        workload: workload.component.clone(),
+        state: workload.standing.condition.name().into(),
+        restarts: workload.standing.restarts,
+        problem: workload.standing.problem.clone(),
         node: workload.node,
+        provider: None,
         status: workload.status.clone(),
         reason: workload.reason.clone(),
         cause: workload.cause.map(|cause| cause.name().into()),
@@ -404,6 +417,12 @@ pub fn listed(view: &IntentView) -> schema::Intent {
             .collect(),
         silent: workload.silence.map(|Silence { node, since, until }| schema::Silent { node, since, until }),
     });
+    let addresses = view.addresses.iter().map(|address| schema::Address {
+        workload: address.workload.clone(),
+        name: address.name.clone(),
+        url: address.url.clone(),
+        page: page(&view.name, &address.workload, &address.url),
+    });
     let kept = view.kept.iter().map(|KeptData { workload, node, until }| schema::KeptData {
         workload: workload.clone(),
         node: *node,
@@ -414,10 +433,14 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         name: view.name.clone(),
         phase: view.phase.name().into(),
         reason: view.reason.clone(),
+        state: view.standing.condition.name().into(),
+        restarts: view.standing.restarts,
+        problem: view.standing.problem.clone(),
+        offers: None,
         story: view.story,
         created_at: Some(view.arrived),
         workloads: workloads.collect(),
-        addresses: Vec::new(),
+        addresses: addresses.collect(),
         kept: kept.collect(),
         tasks: view.tasks.as_ref().map(crate::jobs::tasks),
         position: view.position.map(crate::jobs::position),

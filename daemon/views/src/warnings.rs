@@ -1,8 +1,9 @@
 //! The problems of a node that its operator should solve, for `status`, the log, `doctor` and the metrics.
 
 use agent::Managers;
+use daemon_schema as schema;
 use federation::{Warning, WarningKind};
-use kernel::{Span, Time};
+use kernel::{IntentId, Span, Time};
 use rear_proto::{membership::Role, partner::PartnerState};
 
 /// Time after which a lost connection and an intent without capacity are problems.
@@ -78,9 +79,35 @@ fn partners(managers: &Managers, now: Time) -> Option<Warning> {
     ))
 }
 
+/// Returns a warning for the API, with the intents that it names.
+pub fn with_intents(managers: &Managers, now: Time, warning: Warning) -> schema::Warning {
+    let ids: Vec<_> = match warning.kind {
+        WarningKind::Intents => long_waiting(managers, now).map(|(id, _)| id).collect(),
+        WarningKind::Schedules => managers.orchestrator.failed_schedules().into_iter().map(|(_, run)| run).collect(),
+        WarningKind::Silence => long_silent(managers, now).collect(),
+        _ => Vec::new(),
+    };
+    let named = ids.into_iter().take(MAX_NAMES).map(|id| schema::NamedIntent { id, name: name(managers, &id) });
+    schema::Warning { intents: named.collect(), ..warning.into() }
+}
+
+fn name(managers: &Managers, intent: &IntentId) -> String {
+    managers.orchestrator.name(intent).unwrap_or_default().to_owned()
+}
+
+/// Returns the intents that should run by now, each with whether it lacks a place.
+fn long_waiting(managers: &Managers, now: Time) -> impl Iterator<Item = (IntentId, bool)> {
+    let waiting = managers.orchestrator.waiting(now).filter(|(_, waited, _)| *waited >= PATIENCE);
+    waiting.map(|(id, _, seeks_place)| (id, seeks_place))
+}
+
+fn long_silent(managers: &Managers, now: Time) -> impl Iterator<Item = IntentId> {
+    managers.orchestrator.silent(now).filter(|(_, lasts)| *lasts >= SILENCE).map(|(id, _)| id)
+}
+
 fn intents(managers: &Managers, now: Time) -> Option<Warning> {
-    let waiting: Vec<_> = managers.orchestrator.waiting(now).filter(|(_, waited, _)| *waited >= PATIENCE).collect();
-    let names: Vec<_> = waiting.iter().map(|(name, ..)| (*name).to_owned()).collect();
+    let waiting: Vec<_> = long_waiting(managers, now).collect();
+    let names: Vec<_> = waiting.iter().map(|(id, _)| name(managers, id)).collect();
     let seeks_place = waiting.iter().all(|(.., seeks_place)| *seeks_place);
     let text = match (&names[..], seeks_place) {
         ([], _) => return None,
@@ -100,12 +127,12 @@ fn schedules(managers: &Managers) -> Option<Warning> {
         [name] => format!("the latest run of the schedule {name} has failed"),
         _ => format!("the latest runs of {} schedules have failed: {}", names.len(), listed(&names)),
     };
-    Some(Warning::new(WarningKind::Schedules, text, format!("`tombolo logs {}` shows its output", failed[0].1)))
+    let run = name(managers, &failed[0].1);
+    Some(Warning::new(WarningKind::Schedules, text, format!("`tombolo logs {run}` shows its output")))
 }
 
 fn silence(managers: &Managers, now: Time) -> Option<Warning> {
-    let silent = managers.orchestrator.silent(now).filter(|(_, lasts)| *lasts >= SILENCE);
-    let names: Vec<_> = silent.map(|(name, _)| name.to_owned()).collect();
+    let names: Vec<_> = long_silent(managers, now).map(|id| name(managers, &id)).collect();
     let text = match &names[..] {
         [] => return None,
         [name] => format!("a provider of intent {name} has long been silent"),

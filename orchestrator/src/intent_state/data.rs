@@ -26,6 +26,7 @@ use super::{
     backoff::backoff,
     replica::{Replica, ReplicaData, State},
     silence::is_job,
+    standing::Trouble,
 };
 use crate::{
     context::{Context, TimerKind},
@@ -165,6 +166,7 @@ impl IntentState {
             // A relay of an earlier version doesn't pass on the key to the data.
             let why = format!("waits for its data on node {}: no path led to it. {EMPTY_START}", data.node);
             self.reason = Some(self.about(index, &why).into());
+            self.note_trouble(context.now, index, Trouble::Data("waits for its data: no path led to it".to_owned()));
             self.wait(context, index, SEARCH_PAUSE);
         }
         true
@@ -210,6 +212,8 @@ impl IntentState {
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(context, index, Status::Failed { reason }, Vec::new());
         }
+        let gone = format!("can't start, because its provider no longer has its data. {EMPTY_START}");
+        self.note_trouble(context.now, index, Trouble::Data(gone));
         let why = format!("node {node} no longer has its data. {EMPTY_START}");
         self.reason = Some(self.about(index, &why).into());
         if data.kept_for == Span::ZERO {
@@ -251,6 +255,9 @@ impl IntentState {
             Code::Timeout => "the node does not respond".to_owned(),
             _ => refusal.to_string(),
         };
+        let awaited = if has_own_data { "data" } else { "result" };
+        let waits = format!("waits for the provider that has its {awaited}: {}", refusal.code().sentence());
+        self.note_trouble(context.now, index, Trouble::Data(waits));
         let why = if has_own_data {
             format!("waits for its data on node {node}{left}: {obstacle}. {EMPTY_START}")
         } else {

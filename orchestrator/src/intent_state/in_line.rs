@@ -105,6 +105,7 @@ impl IntentState {
                 refusal.unwrap_or_else(|| Refusal::new(Code::Unavailable, "an earlier intent gets the next place"));
             let obstacle = Some(Obstacle::Refused(refusal.code()));
             self.reason = Some(Why { text: self.about(index, &refusal), obstacle });
+            self.note_trouble(context.now, index, super::standing::Trouble::Refused(refusal));
             self.changed = true;
         }
         if !self.has_run {

@@ -18,6 +18,7 @@ use super::{
     backoff::backoff,
     replica::{Assignment, PhaseTimes, Replica, Run, Stage, State},
     silence::is_job,
+    standing::Trouble,
 };
 use crate::{
     context::{Context, TimerKind, trace},
@@ -139,7 +140,12 @@ impl IntentState {
         place: Assignment,
         fresh: bool,
     ) {
+        if fresh {
+            self.note_placement(context.now, index, place.node);
+        }
         let replica = &mut self.replicas[index];
+        replica.course.end_search();
+        replica.course.node = Some(place.node);
         replica.mark_placed(context.now.since(self.arrived));
         (replica.state, replica.silence) = (State::Placed { request, place, fresh }, None);
         (self.is_dirty, self.changed) = (true, true);
@@ -209,7 +215,8 @@ impl IntentState {
         }
         for index in 0..self.replicas.len() {
             let replica = &self.replicas[index];
-            if replica.slot.is_none() && (accounts.is_some() || replica.is_service()) {
+            let is_due = self.awaited(replica).next().is_none();
+            if replica.slot.is_none() && is_due && (accounts.is_some() || replica.is_service()) {
                 self.deploy(context, index);
             }
         }
@@ -222,7 +229,8 @@ impl IntentState {
         let first_run = self.times.running.map(|after| self.arrived + after);
         let replica = &mut self.replicas[index];
         let State::Placed { request, place, fresh } = &replica.state else { return };
-        let (request, place, fresh) = (*request, place.clone(), *fresh);
+        let (request, place, fresh) = (*request, place.clone(), *fresh || replica.awaits_others);
+        self.is_dirty |= std::mem::take(&mut replica.awaits_others);
         self.changed = true;
         if buys_capacity {
             let run = Run { status: Status::Running, since: Some(context.now), ..Run::starting() };
@@ -257,6 +265,7 @@ impl IntentState {
         self.lost_replicas += u32::from(self.replicas[index].on().is_some());
         self.note_interruption(context.now);
         self.note_custody(context.now, index);
+        self.note_trouble(context.now, index, Trouble::Lost(why.clone()));
         let why = Why { text: self.about(index, &why), obstacle: Some(Obstacle::Lost) };
         // Nothing depends any more on whether the old workload could be stopped, so don't wait for it.
         let has_result = self.replicas[index].awaits_result();
@@ -311,6 +320,7 @@ impl IntentState {
         if self.refused_further_slot(context, index, refusal) {
             return;
         }
+        self.note_trouble(context.now, index, Trouble::Refused(refusal.clone()));
         if !self.has_run {
             return self.refused_before_first_run(context, index, refusal, why);
         }

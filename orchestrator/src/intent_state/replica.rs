@@ -9,8 +9,8 @@ use rear_proto::{
 };
 use std::collections::BTreeMap;
 
-use super::{exit::ReplicaExit, slot::Slot};
-use crate::view::{Endpoint, Phase, Silence, WorkloadView};
+use super::{exit::ReplicaExit, slot::Slot, standing::Course};
+use crate::view::{Endpoint, Phase, Silence, Standing, WorkloadView};
 
 #[derive(Debug)]
 pub(crate) struct Replica {
@@ -32,6 +32,8 @@ pub(crate) struct Replica {
     pub(crate) is_queued: bool,
     /// Whether it is new in an intent that ran before, and has not run yet.
     pub(crate) is_trial: bool,
+    /// Whether it starts after other workloads, and was never deployed.
+    pub(crate) awaits_others: bool,
     /// Local ports on which its ports were last reachable, by name.
     pub(crate) last_ports: BTreeMap<String, u16>,
     /// When each phase of the latest attempt ended, counted from the intent's arrival.
@@ -46,6 +48,7 @@ pub(crate) struct Replica {
     pub(crate) result_retries: u8,
     /// Number of providers in a row that could not prepare it.
     pub(crate) unprepared: u32,
+    pub(crate) course: Course,
     /// Set if it runs the tasks of a job.
     pub(crate) slot: Option<Slot>,
 }
@@ -307,12 +310,14 @@ impl Replica {
         self.phase_times.peered.get_or_insert(at);
     }
 
-    pub(crate) fn view(&self) -> WorkloadView {
+    pub(crate) fn view(&self, standing: Standing) -> WorkloadView {
         let place = self.place();
         let run = if let State::Deployed { run, .. } = &self.state { Some(run) } else { None };
         let status = self.exit.as_ref().map(|exit| &exit.status).or_else(|| run.map(|run| &run.status));
         WorkloadView {
             name: self.workload.name.clone(),
+            component: self.component.clone(),
+            standing,
             node: self.exit.as_ref().and_then(|exit| exit.node).or_else(|| place.map(|place| place.node)),
             status: self.status().to_owned(),
             reason: status.and_then(|status| match status {

@@ -67,6 +67,7 @@ impl IntentState {
         // REAR also holds another place when the purchased one turned out unusable.
         if matches!(self.replicas[index].state, State::Acquiring { .. } | State::Buying { .. }) {
             self.replicas[index].state = State::Held { request };
+            self.replicas[index].course.end_search();
             self.replicas[index].phase_times.discovered.get_or_insert(context.now.since(self.arrived));
             self.changed = true;
             self.advance(context);
@@ -126,6 +127,7 @@ impl IntentState {
         if !matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status != status) {
             return;
         }
+        self.note_status(context.now, index, &status);
         let is_elsewhere = matches!(self.replicas[index].on(), Some(Placement::Remote(_)));
         let reason = match &status {
             Status::Failed { reason } if is_service => Some(reason),
@@ -226,18 +228,19 @@ impl IntentState {
         }
     }
 
-    pub(crate) fn exposed(&mut self, context: &Context<'_>, index: usize, name: String, url: String) {
+    pub(crate) fn exposed(&mut self, context: &mut Context<'_>, index: usize, name: String, url: String) {
         if !matches!(self.replicas[index].state, State::Deployed { .. }) {
             return;
         }
         self.remember_port(index, &name, &url);
         let State::Deployed { run, .. } = &mut self.replicas[index].state else { return };
-        let endpoint = Endpoint { name, url };
+        let endpoint = Endpoint { name: name.clone(), url };
         match run.endpoints.iter_mut().find(|known| known.name == endpoint.name) {
             Some(known) if *known == endpoint => return,
             Some(known) => *known = endpoint,
             None => run.endpoints.push(endpoint),
         }
+        self.settle_address(context, index, &name);
         self.changed = true;
         self.note_running(context);
     }

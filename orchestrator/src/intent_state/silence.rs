@@ -28,7 +28,11 @@ use super::{
     replica::{Replica, State},
     update::{Replaced, SilentPlace},
 };
-use crate::{context::Context, messages::Effect, view::Silence};
+use crate::{
+    context::Context,
+    messages::Effect,
+    view::{Change, Silence},
+};
 
 /// How long a server goes on without contact to this node, unless its intent says otherwise: for a night.
 const SERVER_AWAY: Span = Span::secs(12 * 3600);
@@ -108,7 +112,9 @@ impl IntentState {
                 Patience::Moves(after) if !replica.has_data_to_find() => Some(since + after),
                 Patience::Moves(_) | Patience::Stays => None,
             };
-            replica.silence = Some(Silence { node: place.node, since, until });
+            let node = place.node;
+            replica.silence = Some(Silence { node, since, until });
+            self.note_event(context.now, index, Change::Silent(node));
             self.changed = true;
         }
         match patience {
@@ -150,7 +156,10 @@ impl IntentState {
     /// Handles a response of a provider that was silent. If another place was not found yet, the replica stays there.
     pub(crate) fn heard(&mut self, context: &mut Context<'_>, index: usize, request: RequestId) {
         if self.is_current(index, request) {
-            self.changed |= self.replicas[index].silence.take().is_some();
+            if self.replicas[index].silence.take().is_some() {
+                self.note_event(context.now, index, Change::Heard);
+                self.changed = true;
+            }
             return;
         }
         let is_meant = |replaced: &Replaced| replaced.request == request && replaced.left.is_some();
@@ -172,6 +181,8 @@ impl IntentState {
         replica.state = State::Deployed { request, place, run };
         (replica.silence, replica.losses) = (None, 0);
         replica.data = data;
+        replica.course.end_search();
+        self.note_event(context.now, by, Change::Heard);
         context.emit(Effect::Vfabric(again));
         self.reason = None;
         (self.is_dirty, self.changed) = (true, true);

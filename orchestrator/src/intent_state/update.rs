@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
-    intent::{Component, Image, Intent, Protocol, Workload},
+    intent::{Component, Image, Intent, Port, Protocol, Workload},
     messages::Effect,
     services::Backend,
     story::Steps,
@@ -28,6 +28,15 @@ use crate::{
 /// Refusals for lack of capacity after which an old replica makes room for its replacement.
 const REFUSALS: u32 = 3;
 
+/// The kind of a change of an intent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UpdateKind {
+    /// The user has submitted another version.
+    Submission,
+    /// Only the numbers of replicas differ.
+    Scaling,
+}
+
 /// An old replica that runs until its replacement does.
 #[derive(Debug)]
 pub(super) struct Replaced {
@@ -36,11 +45,13 @@ pub(super) struct Replaced {
     /// Its name.
     pub(super) workload: String,
     pub(super) origin: Key,
-    /// Index of the replacement.
+    /// Index of the replacement; `usize::MAX` if it has none.
     pub(super) by: usize,
     pub(super) is_slot: bool,
     /// Its ports, by service and port of the service.
     targets: BTreeMap<(String, (Protocol, u16)), u16>,
+    /// The ports at which it gets connections to the addresses of its workload.
+    pub(super) ports: Vec<Port>,
     endpoints: Vec<Endpoint>,
     /// Set if its provider is silent.
     pub(super) left: Option<SilentPlace>,
@@ -65,6 +76,7 @@ impl Replaced {
             by: index,
             is_slot: replica.slot.is_some(),
             targets: BTreeMap::new(),
+            ports: Vec::new(),
             endpoints: run.endpoints.clone(),
             left: Some(SilentPlace { place, run, data: replica.data }),
         }
@@ -76,7 +88,12 @@ impl IntentState {
     ///
     /// # Errors
     /// If the intent is ending, runs on a contract made by hand, or would lose the data of a workload.
-    pub(crate) fn update(&mut self, context: &mut Context<'_>, intent: Intent) -> Result<(), Refusal> {
+    pub(crate) fn update(
+        &mut self,
+        context: &mut Context<'_>,
+        intent: Intent,
+        kind: UpdateKind,
+    ) -> Result<(), Refusal> {
         if self.target != TargetState::Live {
             return Err(Refusal::new(Code::Closed, format!("intent '{}' has ended or is ending", self.intent.name)));
         }
@@ -92,6 +109,8 @@ impl IntentState {
         }
         let mut new = Self::new(self.id, intent, self.arrived, None);
         self.check_data(&new)?;
+        self.keep_names(&mut new, kind);
+        self.keep_addresses(&new.intent);
         // A job goes on only if nothing of it has changed. Otherwise all its tasks run again.
         let has_failed = self.slots().any(|index| self.replicas[index].failure().is_some());
         let same_job = self.intent.job() == new.intent.job() && self.intent.place == new.intent.place && !has_failed;
@@ -106,12 +125,17 @@ impl IntentState {
             context.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
         }
         let successors = self.successors(&new);
+        // The only name of a single workload is its own, which is not worth a restart.
+        let needs_names = kind == UpdateKind::Submission || new.intent.workloads.len() > 1;
         let successor = |before: usize| successors.get(&before).copied().unwrap_or(usize::MAX);
         for replaced in &mut self.replaced {
             // A provider that was silent may come back to a workload that has changed.
             (replaced.by, replaced.left) = (successor(replaced.by), None);
         }
-        self.stop_replaced(context, |replaced| replaced.by == usize::MAX);
+        self.stop_removed(context);
+        if kind == UpdateKind::Scaling {
+            self.drain(context, |index| !successors.contains_key(&index));
+        }
         let mut kept = Vec::new();
         for (&before, &index) in &successors {
             let (old, replacement) = (&self.replicas[before], &mut new.replicas[index]);
@@ -121,7 +145,8 @@ impl IntentState {
             }
             let is_container = matches!(old.workload.image, message::Image::Oci(_) | message::Image::Pod(_));
             let learns_names = !follows(&self.intent, &old.component) && follows(&new.intent, &old.component);
-            let learns_names = (learns_names || needs_more && is_container) && !old.workload.image.keeps_data();
+            let learns_names =
+                (learns_names && needs_names || needs_more && is_container) && !old.workload.image.keeps_data();
             let has_ended = old.is_service() && old.exit.is_some();
             let images = (self.intent.images(&old.component), new.intent.images(&replacement.component));
             // An image that was not on this machine yet says nothing.
@@ -192,6 +217,7 @@ impl IntentState {
         self.scheduled = new.scheduled.into_keys().map(since).collect();
         self.intent = new.intent;
         self.steps = Steps::default();
+        self.events.add(context.now, None, crate::view::Change::Changed);
         if !self.has_run {
             // The changed intent has as much time to find capacity as a new one.
             (self.arrived, self.search) = (context.now, Search::default());
@@ -275,7 +301,7 @@ impl IntentState {
 
     /// Lets a running replica serve until the one with the index `by` runs. If it is a replacement that doesn't run yet,
     /// the replica before it goes on instead.
-    fn replace_by(&mut self, index: usize, by: usize) {
+    pub(super) fn replace_by(&mut self, index: usize, by: usize) {
         let replica = &mut self.replicas[index];
         if let State::Deployed { request, place, run } = &replica.state
             && run.status == Status::Running
@@ -292,6 +318,11 @@ impl IntentState {
                 by,
                 is_slot: false,
                 targets: ports.collect(),
+                ports: self
+                    .intent
+                    .component(&replica.component)
+                    .map(|it| it.workload.ports.clone())
+                    .unwrap_or_default(),
                 endpoints: run.endpoints.clone(),
                 left: None,
             });

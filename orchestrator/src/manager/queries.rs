@@ -12,7 +12,7 @@ use super::{Manager, applications};
 use crate::{
     intent::{Intent, MAX_SHARED_PORTS, Protocol},
     intent_state::IntentState,
-    services::{Backend, PortView, Services, SharedName},
+    services::{Backend, PortView, Services, SharedName, SpreadPort},
     view::{IntentView, Log, LogPlace, Phase, Position, TasksView, Times, WorkloadView},
 };
 
@@ -38,14 +38,14 @@ impl Manager {
         self.intents.values().map(move |state| (state.phase(), state.waited(now)))
     }
 
-    /// Returns the intents that wait to run: the name, for how long, and whether a replica lacks a place.
-    pub fn waiting(&self, now: Time) -> impl Iterator<Item = (&str, kernel::Span, bool)> {
+    /// Returns the intents that wait to run: the id, for how long, and whether a replica lacks a place.
+    pub fn waiting(&self, now: Time) -> impl Iterator<Item = (IntentId, kernel::Span, bool)> {
         let by_people = self.intents.values().filter(|state| !state.buys_capacity());
-        by_people.filter_map(move |state| Some((&*state.intent().name, state.waited(now)?, state.lacks_place())))
+        by_people.filter_map(move |state| Some((state.id(), state.waited(now)?, state.lacks_place())))
     }
 
-    /// Returns the schedules whose latest run has failed, each with the name of that run.
-    pub fn failed_schedules(&self) -> Vec<(&str, &str)> {
+    /// Returns the schedules whose latest run has failed, each with the id of that run.
+    pub fn failed_schedules(&self) -> Vec<(&str, IntentId)> {
         let mut latest = BTreeMap::new();
         for state in self.intents.values() {
             let Some(run) = &state.intent().run else { continue };
@@ -55,20 +55,20 @@ impl Manager {
                 continue;
             };
             let order = (state.arrived(), run.at);
-            let known = latest.entry((run.of, &*run.schedule)).or_insert((order, phase, &*state.intent().name));
+            let known = latest.entry((run.of, &*run.schedule)).or_insert((order, phase, state.id()));
             if known.0 < order {
-                *known = (order, phase, &state.intent().name);
+                *known = (order, phase, state.id());
             }
         }
         let failed = latest.into_iter().filter(|(_, (_, phase, _))| *phase == Phase::Failed);
         failed.map(|((_, schedule), (.., run))| (schedule, run)).collect()
     }
 
-    /// Returns the names of the intents with a silent provider, and for how long it has been silent.
-    pub fn silent(&self, now: Time) -> impl Iterator<Item = (&str, kernel::Span)> {
+    /// Returns the intents with a silent provider, and for how long it has been silent.
+    pub fn silent(&self, now: Time) -> impl Iterator<Item = (IntentId, kernel::Span)> {
         self.intents.values().filter_map(move |state| {
             let silences = state.replicas().iter().filter_map(|replica| replica.silence.as_ref());
-            Some((&*state.intent().name, silences.map(|silence| silence.lasts(now)).max()?))
+            Some((state.id(), silences.map(|silence| silence.lasts(now)).max()?))
         })
     }
 
@@ -238,6 +238,22 @@ impl Manager {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
         state.is_some_and(|(state, index)| state.has_replaced(index, older))
+    }
+
+    /// Returns the ports of an intent whose connections the daemon spreads over several replicas.
+    pub fn spread_ports(&self, id: &IntentId) -> Vec<SpreadPort> {
+        self.intents.get(id).map(IntentState::spread_ports).unwrap_or_default()
+    }
+
+    /// Returns the number of replicas of a workload, if the request belongs to one of them.
+    pub fn replicas_with(&self, id: &IntentId, workload: &str, request: RequestId) -> Option<u16> {
+        self.intents.get(id)?.replicas_with(workload, request)
+    }
+
+    /// Returns the number of replicas of each workload of an intent that is not deleted.
+    pub fn replica_counts(&self, id: &IntentId) -> Option<BTreeMap<String, u16>> {
+        let workloads = &self.known_intent(id)?.intent().workloads;
+        Some(workloads.iter().map(|component| (component.workload.name.clone(), component.replicas)).collect())
     }
 
     /// Returns the host name of a replica's pages.

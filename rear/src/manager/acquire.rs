@@ -231,6 +231,8 @@ impl Manager {
             search.tried.insert((attempt.seller.node, attempt.flavour));
             search.has_tried = true;
             search.current = Some(attempt.clone());
+            let offers = search.tried.len() + search.queue.len();
+            request.choice = Some(crate::Choice { offers, domain: attempt.domain });
             let origin = request.origin.unwrap_or(Key([0; 16]));
             self.count += 1;
             let starts = if planted::is(Bug::RepeatKeys) { 0 } else { self.starts };

@@ -197,6 +197,12 @@ impl Environment for Daemon {
     }
 
     async fn call(&self, instance: &str, call: PodCall) -> Result<(PodAnswer, Box<dyn Stream>), Refusal> {
+        // The driver of components measures them without a call.
+        if matches!(call.action, PodAction::Usage)
+            && let Some(used) = self.driver.usage(instance)
+        {
+            return Ok(super::usage::answer(used));
+        }
         let lines = if let PodAction::Logs { lines, .. } = &call.action { Some(lines.clone()) } else { None };
         match (self.driver.call(instance, call).await, lines) {
             (Ok((answer, stream)), _) => Ok((answer, Box::new(stream))),

@@ -3,7 +3,7 @@
 use kernel::{AllocationId, ContractId};
 use rear_proto::{
     Refusal,
-    pod::{MAX_USAGE, PodAction, PodAnswer, PodCall, PodUsage},
+    pod::{ContainerUsage, MAX_USAGE, PodAction, PodAnswer, PodCall, PodUsage},
 };
 use runtime::Stream;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -45,6 +45,15 @@ impl Tunnels {
             PodPlace::There(contract) => self.call_pod(contract, workload, &call).await,
         }
     }
+}
+
+/// Returns the usage of a component as that of a pod with one container.
+pub(super) fn answer(used: runtime::Usage) -> (PodAnswer, Box<dyn Stream>) {
+    let cpu_time = used.cpu.as_nanos().try_into().ok();
+    let containers = vec![ContainerUsage { cpu_time, memory: used.memory_bytes, ..ContainerUsage::default() }];
+    let json = serde_json::to_vec(&PodUsage { containers }).unwrap_or_default();
+    let stream = tokio::io::join(std::io::Cursor::new(json), tokio::io::empty());
+    (PodAnswer { status: 200, headers: Vec::new() }, Box::new(stream))
 }
 
 async fn read(stream: impl AsyncRead + Unpin) -> Option<PodUsage> {

@@ -139,7 +139,8 @@ fn a_failed_run_counts_until_a_later_one_succeeds() {
         harness.handle(ready(request, number));
         harness.handle(Input::Manager(ToOrchestrator::Status { request, status: how }));
         harness.handle(Input::Manager(ToOrchestrator::LastLines { request, lines: Vec::new() }));
-        harness.manager.failed_schedules().iter().map(|(_, run)| (*run).to_owned()).collect::<Vec<_>>()
+        let name = |(_, run): (&str, IntentId)| harness.manager.name(&run).unwrap().to_owned();
+        harness.manager.failed_schedules().into_iter().map(name).collect::<Vec<_>>()
     };
     assert_eq!(run(1, Status::Succeeded), [""; 0]);
     assert_eq!(run(2, Status::Failed { reason: "the disk is full".into() }), ["night-2"]);

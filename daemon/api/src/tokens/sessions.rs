@@ -1,0 +1,292 @@
+//! How browsers log in and out. A link has a code, which gives a session; and a key, which gives later sessions.
+//!
+//! While the node is stopped, another program can take its port, and read the key from a browser that opens a bookmark. So a key
+//! is only a token for reading, and gives the rights of its login only as long as the run that has created it lasts.
+
+use std::sync::PoisonError;
+
+use axum::{Extension, extract::State as Extract};
+use daemon_http::{body::Json, problem::Problem};
+use kernel::{Digest, Span, Time};
+use rear_proto::{Code, Refusal};
+
+use super::{StoredToken, Tokens, remove};
+use crate::{
+    State,
+    answer::Answer,
+    caller::Caller,
+    schema::{ExchangeBody, ResumeBody, Revoked, Scope, Session, SessionBody, SessionCode},
+};
+
+/// How long a session lasts: a working day.
+const SESSION_TTL: Span = Span::secs(12 * 3600);
+/// How long the key of a browser lasts: over a holiday.
+const KEY_TTL: Span = Span::secs(30 * 86_400);
+/// How long a code for a browser is valid, by default and at most.
+const CODE_TTL: Span = Span::secs(60);
+const LONGEST_CODE_TTL: Span = Span::secs(600);
+/// The most sessions and keys that one token opens; the oldest ones give way.
+const MAX_SESSIONS: usize = 16;
+/// The most codes; the oldest ones give way.
+const MAX_CODES: usize = 64;
+
+/// A code with which a browser can log in once.
+pub(super) struct LoginCode {
+    hash: Digest,
+    opener: Caller,
+    expires: Time,
+}
+
+/// The two kinds of a browser's tokens.
+#[derive(Clone, Copy)]
+enum Kind {
+    Session,
+    Key,
+}
+
+impl Tokens {
+    /// Creates a code with which a browser gets the rights of this caller.
+    fn login_code(&self, opener: Caller, SessionBody { ttl }: SessionBody) -> SessionCode {
+        let code = hex::encode(rand::random::<[u8; 16]>());
+        let expires = (self.clock)() + ttl.unwrap_or(CODE_TTL).min(LONGEST_CODE_TTL);
+        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
+        if codes.len() >= MAX_CODES {
+            codes.pop_front();
+        }
+        codes.push_back(LoginCode { hash: Digest::of(code.as_bytes()), opener, expires });
+        SessionCode { code, expires_at: expires }
+    }
+
+    /// Opens a session. Other users of the machine may see the code in the list of processes: if a second browser brings it, the
+    /// login of the first one ends, with everything that it has created.
+    fn exchange(&self, ExchangeBody { code, remember, key }: ExchangeBody) -> Result<Session, Problem> {
+        let (hash, now) = (Digest::of(code.as_bytes()), (self.clock)());
+        if let Some(key) = key.filter(|key| self.key(key).is_some_and(|known| known.code == Some(hash))) {
+            return self.resume(&key);
+        }
+        self.change(|tokens| {
+            // A key comes before its sessions.
+            let used = tokens.iter().find(|token| token.code == Some(hash)).map(|session| session.name.clone());
+            used.into_iter().for_each(|session| remove(tokens, &session, |_| true));
+            Ok(())
+        })?;
+        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
+        let at = codes.iter().position(|known| known.hash == hash && known.expires > now);
+        let Some(LoginCode { opener, .. }) = at.and_then(|at| codes.remove(at)) else {
+            let text = "this link has expired, or was used before in another browser, which ends that session: run \
+                        `tombolo ui` again";
+            return Err(Refusal::new(Code::Closed, text).into());
+        };
+        drop(codes);
+        let scope = opener.scope;
+        let (token, expires_at) = self.add(if remember { Kind::Key } else { Kind::Session }, opener, hash)?;
+        if remember {
+            let session = self.resume(&token)?;
+            return Ok(Session { key: Some(token), ..session });
+        }
+        Ok(Session { token, scope, expires_at, key: None, reduced: false })
+    }
+
+    /// Opens a session for the key of a browser.
+    fn resume(&self, key: &str) -> Result<Session, Problem> {
+        let Some(StoredToken { name, code: Some(code), login: Some(login), is_of_this_run, .. }) = self.key(key) else {
+            return Err(Refusal::new(Code::Closed, "the login of this browser has ended: run `tombolo ui`").into());
+        };
+        let scope = if is_of_this_run { login } else { Scope::Read };
+        let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope }, code)?;
+        Ok(Session { token, scope, expires_at, key: None, reduced: scope < login })
+    }
+
+    fn key(&self, sent: &str) -> Option<StoredToken> {
+        let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
+        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        stored.iter().find(|token| token.hash == hash && token.login.is_some() && token.expires > now).cloned()
+    }
+
+    /// Stores a new token of a browser, and returns it with its end, which is never after that of its creator.
+    fn add(&self, kind: Kind, opener: Caller, code: Digest) -> Result<(String, Time), Problem> {
+        let (prefix, ttl, scope, login) = match kind {
+            Kind::Session => ("dashboard", SESSION_TTL, opener.scope, None),
+            Kind::Key => ("browser", KEY_TTL, Scope::Read, Some(opener.scope)),
+        };
+        let (creator, created) = (opener.name, (self.clock)());
+        let secret = hex::encode(rand::random::<[u8; 32]>());
+        let name = format!("{prefix}-{}", hex::encode(rand::random::<[u8; 4]>()));
+        let mut expires = created + ttl;
+        self.change(|tokens| {
+            tokens.retain(|token| token.expires > created);
+            if let Some(creator) = &creator {
+                let known = tokens.iter().find(|token| token.name == *creator);
+                let text = "the token that has made this link is no longer valid";
+                expires = expires.min(known.ok_or_else(|| Refusal::new(Code::Closed, text))?.expires);
+            }
+            let siblings: Vec<_> = tokens.iter().filter(|it| it.code.is_some() && it.creator == creator).collect();
+            if siblings.len() >= MAX_SESSIONS {
+                let oldest = siblings[0].name.clone();
+                remove(tokens, &oldest, |token| token.code.is_some());
+            }
+            let (hash, code, is_of_this_run) = (Digest::of(secret.as_bytes()), Some(code), true);
+            tokens.push(StoredToken { name, scope, hash, created, expires, creator, code, login, is_of_this_run });
+            Ok(())
+        })?;
+        Ok((secret, expires))
+    }
+
+    /// Ends the login of a browser: its key, and the sessions of all its tabs. Returns the name of the ended token.
+    fn log_out(&self, caller: &Caller) -> Result<String, Problem> {
+        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        let code = stored.iter().find(|token| Some(&token.name) == caller.name.as_ref()).and_then(|token| token.code);
+        // The key has the same code as its sessions, and comes before them.
+        let first = stored.iter().find(|token| code.is_some() && token.code == code).map(|token| token.name.clone());
+        drop(stored);
+        let text = "this token is no session of a browser: `tombolo token revoke` ends other tokens";
+        let name = first.ok_or_else(|| Refusal::new(Code::Closed, text))?;
+        self.revoke(&name)?;
+        Ok(name)
+    }
+}
+
+/// Creates a code for a browser.
+pub(crate) async fn open(
+    Extract(state): Extract<State>,
+    Extension(caller): Extension<Caller>,
+    Json(body): Json<SessionBody>,
+) -> Answer<SessionCode> {
+    Ok(axum::Json(state.0.tokens.login_code(caller, body)))
+}
+
+/// Logs a browser in.
+pub(crate) async fn exchange(Extract(state): Extract<State>, Json(body): Json<ExchangeBody>) -> Answer<Session> {
+    state.0.tokens.exchange(body).map(axum::Json)
+}
+
+pub(crate) async fn resume(Extract(state): Extract<State>, Json(body): Json<ResumeBody>) -> Answer<Session> {
+    state.0.tokens.resume(&body.key).map(axum::Json)
+}
+
+pub(crate) async fn log_out(Extract(state): Extract<State>, Extension(caller): Extension<Caller>) -> Answer<Revoked> {
+    Ok(axum::Json(Revoked { name: state.0.tokens.log_out(&caller)?, revoked: true }))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::{
+        path::Path,
+        sync::{
+            Arc,
+            atomic::{AtomicU64, Ordering},
+        },
+    };
+
+    use super::{super::MAX_TOKENS, *};
+    use crate::schema::TokenBody;
+
+    const DAY: u64 = 86_400_000;
+
+    fn start(folder: &Path, now: &Arc<AtomicU64>) -> Tokens {
+        let now = Arc::clone(now);
+        let clock = Arc::new(move || Time(now.load(Ordering::Relaxed)));
+        Tokens::open("admin".to_owned(), folder.join("tokens"), clock).unwrap()
+    }
+
+    impl Tokens {
+        fn link(&self, token: &str) -> String {
+            self.login_code(self.caller(token).unwrap(), SessionBody::default()).code
+        }
+
+        fn once(&self, code: &str) -> Result<Session, Problem> {
+            self.exchange(ExchangeBody { code: code.to_owned(), remember: false, key: None })
+        }
+
+        fn click(&self, code: &str, key: Option<&String>) -> Result<Session, Problem> {
+            self.exchange(ExchangeBody { code: code.to_owned(), remember: true, key: key.cloned() })
+        }
+
+        fn scope(&self, token: &str) -> Option<Scope> {
+            self.caller(token).map(|caller| caller.scope)
+        }
+    }
+
+    #[test]
+    fn a_link_logs_one_browser_in_with_the_rights_of_its_token() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = Tokens::open("admin".to_owned(), folder.path().join("tokens"), Arc::new(|| Time(5))).unwrap();
+        let limited = tokens.issue(Scope::Operate);
+        let code = |token: &str| tokens.login_code(tokens.caller(token).unwrap(), SessionBody::default()).code;
+        let scope = |token: &str| tokens.caller(token).map(|caller| caller.scope);
+        let (mine, admin) = (tokens.once(&code(&limited)).unwrap(), tokens.once(&code("admin")).unwrap());
+        assert_eq!((scope(&mine.token), scope(&admin.token)), (Some(Scope::Operate), Some(Scope::Admin)));
+        tokens.revoke("operate").unwrap();
+        assert_eq!((scope(&mine.token), scope(&admin.token)), (None, Some(Scope::Admin)));
+
+        let stolen = code("admin");
+        let thief = tokens.once(&stolen).unwrap();
+        let nested = tokens.once(&code(&thief.token)).unwrap();
+        let creator = tokens.caller(&thief.token).unwrap().name;
+        let body = TokenBody { name: "back door".to_owned(), scope: Scope::Admin, ttl: None };
+        let made = tokens.create(body, creator).unwrap();
+        assert!(tokens.once(&stolen).is_err() && tokens.once("guess").is_err());
+        assert_eq!([&thief.token, &nested.token, &made.token].map(|token| scope(token)), [None; 3]);
+
+        let (guest, late) = (tokens.issue(Scope::Read), code(&tokens.issue(Scope::Operate)));
+        tokens.revoke("operate").unwrap();
+        assert!(tokens.once(&late).is_err(), "a code ends with its token");
+        for _ in 0..MAX_TOKENS {
+            tokens.once(&code(&guest)).unwrap();
+        }
+        assert!(tokens.once(&code("admin")).is_ok(), "sessions of one token don't stop those of others");
+    }
+
+    #[test]
+    fn a_key_opens_sessions_for_a_month_and_only_reads_after_a_restart() {
+        let (folder, now) = (tempfile::tempdir().unwrap(), Arc::default());
+        let tokens = start(folder.path(), &now);
+        let first = tokens.click(&tokens.link("admin"), None).unwrap();
+        let key = first.key.unwrap();
+        assert_eq!((tokens.scope(&first.token), tokens.scope(&key)), (Some(Scope::Admin), Some(Scope::Read)));
+        assert!(tokens.resume(&first.token).is_err(), "a session can't prolong itself");
+
+        now.store(DAY, Ordering::Relaxed);
+        let next = tokens.resume(&key).unwrap();
+        assert_eq!((tokens.scope(&first.token), tokens.scope(&next.token)), (None, Some(Scope::Admin)));
+        assert!(!next.reduced);
+
+        let tokens = start(folder.path(), &now);
+        let later = tokens.resume(&key).unwrap();
+        assert_eq!((tokens.scope(&later.token), later.reduced), (Some(Scope::Read), true));
+        now.store(30 * DAY, Ordering::Relaxed);
+        assert!(tokens.resume(&key).is_err());
+    }
+
+    #[test]
+    fn a_second_click_ends_a_login_only_if_it_comes_from_another_browser() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = start(folder.path(), &Arc::default());
+        let (link, other_link) = (tokens.link("admin"), tokens.link("admin"));
+        let (first, other) = (tokens.click(&link, None).unwrap(), tokens.click(&other_link, None).unwrap());
+        let second = tokens.click(&link, first.key.as_ref()).unwrap();
+        assert_eq!([&first, &second].map(|it| tokens.scope(&it.token)), [Some(Scope::Admin); 2]);
+
+        assert!(tokens.click(&link, other.key.as_ref()).is_err());
+        assert_eq!([&first, &second, &other].map(|it| tokens.scope(&it.token)), [None, None, Some(Scope::Admin)]);
+        assert!(tokens.resume(&first.key.unwrap()).is_err());
+    }
+
+    #[test]
+    fn logging_out_ends_the_key_and_all_tabs_of_one_browser() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = start(folder.path(), &Arc::default());
+        let [first, other] = [(); 2].map(|()| tokens.click(&tokens.link("admin"), None).unwrap());
+        let key = first.key.clone().unwrap();
+        let tab = tokens.resume(&key).unwrap();
+        tokens.log_out(&tokens.caller(&tab.token).unwrap()).unwrap();
+        assert_eq!([&first, &tab, &other].map(|it| tokens.scope(&it.token)), [None, None, Some(Scope::Admin)]);
+        assert!(tokens.resume(&key).is_err());
+
+        for token in ["admin".to_owned(), tokens.issue(Scope::Read)] {
+            assert!(tokens.log_out(&tokens.caller(&token).unwrap()).is_err() && tokens.scope(&token).is_some());
+        }
+    }
+}

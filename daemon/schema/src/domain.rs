@@ -1,0 +1,58 @@
+//! `GET /v1/domain`: the capacity of the whole domain.
+
+use kernel::{NodeId, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Capacity, EnumValue};
+
+/// The domain as a whole, with a page of its nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct WholeDomain {
+    /// Its name for its members.
+    pub name: Option<String>,
+    /// Number of its nodes.
+    pub members: usize,
+    /// Number of those that are connected to this one, including itself.
+    pub connected: usize,
+    /// The sum of all its offers that this node knows.
+    pub offered: Capacity,
+    /// The free part of that.
+    pub free: Capacity,
+    /// A page of its nodes: this one, then those that are not connected, then the others, each by name.
+    pub nodes: Vec<DomainNode>,
+}
+
+/// A node of the domain, with its capacity.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DomainNode {
+    /// Its id.
+    pub node: NodeId,
+    /// Its name, if it has told one.
+    pub name: Option<String>,
+    /// `node`, `supernode` or `catalogue`.
+    pub role: EnumValue,
+    /// Whether it is this node.
+    #[serde(rename = "self")]
+    pub is_self: bool,
+    /// Whether it is connected to this node.
+    pub connected: bool,
+    /// The time of its last message, in milliseconds since 1970.
+    pub last_heard_at: Option<Time>,
+    /// The sum of its offers; `null` if this node knows none.
+    pub offered: Option<Capacity>,
+    /// The free part of that.
+    pub free: Option<Capacity>,
+}
+
+/// The query for a page of the domain's nodes.
+#[derive(Debug, Clone, Copy, Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DomainQuery {
+    /// Number of nodes to skip.
+    #[serde(default)]
+    pub offset: usize,
+    /// The most nodes: 100 by default, 1,000 at most.
+    pub limit: Option<usize>,
+}

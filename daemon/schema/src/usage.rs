@@ -1,0 +1,107 @@
+//! The use of processors and memory, now and over the last hour.
+
+use kernel::{Resources, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// An amount of capacity, in numbers that programs can add.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Capacity {
+    /// Processors, in thousandths of a core.
+    pub millicores: u64,
+    /// Memory.
+    pub memory_bytes: u64,
+    /// Number of GPUs.
+    pub gpus: u64,
+}
+
+impl Capacity {
+    /// Returns the sum of this and another amount.
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self {
+            millicores: self.millicores.saturating_add(other.millicores),
+            memory_bytes: self.memory_bytes.saturating_add(other.memory_bytes),
+            gpus: self.gpus.saturating_add(other.gpus),
+        }
+    }
+}
+
+impl From<Resources> for Capacity {
+    fn from(Resources { cpu, memory, gpu, .. }: Resources) -> Self {
+        Self { millicores: cpu.to_millis(), memory_bytes: memory.to_units(), gpus: gpu.to_units() }
+    }
+}
+
+/// The use of an intent, as its providers measure it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Usage {
+    /// Its replicas that run.
+    pub replicas: Vec<ReplicaUsage>,
+    /// The sums of its replicas over the last hour, oldest first and at least 30 s apart.
+    pub history: Vec<UsagePoint>,
+}
+
+/// The latest use of a replica.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplicaUsage {
+    /// The replica.
+    pub workload: String,
+    /// Its use of processors, in thousandths of a core; `null` before the second reading, or if its provider doesn't tell.
+    pub millicores: Option<u64>,
+    /// Its use of memory; `null` if its provider doesn't tell.
+    pub memory_bytes: Option<u64>,
+    /// The processors that it may use.
+    pub reserved_millicores: u64,
+    /// The memory that it may use.
+    pub reserved_memory_bytes: u64,
+}
+
+/// The use of an intent at one time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct UsagePoint {
+    /// The time, in milliseconds since 1970.
+    pub at: Time,
+    /// Processors, in thousandths of a core.
+    pub millicores: u64,
+    /// Memory.
+    pub memory_bytes: u64,
+}
+
+/// The allocated capacity of this node at one time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct NodePoint {
+    /// The time, in milliseconds since 1970.
+    pub at: Time,
+    /// All capacity that it offers.
+    pub offered: Capacity,
+    /// The part that its own intents have.
+    pub own: Capacity,
+    /// The part that other nodes have.
+    pub lent: Capacity,
+    /// The capacity that it has at other nodes.
+    pub borrowed: Capacity,
+}
+
+/// The capacity that one customer has had at this node in the last 30 days, whatever its price.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Lending {
+    /// The name of the partner or of the node, or else the node's id.
+    pub customer: String,
+    /// Number of its contracts that this node still lists.
+    pub contracts: usize,
+    /// Number of those that are in force.
+    pub in_force: usize,
+    /// The first time that counts, in milliseconds since 1970.
+    pub since: Time,
+    /// Cores times seconds.
+    pub core_seconds: u64,
+    /// GiB of memory times seconds.
+    pub gib_seconds: u64,
+    /// GPUs times seconds.
+    pub gpu_seconds: u64,
+}

@@ -1,0 +1,43 @@
+//! The events of an intent, as sentences.
+
+use agent::Managers;
+use daemon_schema::IntentEvent;
+use kernel::{IntentId, NodeId, Time};
+use orchestrator::view::{Change, Event};
+
+use crate::providers::Names;
+
+/// Returns the latest events of an intent, oldest first.
+pub fn of_intent(managers: &Managers, now: Time, id: &IntentId) -> Vec<IntentEvent> {
+    let Some(view) = managers.orchestrator.intent(id) else { return Vec::new() };
+    let names = Names::new(managers, now);
+    let providers = names.providers(&view);
+    let shown = |Event { at, replica, change, count }: &Event| {
+        let name = replica.as_deref().unwrap_or(&view.name);
+        let provider = |node: &NodeId| {
+            let is_there = view.workloads.iter().any(|it| it.name == name && it.node == Some(*node));
+            let present = providers.names.get(name).filter(|_| is_there).cloned();
+            present.or_else(|| names.of(node)).unwrap_or_else(|| node.short().to_string())
+        };
+        let (kind, warning, text) = match change {
+            Change::Submitted => ("submitted", false, format!("{name} was submitted")),
+            Change::Resumed => ("resumed", false, "this node started again; earlier events are gone".to_owned()),
+            Change::Changed => ("changed", false, format!("{name} was changed")),
+            Change::Waiting(text) => ("waiting", true, text.clone()),
+            Change::Placed(node) => ("placed", false, format!("{name} got a place at {}", provider(node))),
+            Change::Moved(node) => ("moved", false, format!("{name} moved to {}", provider(node))),
+            Change::Started => ("started", false, format!("{name} started")),
+            Change::Ended(text) => ("ended", true, text.clone()),
+            Change::Done => ("done", false, format!("{name} ended with success")),
+            Change::Lost(text) => ("lost", true, text.clone()),
+            Change::Silent(node) => {
+                ("silent", true, format!("{}, which runs {name}, does not respond", provider(node)))
+            }
+            Change::Heard => ("heard", false, format!("the provider of {name} responds again")),
+            Change::Failed(text) => ("failed", true, format!("{name} failed: {text}")),
+            Change::Deleted => ("deleted", false, format!("{name} was deleted")),
+        };
+        IntentEvent { at: *at, kind: kind.into(), workload: replica.clone(), text, warning, count: *count }
+    };
+    managers.orchestrator.events(id).map(shown).collect()
+}

@@ -1,0 +1,75 @@
+//! The names under which people know other nodes, and the providers of intents.
+
+use std::{cell::OnceCell, collections::BTreeMap};
+
+use agent::Managers;
+use kernel::{DomainKey, NodeId, Time};
+use orchestrator::IntentView;
+
+/// The names of nodes: a partner's name stands for all its nodes.
+pub struct Names<'a> {
+    managers: &'a Managers,
+    now: Time,
+    /// Read at the first need, which most domains never have.
+    partners: OnceCell<Partners>,
+}
+
+struct Partners {
+    by_key: BTreeMap<DomainKey, String>,
+    supernodes: BTreeMap<NodeId, DomainKey>,
+}
+
+/// The providers of an intent's replicas.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Providers {
+    /// The most offers that the search of a replica has found.
+    pub offers: Option<u32>,
+    /// The names of the providers, by replica.
+    pub names: BTreeMap<String, String>,
+}
+
+impl<'a> Names<'a> {
+    /// Prepares to read names.
+    pub const fn new(managers: &'a Managers, now: Time) -> Self {
+        Self { managers, now, partners: OnceCell::new() }
+    }
+
+    fn partners(&self) -> &Partners {
+        self.partners.get_or_init(|| {
+            let supernodes = self.managers.federation.partners(self.now).flat_map(|partner| {
+                partner.supernodes.into_iter().map(move |(party, _)| (party.node, partner.domain.key))
+            });
+            Partners { supernodes: supernodes.collect(), by_key: crate::tables::partner_names(self.managers, self.now) }
+        })
+    }
+
+    /// Returns the name of a node of this domain, or that of the partner to which a supernode belongs.
+    pub fn of(&self, node: &NodeId) -> Option<String> {
+        let partner = || self.partners().by_key.get(self.partners().supernodes.get(node)?).cloned();
+        self.managers.federation.name(node).map(str::to_owned).or_else(partner)
+    }
+
+    /// Returns the providers of an intent. The node of a replica may be a supernode that only relays.
+    pub fn providers(&self, view: &IntentView) -> Providers {
+        let requests = self.managers.orchestrator.requests_of(&view.id);
+        let choices: BTreeMap<_, _> =
+            requests.filter_map(|(replica, request)| Some((replica, self.managers.rear.choice(request)?))).collect();
+        let names = view.workloads.iter().filter_map(|replica| {
+            let node = replica.node?;
+            let domain = choices.get(&*replica.name).map(|choice| choice.domain);
+            let partner = domain.and_then(|domain| self.partners().by_key.get(&domain).cloned());
+            Some((replica.name.clone(), partner.or_else(|| self.of(&node))?))
+        });
+        let offers = choices.values().map(|choice| choice.offers).max();
+        Providers { offers: offers.and_then(|offers| offers.try_into().ok()), names: names.collect() }
+    }
+}
+
+impl Providers {
+    /// Returns an intent with its providers.
+    pub fn add_to(&self, mut intent: daemon_schema::Intent) -> daemon_schema::Intent {
+        intent.offers = self.offers;
+        intent.workloads.iter_mut().for_each(|replica| replica.provider = self.names.get(&replica.name).cloned());
+        intent
+    }
+}

@@ -1,0 +1,53 @@
+//! The calls behind the dashboard: states, events, use, and sums of capacity.
+
+use serde_json::{Value, json};
+
+use crate::support::{FAST, Pair, borders::TwoDomains, intent, offer, page, rows, running, submit, text};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_customer_sees_the_partner_its_events_and_its_use() {
+    let all = TwoDomains::new(&offer("2", "512Mi", 10), FAST).await;
+    let id = submit(&all.c, &page(&all.sandbox, "hello")).await;
+    let shown = running(&all.c, &id).await;
+    assert_eq!([&shown["state"], &shown["problem"], &shown["offers"]], [&json!("running"), &Value::Null, &json!(1)]);
+    assert_eq!(["workload", "provider"].map(|field| text(&shown["workloads"][0], field)), ["web", "beta"]);
+
+    let events = all.c.get(&format!("/v1/intents/{id}/events")).await.unwrap();
+    let texts: Vec<_> = rows(&events).iter().filter(|it| it["warning"] == false).map(|it| text(it, "text")).collect();
+    assert_eq!(texts, ["hello was submitted", "web got a place at beta", "web started"]);
+
+    let has_rate = |usage: &Value| usage["replicas"][0]["millicores"].is_u64();
+    let usage = all.c.until(&format!("/v1/intents/{id}/usage"), has_rate).await.unwrap();
+    assert!(usage["replicas"][0]["memoryBytes"].as_u64().unwrap() > 0, "{usage:#}");
+    assert_eq!(usage["history"][0]["memoryBytes"], usage["replicas"][0]["memoryBytes"]);
+
+    for (node, part) in [(&all.c, "borrowed"), (&all.p, "lent")] {
+        let history = node.get("/v1/history").await.unwrap();
+        assert_eq!(rows(&history).last().unwrap()[part]["millicores"], 500, "{history:#}");
+    }
+    let lending = all.sp.get("/v1/lending").await.unwrap();
+    assert_eq!((text(&lending[0], "customer"), &lending[0]["inForce"]), ("alpha", &json!(1)));
+    let domain = all.sc.get("/v1/domain").await.unwrap();
+    assert_eq!(domain["offered"]["millicores"], 0, "the capacity of partners is not the domain's");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_domain_adds_up_all_nodes_whatever_the_page() {
+    let pair = Pair::new(&offer("2", "512Mi", 10), FAST).await;
+    let settings = format!("{FAST}\n{}", offer("3", "512Mi", 10));
+    let _third = pair.sandbox.join("third", &pair.provider, &settings).await.unwrap();
+    running(&pair.provider, &submit(&pair.provider, &page(&pair.sandbox, "hello")).await).await;
+    let is_whole = |domain: &Value| domain["offered"]["millicores"] == 5000;
+    let first = pair.provider.until("/v1/domain?limit=1", is_whole).await.unwrap();
+    assert_eq!((&first["members"], &first["free"]["millicores"]), (&json!(3), &json!(4500)));
+    assert_eq!((rows(&first["nodes"]).len(), &first["nodes"][0]["self"]), (1, &json!(true)));
+    let rest = pair.provider.get("/v1/domain?offset=1").await.unwrap();
+    assert_eq!(rows(&rest["nodes"]).iter().map(|node| &node["self"]).collect::<Vec<_>>(), [&json!(false); 2]);
+
+    let spec = "  workloads: [{ name: web, wasm: ./hello.wasm, resources: { cpu: 64, memory: 64Mi } }]\n  wait: 1h\n";
+    let id = submit(&pair.provider, &intent(&pair.sandbox, "large", spec)).await;
+    let large = pair.provider.follow(&id, |intent| intent["state"] == "waiting").await.unwrap();
+    assert_eq!(large["problem"], "no node has 64 cores and 64Mi of memory free for web");
+    let status = pair.provider.get("/v1/status").await.unwrap();
+    assert_eq!(status[0]["states"], json!({ "running": 1, "waiting": 1 }));
+}
