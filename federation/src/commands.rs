@@ -125,6 +125,24 @@ pub enum OperatorCommand {
     RegisterZone { zone: ZoneId, partner: String },
     /// Give up the use of a partner's zone.
     DeregisterZone { zone: ZoneId, partner: String },
+    /// Create a zone unless it exists, and lend it. The response is an invitation, unless the borrower has joined.
+    Lend {
+        zone: Zone,
+        /// The borrower's local name; by default the zone's only borrower, or else a new one.
+        to: Option<String>,
+        /// The borrower's limit; by default the previous one, or else the whole zone.
+        limit: Option<Resources>,
+        /// The lifetime of the invitation.
+        ttl: Span,
+    },
+    /// End a loan, even if the borrower uses the zone. The result lists its contracts there.
+    EndLoan {
+        zone: ZoneId,
+        /// The borrower's local name; by default the zone's only borrower.
+        to: Option<String>,
+    },
+    /// Register all zones that a partner shares, also later ones.
+    Borrow(String),
 }
 
 /// The result of an operator command.

@@ -16,6 +16,9 @@ use rear_proto::{
 
 use crate::{config::Config, domain_trust::DomainTrust, record};
 
+/// The name of a domain whose founder chooses none.
+pub const DEFAULT_DOMAIN: &str = "home";
+
 /// The extension of the JOIN response that contains the domain's secret.
 pub(crate) const SECRET: u16 = 1;
 

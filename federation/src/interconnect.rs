@@ -12,6 +12,7 @@
 //! Nothing that is in use can be taken away: a command that would do so is refused, with a list of everything that
 //! blocks it, in the order in which it must be removed.
 
+mod borrowing;
 mod changes;
 mod federation_zones;
 mod http_partner;

@@ -5,8 +5,12 @@
 use std::collections::BTreeMap;
 
 use kernel::{Digest, DomainKey, Time};
+use rear_proto::operator::ZoneId;
 
-use crate::{record::InvitationRecord, tokens};
+use crate::{
+    record::{InvitationRecord, LoanTerms},
+    tokens,
+};
 
 /// The invitations that this node has issued.
 #[derive(Debug, Default)]
@@ -29,6 +33,12 @@ impl Invitations {
     pub(crate) fn unused(&self, name: &str) -> Vec<Digest> {
         let unused = self.0.iter().filter(|(_, record)| record.used.is_none() && record.name == name);
         unused.map(|(digest, _)| *digest).collect()
+    }
+
+    /// Returns the unused invitations that lend a zone.
+    pub(crate) fn loans(&self, zone: &ZoneId) -> impl Iterator<Item = (&InvitationRecord, &LoanTerms)> {
+        let unused = self.0.values().filter(|record| record.used.is_none());
+        unused.filter_map(move |record| Some((record, record.loan.as_ref().filter(|terms| terms.zone == *zone)?)))
     }
 
     /// Returns the invitation that a secret belongs to, unless it has expired.

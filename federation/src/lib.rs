@@ -47,7 +47,7 @@ pub use catalogues::{CatalogueAddress, ParseCatalogueError};
 pub use clocks::ClockProblem;
 pub use config::Config;
 pub use manager::{
-    Duplicate, IntroducedDomain, Manager, NetworkAccess, NetworkCaller, PartnerRequestView, Status, is_node_name,
+    Duplicate, IntroducedDomain, Loan, Manager, NetworkAccess, NetworkCaller, PartnerRequestView, Status, is_node_name,
 };
 pub use messages::{Effect, Input};
 pub use record::{owner, owner_role};

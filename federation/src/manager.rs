@@ -12,6 +12,7 @@ mod http_partners;
 mod introductions;
 mod issuer_commands;
 mod issuing;
+mod loans;
 mod members;
 mod names;
 mod networks;
@@ -60,6 +61,7 @@ use crate::{
 };
 pub use duplicates::Duplicate;
 pub use introductions::IntroducedDomain;
+pub use loans::Loan;
 pub use names::is_node_name;
 pub use networks::{NetworkAccess, NetworkCaller};
 pub use partner_requests::PartnerRequestView;

@@ -1,14 +1,14 @@
 //! Stored rows: membership, domain description and secret, members, tokens, partners, zones, partner links, and
 //! governance messages.
 
-use kernel::{Digest, DomainKey, FederationId, NodeId, Time};
+use kernel::{Digest, DomainKey, FederationId, NodeId, Resources, Time};
 use rear_proto::{
     Record, RecordError, Row, Signed, Table,
     flavour::Party,
     governance::GovernanceMessage,
     local::DomainSecret,
     membership::{Certificate, Credentials, Descriptor, Role},
-    operator::{Federator, ManagedState, PartnerLinkState, Zone},
+    operator::{Federator, ManagedState, PartnerLinkState, Zone, ZoneId},
     partner::PartnerRecord,
     record::{decode, encode},
     wire::codec,
@@ -261,6 +261,16 @@ pub(crate) struct InvitationRecord {
     pub(crate) expires: Time,
     /// The domain that has accepted it.
     pub(crate) used: Option<DomainKey>,
+    pub(crate) loan: Option<LoanTerms>,
+}
+
+/// The share that a domain gets when it accepts an invitation.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct LoanTerms {
+    pub(crate) zone: ZoneId,
+    pub(crate) limit: Resources,
+    /// Whether the operator has chosen the invitation's name. Otherwise the domain's own name replaces it.
+    pub(crate) is_named: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -276,7 +286,15 @@ impl Record for StoredPartnerRecord {
     const VERSION: u16 = 1;
 }
 impl Record for InvitationRecord {
-    const VERSION: u16 = 1;
+    const VERSION: u16 = 2;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        if version != 1 {
+            return Err(format!("unknown version {version}"));
+        }
+        let (name, expires, used) = codec::decode(bytes).map_err(|error| error.to_string())?;
+        Ok(Self { name, expires, used, loan: None })
+    }
 }
 impl Record for ForeignRecord {
     const VERSION: u16 = 1;
@@ -386,6 +404,14 @@ mod tests {
         }
         stay::<QuotaUse>(Table::Interconnect, include_str!("record/stakes.v1.hex"));
         stay::<EndedFederation>(Table::Governance, include_str!("record/forgotten.v1.hex"));
+    }
+
+    #[test]
+    fn an_invitation_of_version_1_has_no_loan() {
+        let body = codec::encode(&("beta", Time(7), Some(DomainKey([3; 32]))));
+        let read: InvitationRecord = decode(Table::Partners, &[&[1, 0], &body[..]].concat()).unwrap();
+        assert_eq!((&*read.name, read.expires, read.used), ("beta", Time(7), Some(DomainKey([3; 32]))));
+        assert!(read.loan.is_none());
     }
 
     #[test]

@@ -15,6 +15,7 @@ mod hello;
 mod http_partners;
 mod interconnect;
 mod joining;
+mod loans;
 mod networks;
 mod partner_links;
 mod partner_requests;

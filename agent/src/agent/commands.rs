@@ -95,7 +95,10 @@ impl Agent {
             }
             Command::Operate(verb) => {
                 // The guarantees of a zone depend on its nodes' offers.
-                let is_share = matches!(verb, OperatorCommand::Share { .. } | OperatorCommand::ShareAll { .. });
+                let is_share = matches!(
+                    verb,
+                    OperatorCommand::Share { .. } | OperatorCommand::ShareAll { .. } | OperatorCommand::Lend { .. }
+                );
                 let offers = is_share.then(|| self.managers.discovery.offers_of_domain().cloned().collect());
                 let known = CommandContext { uses: self.contracts_in_use(), offers: offers.unwrap_or_default() };
                 ManagerInput::Federation(federation::Input::OperatorCommand { ticket, verb: Box::new(verb), known })

@@ -17,13 +17,20 @@ pub(crate) fn join_command(token: &Token) -> String {
 
 /// Returns the command that makes another domain a partner. It contains the other operator's name for this domain.
 pub(crate) fn accept_command(token: &PartnerToken) -> String {
-    format!("tombolo partner accept {token} --name {}", partner_name(&token.domain))
+    format!("tombolo partner accept {token} --name {}", partner_name(&token.domain, |_| false))
 }
 
 /// Returns the name to propose for a domain. Most domains have the default one, which no other domain may have as its partner's name.
-fn partner_name(domain: &Domain) -> String {
+pub(crate) fn partner_name(domain: &Domain, is_taken: impl Fn(&str) -> bool) -> String {
     let name = proposed_name(&domain.name);
-    if name == DEFAULT_DOMAIN { format!("{name}-{}", &domain.key.to_string()[..4]) } else { name }
+    if name == DEFAULT_DOMAIN || is_taken(&name) { format!("{name}-{}", &domain.key.to_string()[..4]) } else { name }
+}
+
+/// Lets an invitation propose another name for its domain, if that has the default one. Only the domain's key identifies it.
+pub(crate) fn replace_default_name(token: &mut PartnerToken, name: String) {
+    if token.domain.name == DEFAULT_DOMAIN {
+        token.domain.name = name;
+    }
 }
 
 /// Turns the name of a domain into a valid name of a partner.
@@ -56,8 +63,9 @@ mod tests {
     #[test]
     fn two_domains_with_the_default_name_can_be_partners() {
         let domain = |name: &str| Domain { key: kernel::DomainKey([0xab; 32]), name: name.to_owned() };
-        assert_eq!(partner_name(&domain("Home")), "home-abab");
-        assert_eq!(partner_name(&domain("alpha")), "alpha");
+        assert_eq!(partner_name(&domain("Home"), |_| false), "home-abab");
+        assert_eq!(partner_name(&domain("alpha"), |_| false), "alpha");
+        assert_eq!(partner_name(&domain("alpha"), |name| name == "alpha"), "alpha-abab");
     }
 
     #[test]

@@ -93,7 +93,7 @@ pub(crate) async fn remove(
 }
 
 /// Sends a command to the agent, and returns the partner's new state.
-async fn changed(state: &State, command: Command) -> Answer<Partner> {
+pub(crate) async fn changed(state: &State, command: Command) -> Answer<Partner> {
     let response = state.0.agent.command(command).await?;
     Ok(axum::Json(shown(state, response).await?))
 }
@@ -190,6 +190,8 @@ fn dealings(link: Option<&PartnerLink>) -> Registrations {
         has_left: link.is_some_and(PartnerLink::has_left),
         federator: link.and_then(PartnerLink::description).as_ref().map(Federator::from),
         shares_all: link.is_some_and(|link| link.shares_all().is_some()),
+        their_zones: link.map(|link| link.offered().count()),
+        registered_zones: link.map(|link| link.offered().filter(|(zone, _)| link.granted(zone).is_some()).count()),
     }
 }
 

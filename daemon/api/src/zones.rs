@@ -148,7 +148,7 @@ pub(crate) async fn make(state: &State, info: ZoneInfo, nodes: Nodes) -> Result<
 }
 
 /// Checks that all nodes belong to this domain: in a zone, others would have no effect.
-async fn check_members(state: &State, nodes: BTreeSet<NodeId>) -> Result<(), Problem> {
+pub(crate) async fn check_members(state: &State, nodes: BTreeSet<NodeId>) -> Result<(), Problem> {
     let query = move |managers: &Managers, now: Time| {
         let known: BTreeSet<NodeId> = managers.federation.members().map(|member| member.node).collect();
         let me = managers.federation.status(now).map(|status| status.node);
@@ -200,7 +200,11 @@ pub(crate) async fn share_all(Extract(state): Extract<State>, Json(body): Json<S
         return Err(Problem::malformed("a guarantee is for a single zone: share that one with it, too"));
     }
     let limit = body.limit.as_ref().map(|limit| limit.or(Quota::UNLIMITED));
-    done(&state, OperatorCommand::ShareAll { partner: body.partner, limit }).await
+    let done = done(&state, OperatorCommand::ShareAll { partner: body.partner, limit }).await?;
+    let has_none =
+        state.0.agent.read(|managers, _| managers.federation.interconnect().zones().next().is_none()).await?;
+    let note = "this supernode has no zone yet, so the partner can use nothing: create one with `tombolo zone create`";
+    Ok(axum::Json(Done { note: has_none.then(|| note.to_owned()), ..done.0 }))
 }
 
 /// Shares a zone with the present and later members of a federation.
@@ -374,7 +378,7 @@ fn members(nodes: &Nodes) -> ZoneMembers {
 }
 
 /// Returns the amounts of the limited resources.
-fn limits(resources: &Resources) -> Limits {
+pub(crate) fn limits(resources: &Resources) -> Limits {
     let limited = Resource::ALL.into_iter().filter(|resource| resources.of(*resource) != Quota::UNLIMITED);
     limited.map(|resource| (resource.name().into(), resources.of(resource))).collect()
 }

@@ -13,6 +13,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+pub use federation::genesis::DEFAULT_DOMAIN;
 use kernel::{Quantity, Span};
 use rear::offer::Offer;
 use rear_proto::membership::Role;
@@ -21,12 +22,9 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     runtime::{ContainerEngine, Runtime},
     runtimes::{RUNTIME, add_runtimes},
-    text::{runs_containers, with_containers},
+    text::{runs_containers, with_containers, with_offers, with_price, with_setting},
     virtual_nodes::VirtualNodes,
 };
-
-/// The name of a domain whose founder chooses none.
-pub const DEFAULT_DOMAIN: &str = "home";
 
 kernel::settings! {
     /// All settings of a node: general ones, its offers, and a table for each part.

@@ -125,6 +125,11 @@ impl DataDir {
         self.0.join("api.port")
     }
 
+    /// Returns the path of the log of a daemon that runs in the background.
+    pub fn log(&self) -> PathBuf {
+        self.0.join("daemon.log")
+    }
+
     /// Returns the path of the file with the latest listen addresses, one per line.
     pub fn listened(&self) -> PathBuf {
         self.0.join("listened")

@@ -53,6 +53,12 @@ pub struct Registrations {
     pub federator: Option<Federator>,
     /// Whether this domain shares all of its zones with the partner, also later ones.
     pub shares_all: bool,
+    /// Number of zones that the partner shares with this domain; left out except at the supernode that manages the partner.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub their_zones: Option<usize>,
+    /// Number of those that this domain has registered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub registered_zones: Option<usize>,
 }
 
 /// A supernode of a partner.

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     CommandError,
+    borrowing::FOLLOWS,
     federation_zones::{FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS},
     http_partner::{HttpMessage, HttpPartner, described},
 };
@@ -111,7 +112,7 @@ pub struct PartnerLink {
 /// Extension of this domain's statement: it shares all of its zones, also later ones, each with this quota.
 const SHARES_ALL: u16 = 4;
 /// The extensions of this domain's statement that concern zones. All others are introductions.
-const ABOUT_ZONES: [u16; 3] = [SHARES_ALL, FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS];
+const ABOUT_ZONES: [u16; 4] = [SHARES_ALL, FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS, FOLLOWS];
 
 impl PartnerLink {
     /// Creates an empty link. `run` must be higher each time another supernode takes over the link.

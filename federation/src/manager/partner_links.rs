@@ -126,6 +126,9 @@ impl Manager {
     /// operators and the domain's other supernodes.
     pub(super) fn link_changed(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
         self.apply_federation_shares(&partner);
+        if let Ok(link) = self.links.interconnect.link_mut(&partner) {
+            link.follow_zones(|| ZoneRequestNumber(self.rng.bytes()));
+        }
         let introductions = self.introductions(&partner);
         let LinkState { interconnect, quota_uses, .. } = &mut *self.links;
         if let Ok(link) = interconnect.link_mut(&partner) {

@@ -17,7 +17,7 @@ use crate::{
     domain_trust::DomainTrust,
     messages::{CommandResponse, Context, Effect},
     partners,
-    record::{self, InvitationRecord},
+    record::{self, InvitationRecord, LoanTerms},
     timers::Timer,
     tokens::NO_SECRET,
 };
@@ -47,15 +47,32 @@ impl Manager {
         name: String,
         ttl: Span,
     ) -> Result<CommandResponse, Refusal> {
-        let domain = self.acting_domain()?;
-        self.check_invitation("a partner", ttl)?;
+        self.acting_domain()?;
         self.check_name(&name, None)?;
-        // A new token replaces one that was lost.
-        for digest in self.invitations.unused(&name) {
+        self.issue_invitation(cx, name, ttl, None).map(CommandResponse::PartnerInvited)
+    }
+
+    /// Withdraws the unused invitations for a name.
+    pub(super) fn withdraw_invitations(&mut self, cx: &mut Context<'_>, name: &str) {
+        for digest in self.invitations.unused(name) {
             self.invitations.remove(&digest);
             self.timers.cancel(&Timer::InvitationEnds(digest));
             cx.emit(Effect::Keep(record::invitation(&digest, None)));
         }
+    }
+
+    /// Creates a token for a valid name.
+    pub(super) fn issue_invitation(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: String,
+        ttl: Span,
+        loan: Option<LoanTerms>,
+    ) -> Result<PartnerToken, Refusal> {
+        let domain = self.acting_domain()?;
+        self.check_invitation("a partner", ttl)?;
+        // A new token replaces one that was lost.
+        self.withdraw_invitations(cx, &name);
         if self.invitations.count() >= self.config.invitations {
             let text = format!(
                 "{} invitations, used or not, have not expired, and the limit is {}: wait until some do",
@@ -66,12 +83,12 @@ impl Manager {
         }
         let secret: [u8; 16] = self.rng.bytes();
         let (digest, expires) = (Digest::of(&secret), cx.now + ttl);
-        let invitation = InvitationRecord { name, expires, used: None };
+        let invitation = InvitationRecord { name, expires, used: None, loan };
         cx.emit(Effect::Keep(record::invitation(&digest, Some(&invitation))));
         self.timers.set(Timer::InvitationEnds(digest), expires);
         self.invitations.put(digest, invitation);
         let inviter = Party { node: self.me, addresses: self.addresses.clone() };
-        Ok(CommandResponse::PartnerInvited(PartnerToken { domain, inviter, secret, expires }))
+        Ok(PartnerToken { domain, inviter, secret, expires })
     }
 
     /// Accepts another domain's invitation. The operator gets the result when that domain has responded.
@@ -152,13 +169,13 @@ impl Manager {
         let own = self.acting_domain().map_err(|_| not_a_member())?;
         let Accept { secret, credentials, descriptor, addresses, .. } = accept.clone();
         let domain = credentials.list.claimed().ok_or_else(not_a_member)?.domain.key;
-        let (digest, invitation) = match self.invitations.find(&secret, now) {
+        let (digest, mut invitation) = match self.invitations.find(&secret, now) {
             Some((digest, invitation)) => (Some(digest), invitation),
             None if secret == NO_SECRET => {
                 let trust = self.verify_supernode(now, &from, &domain, &credentials, descriptor.as_ref());
                 self.handle_partner_request(now, from, domain, trust.ok_or_else(not_a_member)?, &accept)?;
                 let name = self.partners.get(&domain).map(|partner| partner.name.clone()).unwrap_or_default();
-                (None, InvitationRecord { name, expires: Time::MAX, used: Some(domain) })
+                (None, InvitationRecord { name, expires: Time::MAX, used: Some(domain), loan: None })
             }
             None => (None, self.planned(&secret, &domain).ok_or_else(not_a_member)?),
         };
@@ -168,6 +185,10 @@ impl Manager {
         let trust =
             self.verify_supernode(now, &from, &domain, &credentials, descriptor.as_ref()).ok_or_else(not_a_member)?;
         let is_first = digest.is_some() && invitation.used.is_none();
+        let loan = invitation.loan.take().filter(|_| is_first);
+        if loan.as_ref().is_some_and(|terms| !terms.is_named) {
+            invitation.name = self.name_of_borrower(trust.domain()).unwrap_or(invitation.name);
+        }
         match invitation.used {
             // The domain did not get the response, or asks again. Decisions made since then remain valid.
             Some(by) if by == domain && self.partners.get_live(&domain).is_some() => {}
@@ -193,6 +214,10 @@ impl Manager {
         }
         let name = self.partners.get(&domain).map(|partner| partner.name.clone()).unwrap_or_default();
         self.create_link(cx, domain, &name, is_first);
+        if let Some(terms) = loan {
+            // The operator may have deleted the zone. The borrower then sees no offers, and the lender no loan.
+            let _ = self.share_loan(cx, domain, &terms, &[]);
+        }
         self.admit_partner_node(cx, from, &domain, &credentials, addresses);
         let credentials = self.credentials().ok_or_else(not_a_member)?;
         Ok(Accepted {
@@ -208,7 +233,7 @@ impl Manager {
         let link = self.interconnect().link(domain)?;
         let is_known = self.links.secret == Some(Digest::of(secret));
         let used = self.partners.get_live(domain).map(|_| *domain);
-        is_known.then(|| InvitationRecord { name: link.name().to_owned(), expires: Time::MAX, used })
+        is_known.then(|| InvitationRecord { name: link.name().to_owned(), expires: Time::MAX, used, loan: None })
     }
 
     /// Verifies that a node is a supernode of another domain, by the newest known issuer list and description. Returns

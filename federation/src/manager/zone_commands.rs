@@ -6,6 +6,7 @@ use rear_proto::{
     flavour::Domain,
     limits::MAX_ZONES,
     operator::{Federator, Zone, ZoneId, ZoneRequestNumber},
+    partner::PartnerToken,
 };
 
 use super::{
@@ -52,6 +53,8 @@ enum NextStep {
     Wait(DomainKey, AwaitedEvent),
     /// The operator gets the result when the partner has responded.
     Meet,
+    /// It is finished, and has created an invitation.
+    Invited(Box<PartnerToken>),
 }
 
 /// The command is finished, and has no result.
@@ -70,6 +73,7 @@ impl Manager {
             Ok(NextStep::Done(operated)) => Ok(CommandResponse::Operated(operated)),
             Ok(NextStep::Wait(partner, what)) => return self.wait_for(cx, ticket, partner, what),
             Ok(NextStep::Meet) => return,
+            Ok(NextStep::Invited(token)) => Ok(CommandResponse::PartnerInvited(*token)),
             Err(refusal) => Err(refusal),
         };
         cx.emit(Effect::Respond { ticket, result });
@@ -198,6 +202,23 @@ impl Manager {
                     self.link_changed(cx, partner);
                 }
                 Ok(NextStep::Wait(partner, AwaitedEvent::NoZone(zone)))
+            }
+            OperatorCommand::Lend { zone, to, limit, ttl } => {
+                let id = zone.info.id.clone();
+                if self.interconnect().zones().all(|(_, known)| *known != zone) {
+                    self.create_zone(cx, zone)?;
+                }
+                let token = self.lend(cx, &id, to, (limit, ttl), &context.offers)?;
+                Ok(token.map_or(DONE, |token| NextStep::Invited(Box::new(token))))
+            }
+            OperatorCommand::EndLoan { zone, to } => {
+                Ok(NextStep::Done(CommandResult::Plan(self.end_loan(cx, &zone, to.as_deref())?)))
+            }
+            OperatorCommand::Borrow(name) => {
+                let partner = self.managed_partner(&name)?;
+                self.links.interconnect.link_mut(&partner)?.start_following();
+                self.link_changed(cx, partner);
+                Ok(NextStep::Wait(partner, AwaitedEvent::Registered))
             }
         }
     }
@@ -446,7 +467,7 @@ impl Manager {
     }
 
     /// Returns the partner with this local name or key, if this supernode manages it.
-    fn managed_partner(&self, name: &str) -> Result<DomainKey, Refusal> {
+    pub(super) fn managed_partner(&self, name: &str) -> Result<DomainKey, Refusal> {
         let links = &self.links.interconnect;
         if let Some(partner) = links.named(name) {
             return Ok(partner);

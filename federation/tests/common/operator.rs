@@ -80,6 +80,17 @@ impl Net {
         })
     }
 
+    /// Executes a command that lends a zone, and returns its invitation.
+    pub fn lend(&mut self, n: u8, verb: OperatorCommand) -> Result<Option<PartnerToken>, Refusal> {
+        let ticket = self.ticket();
+        self.input(n, Input::OperatorCommand { ticket, verb: Box::new(verb), known: CommandContext::default() });
+        self.responses.remove(&ticket).unwrap().map(|response| match response {
+            CommandResponse::PartnerInvited(token) => Some(token),
+            CommandResponse::Operated(CommandResult::Done) => None,
+            other => panic!("{other:?}"),
+        })
+    }
+
     /// Executes an operator's action in a federation.
     pub fn govern(&mut self, n: u8, act: FederationAction) -> Result<Digest, Refusal> {
         let ticket = self.ticket();

@@ -123,6 +123,8 @@ pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Res
     if found.candidates.is_empty() {
         let asked = if found.asked == 1 { "1 node was".to_owned() } else { format!("{} nodes were", found.asked) };
         terminal::print_line(&format!("no flavour matches; {asked} asked"))?;
+        let zones: Vec<daemon::api::schema::Zone> = client.read("/v1/zones").await.unwrap_or_default();
+        zones.iter().filter_map(super::zone::registration_hint).try_for_each(|hint| terminal::print_line(&hint))?;
     } else {
         tables::print(&CANDIDATES, &found.candidates)?;
     }

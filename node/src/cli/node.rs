@@ -1,6 +1,11 @@
 //! `tombolo init` and `tombolo run`.
 
-use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    io::{self, IsTerminal as _},
+    net::SocketAddr,
+    path::PathBuf,
+};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand, ValueEnum};
@@ -23,7 +28,9 @@ use rear_proto::{
 use runtime::{EngineError, MachineGpus};
 use serde_json::json;
 
-use super::{Global, RoleArg, domain, drain::DrainArgs, exit::WrongUsage, paths, system, terminal};
+use super::{
+    Global, RoleArg, background, domain, drain::DrainArgs, exit::WrongUsage, greeting, paths, system, terminal,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
@@ -73,12 +80,19 @@ pub(crate) struct RunArgs {
     /// A multiaddress to listen on, overriding the configuration; may be repeated
     #[arg(long, value_name = "MULTIADDR")]
     listen: Vec<String>,
+    /// Leave the terminal, and limit the size of daemon.log; `node start` sets this
+    #[arg(long, hide = true)]
+    detached: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
     /// Run the daemon
     Run(RunArgs),
+    /// Start the daemon in the background: as the package's service of this user, or else as a detached process
+    Start,
+    /// Stop the daemon
+    Stop,
     /// Offer nothing, and move or end everything that runs on this node
     Drain(DrainArgs),
 }
@@ -215,16 +229,21 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
 }
 
 /// Names the GPUs of a new node, and the reasons why others are missing.
-fn print_gpus(MachineGpus { devices, problems }: &MachineGpus, is_offered: bool) -> std::io::Result<()> {
-    for kind in by_kind(devices.iter().filter(|device| device.fault.is_none())) {
+fn print_gpus(gpus: &MachineGpus, is_offered: bool) -> io::Result<()> {
+    for kind in by_kind(gpus.devices.iter().filter(|device| device.fault.is_none())) {
         let state = if is_offered { "offered" } else { "not offered" };
         terminal::print_line(&format!("gpus    {}, {state}", summary(kind)))?;
     }
+    note_gpu_problems(gpus);
+    Ok(())
+}
+
+/// Prints the reasons why GPUs of this machine can't be offered.
+pub(super) fn note_gpu_problems(MachineGpus { devices, problems }: &MachineGpus) {
     for (name, fault) in devices.iter().filter_map(|device| Some((&device.name, device.fault?))) {
         terminal::eprint_line(&format!("note: the GPU {name} {fault}, so it is not offered: check its driver"));
     }
     problems.iter().for_each(|problem| terminal::eprint_line(&format!("note: {problem}: {}", problem.remedy())));
-    Ok(())
 }
 
 /// Adds containers to an existing node.
@@ -243,7 +262,7 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
 
 /// Runs the daemon until a signal ends it.
 pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> anyhow::Result<()> {
-    let RunArgs { config, role: configured, listen } = args;
+    let RunArgs { config, role: configured, listen, detached } = args;
     // Handle signals from here on, so that even an early one ends the daemon cleanly.
     let shutdown = shutdown_signal()?;
     let data = global.own_data_dir();
@@ -251,6 +270,9 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     system::as_owner(&data)?;
     data.node_secret()?;
     data.check_access()?;
+    if detached {
+        background::detach(&data).context("cannot leave the terminal")?;
+    }
     recreate(&data, config.is_none())?;
     // A node also starts on a full disk.
     if let Err(error) = data.use_config(config.as_deref()) {
@@ -287,11 +309,18 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     if global.json() {
         let ready = json!({ "ready": true, "id": node.to_string(), "addresses": addresses, "api": format!("http://{}", daemon.api) });
         terminal::print_line(&ready.to_string())?;
+    } else if has_reader() {
+        greeting::print(global, &daemon).await?;
     } else {
         terminal::print_line(&format!("ready {node} api http://{} listening {}", daemon.api, addresses.join(" ")))?;
     }
     daemon::system::notify_ready();
     daemon.serve(shutdown).await
+}
+
+/// Returns whether a person reads the output of the daemon, who needs a greeting and the warnings, but not the whole log.
+pub(crate) fn has_reader() -> bool {
+    io::stdout().is_terminal() && io::stderr().is_terminal()
 }
 
 /// Parses the address on which to serve the API.

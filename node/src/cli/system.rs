@@ -74,18 +74,45 @@ pub(crate) fn start_command(global: &Global) -> String {
         let sudo = if rustix::process::geteuid().is_root() { "" } else { "sudo " };
         return format!("{sudo}systemctl start tombolo");
     }
-    let is_served = || global.has_default_dir() && serves(global.own_data_dir().path());
-    let has_service = has_systemd() && Path::new(USER_UNIT).exists() && is_served();
     // A service that runs, but not on this folder, had another node before.
     let is_active = || {
         let status = Command::new("systemctl").args(["--user", "--quiet", "is-active", "tombolo"]).status();
         status.is_ok_and(|status| status.success())
     };
-    match has_service {
+    match has_user_service(global) {
         true if is_active() => "systemctl --user restart tombolo".to_owned(),
         true => "systemctl --user enable --now tombolo".to_owned(),
         false => global.command("tombolo run"),
     }
+}
+
+/// Returns whether the package's service of this user would run the node that its commands mean.
+fn has_user_service(global: &Global) -> bool {
+    has_systemd() && Path::new(USER_UNIT).exists() && global.has_default_dir() && serves(global.own_data_dir().path())
+}
+
+/// Starts that service, also at later logins. Returns whether it runs: a session of `su` has no services, for example.
+pub(crate) fn start_user_service(global: &Global) -> bool {
+    if !has_user_service(global) {
+        return false;
+    }
+    // `use_folder` may have changed the service.
+    let runs = user_services(&["daemon-reload"]).and_then(|_| user_services(&["restart", "tombolo"])).is_some();
+    // A service that has failed would try again, beside the daemon that replaces it.
+    user_services(&[if runs { "enable" } else { "stop" }, "tombolo"]);
+    runs
+}
+
+/// Returns the id of that service's process.
+pub(crate) fn user_service_process(global: &Global) -> Option<i32> {
+    has_user_service(global)
+        .then(|| user_services(&["show", "--value", "-p", "MainPID", "tombolo"])?.trim().parse().ok())?
+}
+
+/// Runs `systemctl --user`, and returns its output if it succeeds.
+fn user_services(arguments: &[&str]) -> Option<String> {
+    let output = Command::new("systemctl").arg("--user").args(arguments).output().ok()?;
+    output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Lets the service of this user run the node of a folder. Services don't know the variable `XDG_DATA_HOME` of shells, so any

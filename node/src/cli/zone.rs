@@ -3,12 +3,14 @@
 
 use clap::{Args, Subcommand};
 use daemon::api::schema::{
-    AmountsBody, ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, ZoneBody,
+    AmountsBody, ApiError, FederationShareBody, FederatorBody, PartnerBody, Secret, ShareBody, Zone, ZoneBody,
 };
+use federation::interconnect::Phase;
 
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
+    cells::Cell as _,
     client::Client,
     complete,
     exit::WrongUsage,
@@ -224,6 +226,13 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
     }
 }
 
+/// Returns the command that makes a partner's zone usable, unless this domain has registered the zone.
+pub(super) fn registration_hint(zone: &Zone) -> Option<String> {
+    let (name, partner) = (zone.zone.cell(), zone.owner.cell());
+    (zone.offered.is_some() && zone.state == Phase::Planned.name())
+        .then(|| format!("{partner} shares a zone; to use it, run `tombolo zone register {name} --partner {partner}`"))
+}
+
 /// Returns the API path of a zone.
 fn path(zone: &str) -> Result<ApiPath, ApiError> {
     ApiPath::from("/v1/zones").push_name("ZONE", zone)
@@ -255,7 +264,7 @@ async fn post_for_zone(
 }
 
 /// Parses amounts, such as `cpu=8,memory=16Gi`, or `none`.
-fn amounts(text: &str) -> Result<AmountsBody, WrongUsage> {
+pub(super) fn amounts(text: &str) -> Result<AmountsBody, WrongUsage> {
     let mut amounts = AmountsBody::default();
     if text == "none" {
         return Ok(amounts);

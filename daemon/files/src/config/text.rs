@@ -3,6 +3,7 @@
 //! Settings with their default value are commented out (`# key = value`), so that the node adopts later changes of the
 //! default. The others are active. Each explanation is the first paragraph of the doc comment of the setting's field.
 
+mod changes;
 mod containers;
 mod offers;
 #[cfg(test)]
@@ -12,7 +13,10 @@ use std::fmt::Write as _;
 
 use kernel::Settings;
 
-pub use self::containers::{runs_containers, with_containers};
+pub use self::{
+    changes::{with_offers, with_price, with_setting},
+    containers::{runs_containers, with_containers},
+};
 use super::{Config, Library, Runtime, Storage, Transport, VirtualNodes};
 
 /// The sections, in the order of the file.

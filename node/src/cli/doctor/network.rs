@@ -22,6 +22,10 @@ fn reachable(status: &Status, tests: &[Reachability]) -> Check {
     let found = format!("{} can't connect to this node at {}", name(failed), failed.missed.join(" or "));
     let open = "open these ports in the firewall (with ufw: `sudo ufw allow tombolo`, and set them in `listen`); behind a \
                 router, forward them, and set `external-addresses` in config.toml";
+    if status.role.as_deref() == Some("supernode") && status.members == 1 {
+        // Only a partner can have tested it, so the two are connected.
+        return Check::ok(ID, format!("{found}; it connects to its partners itself, but can't invite others"));
+    }
     if status.role.as_deref() == Some("supernode") {
         return Check::failed(ID, found, open);
     }
@@ -101,6 +105,13 @@ mod tests {
         assert_eq!(quic_result(("/ip4/192.0.2.1/tcp/7401", true), 1), Skipped);
         assert_eq!(quic_result(("/ip4/192.0.2.1/tcp/7401", true), ENOUGH), Warning);
         assert_eq!(quic_result(("/ip4/192.0.2.1/tcp/50000", false), 1), Skipped);
+    }
+
+    #[test]
+    fn a_borrower_without_members_needs_no_open_port() {
+        let missed = vec!["/ip4/192.168.0.7/tcp/7401".to_owned()];
+        let test = Reachability { node: NodeId([8; 32]), name: None, reached: Vec::new(), missed };
+        assert_eq!(reachable(&Status { members: 1, ..status("supernode") }, &[test]).result, Outcome::Ok);
     }
 
     #[test]

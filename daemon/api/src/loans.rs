@@ -1,0 +1,136 @@
+//! `/v1/loans`: lends a machine by one invitation, ends such a loan, and accepts one.
+
+use agent::{Command, CommandResponse, Managers};
+use axum::extract::State as Extract;
+use daemon_http::{
+    body::{Json, parsed},
+    problem::Problem,
+};
+use federation::{
+    commands::{CommandResult, OperatorCommand},
+    interconnect::Obstacle,
+};
+use futures::future::join_all;
+use kernel::{NodeId, Time};
+use rear_proto::{
+    Extensions, limits,
+    operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
+    partner::PartnerToken,
+};
+
+use super::{
+    State,
+    answer::{Answer, operate, unexpected, unexpected_result},
+    invitations, partners, resolve,
+    schema::{BorrowBody, EndLoanBody, Flavour, Lent, Loan, LoanBody, LoanEnded, Partner},
+    zones,
+};
+
+/// Lends a machine, changes the limit of a loan, or replaces its invitation.
+pub(crate) async fn lend(Extract(state): Extract<State>, Json(body): Json<LoanBody>) -> Answer<Lent> {
+    body.to.as_deref().map(limits::partner_name).transpose()?;
+    let (node, id) = machine(&state, body.node.as_deref()).await?;
+    let nodes = Nodes::Listed([node].into());
+    zones::check_members(&state, [node].into()).await?;
+    let (geo, city, region, locality, country) = (None, None, None, None, None);
+    let extensions = Extensions::new();
+    let info = ZoneInfo { id: id.clone(), geo, city, state: region, locality, country, nodes: 1, extensions };
+    let limit = body.limit.map(|limit| limit.or(Quota::UNLIMITED));
+    let command = OperatorCommand::Lend { zone: Zone { info, nodes }, to: body.to.clone(), limit, ttl: body.ttl() };
+    let mut token = match state.0.agent.command(Command::Operate(command)).await? {
+        CommandResponse::PartnerInvited(token) => Some(*token),
+        CommandResponse::Operated(_) => None,
+        other => return Err(unexpected(&other)),
+    };
+    let me = state.0.id;
+    let query = move |managers: &Managers, _: Time| {
+        (managers.federation.name(&me).map(str::to_owned), offers_of(managers, node, me))
+    };
+    let (name, offers) = state.0.agent.read(query).await?;
+    if let (Some(token), Some(name)) = (&mut token, name) {
+        invitations::replace_default_name(token, name);
+    }
+    let (loan, others) = find(&state, &id, body.to.as_deref()).await?;
+    Ok(axum::Json(Lent {
+        loan: loan.ok_or_else(unexpected_result)?,
+        warning: token.as_ref().and_then(|token| invitations::warning(&token.inviter.addresses)),
+        token: token.map(|token| token.to_string()),
+        zone: id.to_string(),
+        offers,
+        others,
+    }))
+}
+
+/// Ends a loan, and the borrower's contracts on the machine.
+pub(crate) async fn end(Extract(state): Extract<State>, Json(body): Json<EndLoanBody>) -> Answer<LoanEnded> {
+    let (_, zone) = machine(&state, body.node.as_deref()).await?;
+    let (loan, _) = find(&state, &zone, body.to.as_deref()).await?;
+    let CommandResult::Plan(left) = operate(&state, OperatorCommand::EndLoan { zone, to: body.to }).await? else {
+        return Err(unexpected_result());
+    };
+    // All at once: each release waits for the end of its workloads.
+    let releases = left.iter().filter_map(|obstacle| {
+        let Obstacle::Contract { contract, .. } = obstacle else { return None };
+        Some(state.0.agent.command(Command::Release(contract.0)))
+    });
+    // A contract may have ended meanwhile.
+    let contracts = join_all(releases).await.into_iter().flatten().count();
+    Ok(axum::Json(LoanEnded { to: loan.ok_or_else(unexpected_result)?.to, contracts }))
+}
+
+/// Accepts an invitation, and registers all zones that its domain shares, also later ones.
+pub(crate) async fn accept(Extract(state): Extract<State>, Json(body): Json<BorrowBody>) -> Answer<Partner> {
+    let token: PartnerToken = body.token.parse().map_err(|error| Problem::malformed(format!("{error}")))?;
+    body.name.as_deref().map(limits::partner_name).transpose()?;
+    let lender = token.domain.clone();
+    let propose = move |managers: &Managers, now: Time| {
+        let own = managers.federation.status(now).map(|status| status.domain.name);
+        let partners: Vec<_> = managers.federation.partners(now).collect();
+        let known = partners.iter().find(|partner| partner.domain.key == lender.key);
+        let is_taken = |name: &str| own.as_deref() == Some(name) || partners.iter().any(|partner| partner.name == name);
+        known.map_or_else(|| invitations::partner_name(&lender, is_taken), |partner| partner.name.clone())
+    };
+    let name = match body.name {
+        Some(name) => name,
+        None => state.0.agent.read(propose).await?,
+    };
+    let partner = partners::changed(&state, Command::PartnerAccept { token: Box::new(token), name }).await?;
+    operate(&state, OperatorCommand::Borrow(partner.name.clone())).await?;
+    Ok(partner)
+}
+
+/// Returns a member, by default this node, with the zone in which it is lent.
+async fn machine(state: &State, node: Option<&str>) -> Result<(NodeId, ZoneId), Problem> {
+    let node = match node {
+        Some(name) => resolve::node(state, name).await?,
+        None => state.0.id,
+    };
+    // Borrowers see the name, and must not learn the member's.
+    let digest = kernel::Digest::of(node.as_bytes()).to_string();
+    Ok((node, parsed(&format!("machine-{}", &digest[..8]))?))
+}
+
+/// Returns the loan to a borrower, or else the first one, and the zone's other loans.
+async fn find(state: &State, zone: &ZoneId, to: Option<&str>) -> Result<(Option<Loan>, Vec<Loan>), Problem> {
+    let zone = zone.clone();
+    let loans = state.0.agent.read(move |managers, _| managers.federation.loans(&zone)).await?;
+    let shown = loans.into_iter().map(|loan| Loan {
+        to: loan.borrower,
+        limit: zones::limits(&loan.limit),
+        joined: loan.has_joined,
+        invited_until: loan.invited_until,
+    });
+    let mut others: Vec<Loan> = shown.collect();
+    let place = others.iter().position(|loan| to.is_none_or(|name| loan.to == name));
+    Ok((place.map(|place| others.remove(place)), others))
+}
+
+/// Returns the offers of a member that partners may see.
+fn offers_of(managers: &Managers, node: NodeId, me: NodeId) -> Vec<Flavour> {
+    let shown = |flavour: &rear_proto::Flavour| (!flavour.properties.is_domain_only()).then(|| Flavour::from(flavour));
+    if node == me {
+        return managers.rear.flavours().filter_map(|flavour| shown(&flavour)).collect();
+    }
+    let of_node = managers.discovery.offers_of_domain().filter(|flavour| flavour.owner == node);
+    of_node.filter_map(|flavour| shown(flavour)).collect()
+}

@@ -1,0 +1,89 @@
+//! `/v1/loans`: machines that this domain lends, or borrows, by one invitation.
+
+use kernel::{Span, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{AmountsBody, Flavour, Limits};
+
+/// The body of `POST /v1/loans`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LoanBody {
+    /// The member whose machine is lent; by default this node.
+    pub node: Option<String>,
+    /// The borrower's local name; by default the machine's only borrower, or else a new one that joins under its own name.
+    pub to: Option<String>,
+    /// The maximum that it may use; by default the previous one, or else all offers of the machine.
+    pub limit: Option<AmountsBody>,
+    /// How long the invitation is valid; an hour by default.
+    pub ttl: Option<Span>,
+}
+
+impl LoanBody {
+    /// Returns how long the invitation is valid.
+    pub fn ttl(&self) -> Span {
+        self.ttl.unwrap_or(super::an_hour())
+    }
+}
+
+/// A borrower of a machine.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Loan {
+    /// Its local name.
+    pub to: String,
+    /// The maximum that it may use.
+    pub limit: Limits,
+    /// Whether it has accepted an invitation.
+    pub joined: bool,
+    /// The end of its unused invitation, in milliseconds since 1970.
+    pub invited_until: Option<Time>,
+}
+
+/// A new or changed loan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Lent {
+    /// The borrower.
+    #[serde(flatten)]
+    pub loan: Loan,
+    /// The invitation, for `tombolo join`; `null` if the borrower has joined.
+    pub token: Option<String>,
+    /// Why the borrower may not reach this node.
+    pub warning: Option<String>,
+    /// The zone with the machine.
+    pub zone: String,
+    /// The machine's offers that borrowers see.
+    pub offers: Vec<Flavour>,
+    /// The machine's other borrowers.
+    pub others: Vec<Loan>,
+}
+
+/// The body of `POST /v1/loans/end`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EndLoanBody {
+    /// The member whose machine is lent; by default this node.
+    pub node: Option<String>,
+    /// The borrower's local name; by default the machine's only borrower.
+    pub to: Option<String>,
+}
+
+/// An ended loan.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LoanEnded {
+    /// The borrower's local name.
+    pub to: String,
+    /// Number of its contracts that have ended with the loan.
+    pub contracts: usize,
+}
+
+/// The body of `POST /v1/loans/accept`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct BorrowBody {
+    /// The lender's invitation.
+    pub token: String,
+    /// The lender's local name; by default its name as a partner, or else the one in the invitation.
+    pub name: Option<String>,
+}

@@ -1,0 +1,69 @@
+//! A borrower follows the zones of its lender: it registers each shared zone once, and gives it up when the lender withdraws it.
+//!
+//! The lender needs no support for this, so it may have an earlier version.
+
+use std::collections::BTreeSet;
+
+use kernel::DomainKey;
+use rear_proto::{
+    limits::MAX_ZONES,
+    operator::{ZoneId, ZoneRequestNumber},
+    wire::codec,
+};
+
+use super::{CommandError, Interconnect, PartnerLink, Phase, Role, federation_zones::Origin};
+
+/// Extension of a statement: the sender registers all zones that the receiver shares, and has registered these once.
+pub(super) const FOLLOWS: u16 = 7;
+/// The most zones that a borrower follows: their names fit into one extension.
+const MAX_FOLLOWED: usize = 100;
+
+impl Interconnect {
+    /// Stops sharing a zone with a partner, even if the partner has registered it. A member of a federation keeps it as such.
+    pub(crate) fn withdraw(&mut self, zone: &ZoneId, partner: &DomainKey) -> Result<(), CommandError> {
+        let link = self.link_mut(partner)?;
+        link.set_origin(zone, Origin::Federation);
+        link.update_statement(|ours| drop(ours.shares.remove(zone)));
+        Ok(())
+    }
+}
+
+impl PartnerLink {
+    /// Follows the partner's zones from now on, also those that the operator has deregistered.
+    pub(crate) fn start_following(&mut self) {
+        self.set_followed(&BTreeSet::new());
+    }
+
+    /// Returns whether the partner registers the zones of this domain by itself.
+    pub(crate) fn is_followed(&self) -> bool {
+        self.partner_extensions().is_some_and(|extensions| extensions.contains_key(&FOLLOWS))
+    }
+
+    /// Registers the partner's newly shared zones and gives up its withdrawn ones, if this domain follows them. A zone that the
+    /// operator has deregistered stays so.
+    pub(crate) fn follow_zones(&mut self, mut new_request: impl FnMut() -> ZoneRequestNumber) {
+        let Some(bytes) = self.ours.extensions.get(&FOLLOWS) else { return };
+        let mut followed: BTreeSet<ZoneId> = codec::decode(bytes).unwrap_or_default();
+        let offered: BTreeSet<ZoneId> = self.offered().map(|(zone, _)| zone.clone()).collect();
+        let mut wants = self.ours.wants.clone();
+        for zone in followed.difference(&offered) {
+            self.given_back.extend(wants.remove_entry(zone));
+        }
+        followed.retain(|zone| offered.contains(zone));
+        let has_access = self.federation(Role::Consumer) == Phase::Registered;
+        for zone in offered.into_iter().filter(|_| has_access) {
+            let is_wanted = matches!(self.registration(Role::Consumer, &zone), Phase::Registering | Phase::Registered);
+            let has_room = followed.len() < MAX_FOLLOWED && wants.len() < MAX_ZONES;
+            if has_room && followed.insert(zone.clone()) && !is_wanted {
+                self.given_back.remove(&zone);
+                wants.insert(zone, new_request());
+            }
+        }
+        self.update_statement(|ours| ours.wants = wants);
+        self.set_followed(&followed);
+    }
+
+    fn set_followed(&mut self, zones: &BTreeSet<ZoneId>) {
+        self.update_statement(|ours| drop(ours.extensions.insert(FOLLOWS, codec::encode(zones))));
+    }
+}

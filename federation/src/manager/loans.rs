@@ -1,0 +1,158 @@
+//! Loans: a zone and a limit for one borrower, which an invitation carries until the borrower accepts it.
+//!
+//! ```text
+//! lender    Lend ──► zone, invitation{zone, limit} ──── ACCEPT ──► partner, share ──► grant
+//! borrower                        PartnerAccept, Borrow ──┘         follows the shares ──┘
+//! ```
+//! After that, a loan is an ordinary share.
+
+use std::sync::Arc;
+
+use kernel::{DomainKey, Resources, Span, Time};
+use rear_proto::{
+    Code, Flavour, Refusal,
+    flavour::Domain,
+    operator::{Quota, ZoneId},
+    partner::PartnerToken,
+};
+
+use super::Manager;
+use crate::{
+    genesis::DEFAULT_DOMAIN,
+    interconnect::{Obstacle, Phase, Role, Side, local_name},
+    messages::Context,
+    record::LoanTerms,
+};
+
+/// The name of a borrower until it joins, unless the lender chooses one.
+const GUEST: &str = "guest";
+
+/// A partner that has a zone, or a domain that is invited to it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loan {
+    /// The borrower's local name.
+    pub borrower: String,
+    /// The most that it may use.
+    pub limit: Resources,
+    /// Whether it needs no invitation any more.
+    pub has_joined: bool,
+    /// The end of its unused invitation.
+    pub invited_until: Option<Time>,
+}
+
+impl Manager {
+    /// Returns the loans of a zone, one for each borrower.
+    pub fn loans(&self, zone: &ZoneId) -> Vec<Loan> {
+        let links = self.interconnect().links().filter(|(_, link)| link.shared().any(|shared| shared == zone));
+        let shares = links.map(|(_, link)| Loan {
+            borrower: link.name().to_owned(),
+            limit: link.quota(zone).limit,
+            has_joined: link.is_followed() || link.registration(Role::Provider, zone) == Phase::Registered,
+            invited_until: None,
+        });
+        let mut loans: Vec<Loan> = shares.collect();
+        for (invitation, terms) in self.invitations.loans(zone) {
+            let (borrower, invited_until) = (invitation.name.clone(), Some(invitation.expires));
+            match loans.iter_mut().find(|loan| loan.borrower == borrower) {
+                Some(loan) => loan.invited_until = invited_until,
+                None => loans.push(Loan { borrower, limit: terms.limit, has_joined: false, invited_until }),
+            }
+        }
+        loans
+    }
+
+    /// Lends a zone, or changes the limit of a loan. Returns an invitation, unless the borrower has joined.
+    pub(super) fn lend(
+        &mut self,
+        cx: &mut Context<'_>,
+        zone: &ZoneId,
+        to: Option<String>,
+        (limit, ttl): (Option<Resources>, Span),
+        offers: &[Arc<Flavour>],
+    ) -> Result<Option<PartnerToken>, Refusal> {
+        let known = self.find_loan(zone, to.as_deref())?;
+        let was_named = self.invitations.loans(zone).any(|(_, terms)| terms.is_named);
+        let limit = limit.or(known.as_ref().map(|loan| loan.limit)).unwrap_or(Quota::whole().limit);
+        let chosen = to.clone().or(known.map(|loan| loan.borrower));
+        let name = chosen.unwrap_or_else(|| self.free_guest_name());
+        let is_known = self.interconnect().named(&name).is_some() || self.partners.is_taken(&name, None);
+        let partner = is_known.then(|| self.managed_partner(&name)).transpose()?;
+        let terms = LoanTerms { zone: zone.clone(), limit, is_named: to.is_some() || was_named || is_known };
+        if let Some(partner) = partner {
+            self.share_loan(cx, partner, &terms, offers)?;
+            if self.find_loan(zone, Some(&name))?.is_some_and(|loan| loan.has_joined) {
+                self.withdraw_invitations(cx, &name);
+                return Ok(None);
+            }
+        }
+        self.check_name(&name, partner.as_ref())?;
+        self.issue_invitation(cx, name, ttl, Some(terms)).map(Some)
+    }
+
+    /// Ends a loan, and withdraws its invitation. Returns the borrower's contracts in the zone, which outlast the share.
+    pub(super) fn end_loan(
+        &mut self,
+        cx: &mut Context<'_>,
+        zone: &ZoneId,
+        to: Option<&str>,
+    ) -> Result<Vec<Obstacle>, Refusal> {
+        let Some(Loan { borrower, .. }) = self.find_loan(zone, to)? else {
+            let text = format!("this machine is not lent to {}", to.unwrap_or("anybody"));
+            return Err(Refusal::new(Code::NotFound, text));
+        };
+        self.withdraw_invitations(cx, &borrower);
+        let Some(partner) = self.interconnect().named(&borrower) else { return Ok(Vec::new()) };
+        self.links.interconnect.withdraw(zone, &partner)?;
+        self.link_changed(cx, partner);
+        let contracts = self.links.quota_uses.of(partner, zone).map(|(contract, _)| Obstacle::Contract {
+            by: Side::Theirs,
+            partner: borrower.clone(),
+            zone: zone.clone(),
+            contract,
+        });
+        Ok(contracts.collect())
+    }
+
+    /// Shares the zone of a loan with a partner. A guarantee stays.
+    pub(super) fn share_loan(
+        &mut self,
+        cx: &mut Context<'_>,
+        partner: DomainKey,
+        LoanTerms { zone, limit, .. }: &LoanTerms,
+        offers: &[Arc<Flavour>],
+    ) -> Result<(), Refusal> {
+        let known = self.interconnect().link(&partner).map_or_else(Quota::whole, |link| link.quota(zone));
+        self.share_zones(&[(zone.clone(), Some(Quota { limit: *limit, ..known }))], &partner, offers)?;
+        self.link_changed(cx, partner);
+        Ok(())
+    }
+
+    /// Returns the name for a borrower that the lender has not named: its name as a partner, or else its own, if that is free.
+    pub(super) fn name_of_borrower(&self, domain: &Domain) -> Option<String> {
+        let known = self.partners.get_live(&domain.key).map(|partner| partner.name.clone());
+        let is_free = |name: &String| {
+            self.check_name(name, Some(&domain.key)).is_ok() && self.invitations.unused(name).is_empty()
+        };
+        known.or_else(|| Some(local_name(&domain.name)).filter(|name| name != DEFAULT_DOMAIN).filter(is_free))
+    }
+
+    /// Returns the loan to a borrower; without a name, the only loan of the zone.
+    fn find_loan(&self, zone: &ZoneId, to: Option<&str>) -> Result<Option<Loan>, Refusal> {
+        let mut loans = self.loans(zone);
+        loans.retain(|loan| to.is_none_or(|name| loan.borrower == name));
+        if loans.len() > 1 {
+            let names: Vec<_> = loans.into_iter().map(|loan| loan.borrower).collect();
+            let text =
+                format!("this machine is lent to {}: name one of them, or a new one, with --to", names.join(", "));
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        Ok(loans.pop())
+    }
+
+    fn free_guest_name(&self) -> String {
+        let most = self.config.partners.saturating_add(self.config.invitations);
+        let mut names = std::iter::once(GUEST.to_owned()).chain((2..most).map(|number| format!("{GUEST}-{number}")));
+        let is_free = |name: &String| self.check_name(name, None).is_ok() && self.invitations.unused(name).is_empty();
+        names.find(is_free).unwrap_or_else(|| GUEST.to_owned())
+    }
+}

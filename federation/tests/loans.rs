@@ -1,0 +1,104 @@
+//! Loans: one invitation makes a partner, shares a zone and has it registered.
+
+use federation::{
+    Config,
+    commands::{CommandResult, OperatorCommand},
+    interconnect::{Phase, Role},
+};
+use kernel::Span;
+use rear_proto::{Code, Refusal, membership, partner::PartnerToken};
+
+use crate::{
+    common::{ALPHA, BETA, DAY, Net},
+    partner_links::{quota, zone, zone_id},
+};
+
+/// Lets beta lend its zone 1.
+fn lend(net: &mut Net, to: Option<&str>, cpu: Option<u64>) -> Result<Option<PartnerToken>, Refusal> {
+    let OperatorCommand::CreateZone(zone) = zone(1) else { unreachable!() };
+    let (to, limit) = (to.map(str::to_owned), cpu.map(|cpu| quota(cpu, 0).limit));
+    net.lend(BETA, OperatorCommand::Lend { zone, to, limit, ttl: DAY })
+}
+
+fn join(net: &mut Net, n: u8, token: &PartnerToken) -> Result<(), Refusal> {
+    net.connect(n, BETA);
+    net.partner_accept(n, token, "beta")?;
+    net.done(n, OperatorCommand::Borrow("beta".to_owned()));
+    net.advance(Span::secs(2));
+    Ok(())
+}
+
+/// Returns the cores that beta has granted to a borrower.
+fn granted(net: &Net, n: u8) -> Option<u64> {
+    net.link(n, "beta").granted(&zone_id(1)).map(|grant| grant.quota.limit.cpu.to_units())
+}
+
+fn borrowers(net: &Net) -> Vec<(String, bool)> {
+    net.nodes[&BETA].manager.loans(&zone_id(1)).into_iter().map(|loan| (loan.borrower, loan.has_joined)).collect()
+}
+
+fn end(to: Option<&str>) -> OperatorCommand {
+    OperatorCommand::EndLoan { zone: zone_id(1), to: to.map(str::to_owned) }
+}
+
+#[test]
+fn an_invitation_carries_its_limit_over_a_restart_and_replaces_a_lost_one() {
+    let mut net = Net::two();
+    let lost = lend(&mut net, None, Some(4)).unwrap().unwrap();
+    let token = lend(&mut net, None, None).unwrap().unwrap();
+    assert_eq!(borrowers(&net), [("guest".to_owned(), false)]);
+    net.restart(BETA);
+    assert_eq!(join(&mut net, ALPHA, &lost).unwrap_err().code(), Code::NotAMember);
+    join(&mut net, ALPHA, &token).unwrap();
+    assert_eq!((granted(&net, ALPHA), borrowers(&net)), (Some(4), vec![("alpha".to_owned(), true)]));
+
+    assert!(lend(&mut net, None, Some(2)).unwrap().is_none(), "the borrower needs no invitation");
+    join(&mut net, ALPHA, &token).unwrap();
+    assert_eq!(granted(&net, ALPHA), Some(2), "the used invitation does not restore its limit");
+}
+
+#[test]
+fn a_borrower_follows_the_end_of_a_loan_and_its_renewal() {
+    let mut net = Net::two();
+    let token = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
+    join(&mut net, ALPHA, &token).unwrap();
+    net.restart(ALPHA);
+    net.connect(ALPHA, BETA);
+    assert_eq!(net.operate(BETA, end(None)), Ok(CommandResult::Plan(Vec::new())));
+    join(&mut net, ALPHA, &token).unwrap();
+    assert_eq!(granted(&net, ALPHA), None, "the used invitation lends nothing");
+    assert_eq!(net.link(BETA, "alpha").registration(Role::Provider, &zone_id(1)), Phase::Planned);
+
+    assert!(lend(&mut net, Some("mira"), Some(1)).unwrap().is_none());
+    net.advance(Span::secs(2));
+    assert_eq!(granted(&net, ALPHA), Some(1));
+    net.done(ALPHA, OperatorCommand::DeregisterZone { zone: zone_id(1), partner: "beta".to_owned() });
+    lend(&mut net, None, Some(3)).unwrap();
+    net.advance(Span::secs(2));
+    assert_eq!(granted(&net, ALPHA), None, "the borrower's operator has the last word");
+}
+
+#[test]
+fn each_of_several_borrowers_needs_its_name() {
+    let mut net = Net::two();
+    net.found_as(21, "gamma", membership::Role::Supernode, Config::default());
+    let first = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
+    let second = lend(&mut net, Some("carla"), Some(1)).unwrap().unwrap();
+    assert!(lend(&mut net, None, Some(9)).unwrap_err().text().contains("--to"));
+    assert_eq!(net.refused(BETA, end(Some("ben"))).code(), Code::NotFound);
+    net.operate(BETA, end(Some("mira"))).unwrap();
+    assert_eq!(join(&mut net, ALPHA, &first).unwrap_err().code(), Code::NotAMember);
+    join(&mut net, 21, &second).unwrap();
+    assert_eq!((granted(&net, 21), borrowers(&net)), (Some(1), vec![("carla".to_owned(), true)]));
+}
+
+#[test]
+fn a_partner_borrows_under_its_name_and_only_after_it_has_joined() {
+    let mut net = Net::partners();
+    let token = lend(&mut net, None, Some(4)).unwrap().unwrap();
+    net.partner_accept(ALPHA, &token, "beta").unwrap();
+    net.advance(Span::secs(2));
+    assert_eq!((granted(&net, ALPHA), borrowers(&net)), (None, vec![("alpha".to_owned(), false)]));
+    join(&mut net, ALPHA, &token).unwrap();
+    assert_eq!(granted(&net, ALPHA), Some(4));
+}

@@ -1,0 +1,234 @@
+//! Starts and stops a node's daemon in the background: as the package's service of this user, or else as a detached process.
+
+use std::{
+    ffi::OsString,
+    fs::{self, OpenOptions},
+    io,
+    path::{self, Path, PathBuf},
+    process::{Child, Command, Stdio},
+    time::Duration,
+};
+
+use anyhow::{Context as _, bail, ensure};
+use daemon::data_dir::DataDir;
+use ledger::{DirLock, LockError};
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::{sleep, timeout};
+
+use super::{Global, client::Client, system, terminal};
+
+/// Longest wait for a daemon to start or to end: a large ledger takes many seconds to read.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time between two looks at it, which people don't notice.
+const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// Size from which a log replaces the previous one: weeks of a busy node.
+const MAX_LOG: u64 = 16 << 20;
+/// Time between two checks of that size.
+const TRIM_INTERVAL: Duration = Duration::from_secs(60);
+/// The options of `run` that a restart repeats.
+const REPEATED: [&str; 2] = ["--listen", "--api"];
+
+/// The way in which a daemon was started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Started {
+    Service,
+    Detached,
+}
+
+impl Started {
+    /// Returns how long the daemon runs, and the commands for it.
+    pub(super) fn describe(self, global: &Global) -> String {
+        let stop = global.command("tombolo node stop");
+        match self {
+            Self::Service => format!(
+                "runs as a service while you are logged in, or always after `loginctl enable-linger`\n`{stop}` stops it"
+            ),
+            Self::Detached => format!(
+                "runs in the background, with its log in {}\n`{stop}` stops it\n`{}` starts it, also after a reboot",
+                global.own_data_dir().log().display(),
+                global.command("tombolo node start"),
+            ),
+        }
+    }
+}
+
+/// Runs `tombolo node start`.
+pub(super) async fn start_command(global: &Global) -> anyhow::Result<()> {
+    let data = own_node(global, "start")?;
+    let started = ensure_running(global, &data).await?;
+    let state = started.map_or_else(|| "runs already".to_owned(), |started| started.describe(global));
+    Ok(terminal::print_line(&format!("the daemon {state}"))?)
+}
+
+/// Runs `tombolo node stop`.
+pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
+    let Some(process) = find(&own_node(global, "stop")?)? else {
+        return Ok(terminal::print_line("the daemon does not run")?);
+    };
+    stop(&global.own_data_dir(), process).await?;
+    Ok(terminal::print_line("the daemon has stopped")?)
+}
+
+fn own_node(global: &Global, verb: &str) -> anyhow::Result<DataDir> {
+    ensure!(!global.means_system(), "systemd runs the system's node: `sudo systemctl {verb} tombolo`");
+    let data = global.own_data_dir();
+    data.node_secret()?;
+    Ok(data)
+}
+
+/// Starts the daemon unless it runs, and waits until it answers.
+pub(super) async fn ensure_running(global: &Global, data: &DataDir) -> anyhow::Result<Option<Started>> {
+    if find(data)?.is_none() {
+        return start(global, data, Vec::new()).await.map(Some);
+    }
+    wait_until_ready(global, data, None).await.map(|()| None)
+}
+
+/// Stops the daemon, and starts it in the background.
+pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<Started> {
+    let mut options = Vec::new();
+    if let Some(process) = find(data)? {
+        ensure!(
+            !is_service(process) || system::user_service_process(global) == Some(process.as_raw_pid()),
+            "the configuration has changed, and a service of yours runs this node: restart it, and repeat this command"
+        );
+        options = repeated_options(&fs::read_to_string(about(process, "cmdline")).unwrap_or_default());
+        stop(data, process).await?;
+    }
+    start(global, data, options).await
+}
+
+async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> anyhow::Result<Started> {
+    if data.used_config() != data.config() {
+        options.extend(["--config".into(), data.used_config().into()]);
+    }
+    if options.is_empty() && system::start_user_service(global) {
+        return wait_until_ready(global, data, None).await.map(|()| Started::Service);
+    }
+    // A killed daemon leaves its address.
+    let _ = fs::remove_file(data.api_address());
+    let log = OpenOptions::new().create(true).append(true).open(data.log());
+    let log = log.with_context(|| format!("cannot write {}", data.log().display()))?;
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(["run", "--detached", "--data-dir"]).arg(path::absolute(data.path())?).args(options);
+    let child = command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn();
+    wait_until_ready(global, data, Some(child.context("cannot start the daemon")?)).await.map(|()| Started::Detached)
+}
+
+async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Child>) -> anyhow::Result<()> {
+    let ready = async {
+        while async { Client::find(global)?.get("/v1/status").await }.await.is_err() {
+            if child.as_mut().is_some_and(|child| !matches!(child.try_wait(), Ok(None))) {
+                let log = fs::read_to_string(data.log()).unwrap_or_default();
+                let reason = log.lines().last().unwrap_or_default().trim_start_matches("tombolo: ");
+                bail!("the daemon did not start: {reason}");
+            }
+            sleep(LOOK_INTERVAL).await;
+        }
+        Ok(())
+    };
+    let seconds = CHANGE_TIMEOUT.as_secs();
+    let late =
+        || format!("the daemon did not answer within {seconds} s: `{}` checks it", global.command("tombolo doctor"));
+    timeout(CHANGE_TIMEOUT, ready).await.ok().with_context(late)?
+}
+
+async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
+    kill_process(process, Signal::TERM).context("cannot stop the daemon")?;
+    let ended = async {
+        while matches!(DirLock::take(data.path()), Err(LockError::InUse { .. })) {
+            sleep(LOOK_INTERVAL).await;
+        }
+    };
+    let (seconds, number) = (CHANGE_TIMEOUT.as_secs(), process.as_raw_pid());
+    let late = || format!("the daemon did not stop within {seconds} s: `kill -9 {number}` ends it");
+    timeout(CHANGE_TIMEOUT, ended).await.ok().with_context(late)
+}
+
+/// Returns the process that has locked the data directory.
+fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
+    let number = match DirLock::take(data.path()) {
+        Ok(_) => return Ok(None),
+        Err(LockError::InUse { pid, .. }) => pid,
+        Err(error) => return Err(error.into()),
+    };
+    // A daemon in a container has another number here, so this one could name any process.
+    let folder = fs::canonicalize(data.path())?;
+    let has_it_open = |process: &Pid| {
+        let files = fs::read_dir(about(*process, "fd")).into_iter().flatten().flatten();
+        files.filter_map(|file| fs::read_link(file.path()).ok()).any(|file| file == folder.join("lock"))
+    };
+    let process = number.and_then(|number| Pid::from_raw(number.try_into().ok()?)).filter(has_it_open);
+    let foreign =
+        || format!("a daemon of another user or in a container uses {}: run this command there", folder.display());
+    process.with_context(foreign).map(Some)
+}
+
+/// Returns whether systemd has started a process.
+fn is_service(process: Pid) -> bool {
+    let mark = format!("SYSTEMD_EXEC_PID={}", process.as_raw_pid());
+    let variables = fs::read(about(process, "environ")).unwrap_or_default();
+    variables.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
+}
+
+fn about(process: Pid, file: &str) -> PathBuf {
+    format!("/proc/{}/{file}", process.as_raw_pid()).into()
+}
+
+/// Returns the options to repeat from a command line whose words end with zero bytes.
+fn repeated_options(line: &str) -> Vec<OsString> {
+    let words: Vec<&str> = line.split('\0').flat_map(|word| word.splitn(2, '=')).collect();
+    words.windows(2).filter(|pair| REPEATED.contains(&pair[0])).flatten().map(OsString::from).collect()
+}
+
+/// Separates the daemon from its terminal, and limits the size of its log.
+pub(super) fn detach(data: &DataDir) -> io::Result<()> {
+    rustix::process::setsid()?;
+    let log = data.log();
+    std::thread::Builder::new().name("log".to_owned()).spawn(move || {
+        loop {
+            if let Err(error) = trim(&log, MAX_LOG) {
+                tracing::debug!(%error, "cannot shorten the log");
+            }
+            std::thread::sleep(TRIM_INTERVAL);
+        }
+    })?;
+    Ok(())
+}
+
+/// Moves the lines of a long log to a second file. The daemon keeps the first one open.
+fn trim(log: &Path, most: u64) -> io::Result<()> {
+    if fs::metadata(log)?.len() <= most {
+        return Ok(());
+    }
+    // On a full disk, the space matters more than the lines.
+    let copied = fs::copy(log, log.with_extension("log.1"));
+    OpenOptions::new().write(true).open(log)?.set_len(0)?;
+    copied.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn a_restart_repeats_the_addresses_but_not_the_role() {
+        let line = "tombolo\0run\0--role\0node\0--listen\0/ip4/127.0.0.1/tcp/1\0--api=127.0.0.1:2\0";
+        assert_eq!(repeated_options(line), ["--listen", "/ip4/127.0.0.1/tcp/1", "--api", "127.0.0.1:2"]);
+    }
+
+    #[test]
+    fn a_long_log_continues_in_its_open_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("daemon.log");
+        let mut open = OpenOptions::new().create(true).append(true).open(&log).unwrap();
+        for line in ["first\n", "second\n", "third\n"] {
+            open.write_all(line.as_bytes()).unwrap();
+            trim(&log, 10).unwrap();
+        }
+        let read = |name| fs::read_to_string(folder.path().join(name)).unwrap();
+        assert_eq!([read("daemon.log.1"), read("daemon.log")], ["first\nsecond\n", "third\n"]);
+    }
+}

@@ -1,0 +1,171 @@
+//! `tombolo join`: accepts an invitation to borrow a machine, or to become a member of a domain.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use anyhow::{bail, ensure};
+use clap::Args;
+use daemon::{
+    api::schema::{BorrowBody, DiscoverBody, Discovered, Flavour, Partner},
+    config::RUNTIME,
+    init::Domain,
+};
+use kernel::Resources;
+use rear_proto::{
+    Money,
+    membership::{Role, Token},
+    partner::PartnerToken,
+};
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    Global,
+    cells::{Cell as _, size},
+    client::Client,
+    exit::WrongUsage,
+    lend::partner_name,
+    response,
+    setup::{NewNode, ReadyNode, fact},
+    terminal,
+};
+
+/// Longest wait for the lender's offers: they follow the partnership after three round trips.
+const OFFERS_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time between two queries for them, within the lender's limit for queries.
+const QUERY_INTERVAL: Duration = Duration::from_millis(300);
+
+#[derive(Debug, Args)]
+pub(crate) struct JoinArgs {
+    /// The invitation from `tombolo lend`, `tombolo partner invite` or `tombolo domain invite`
+    invitation: String,
+    /// Your name for the lender [default: the one in the invitation]
+    #[arg(long, value_name = "NAME", value_parser = partner_name)]
+    name: Option<String>,
+    #[command(flatten)]
+    new: NewNode,
+    /// As a new member of a domain, offer nothing; the new node of a borrower never does
+    #[arg(long)]
+    no_offer: bool,
+}
+
+/// Runs `tombolo join`.
+pub(crate) async fn join(global: &Global, args: JoinArgs) -> anyhow::Result<()> {
+    match (args.invitation.parse::<PartnerToken>(), args.invitation.parse::<Token>()) {
+        (Ok(token), _) => borrow(global, &token, args).await,
+        (_, Ok(token)) => become_member(global, token, &args).await,
+        (Err(_), Err(_)) => {
+            let text =
+                "this is no invitation: copy the whole text, which begins with 'tombolo-partner-' or 'tombolo-join-'";
+            Err(WrongUsage(text.to_owned()).into())
+        }
+    }
+}
+
+/// Becomes a partner of the lender, and waits for its offers.
+async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow::Result<()> {
+    // With offers of its own, the node would run the first workloads itself.
+    let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), false).await?;
+    let mut settings = node.settings()?.filter(|_| node.can_be_supernode());
+    settings.as_mut().map(|settings| settings.promote()).transpose()?;
+    node.apply(settings).await?;
+    let client = node.client()?;
+    if !node.can_be_supernode() {
+        client.learn_names().await;
+        bail!(
+            "only a supernode accepts invitations of other domains: run the same command {}. All members can then use the lender",
+            node.place_of_supernode()
+        );
+    }
+    let response = client.post("/v1/loans/accept", &BorrowBody { token: token.to_string(), name: args.name }).await?;
+    let lender: Partner = response::read(&response)?;
+    let offers = timeout(OFFERS_TIMEOUT, offers_of(&client, &lender)).await.unwrap_or_else(|_| Ok(Vec::new()))?;
+    if global.json() {
+        return Ok(terminal::print_line(&serde_json::to_string_pretty(
+            &json!({ "lender": response, "offers": offers }),
+        )?)?);
+    }
+    let name = lender.name.cell();
+    if offers.is_empty() {
+        let text = format!(
+            "{name}, which shares nothing that is free now\n`{}` lists its offers as soon as it does",
+            global.command("tombolo discover")
+        );
+        return Ok(terminal::print_line(&fact("partner", &text))?);
+    }
+    let offers: Vec<&Flavour> = offers.iter().collect();
+    let has_own = !client.read::<Vec<Flavour>>("/v1/flavours").await?.is_empty() || node.status.members > 1;
+    let free = offers.iter().map(|offer| offer.available.0).max_by_key(|free| (free.gpu, free.cpu)).unwrap_or_default();
+    terminal::print_line(&fact("borrows", &format!("{}\n{}", capacity(&free, &offers), prices(&offers))))?;
+    terminal::print_line(&fact("from", &format!("{name}, whose operator can read the data of your workloads")))?;
+    Ok(terminal::print_line(&fact("next", &first_command(global, &offers, has_own.then_some(&name))))?)
+}
+
+/// Waits until the lender has offers for this node, and returns them.
+async fn offers_of(client: &Client, lender: &Partner) -> anyhow::Result<Vec<Flavour>> {
+    let query = DiscoverBody { selector: format!("kind=K8Slice, domain={}", lender.key), ..DiscoverBody::default() };
+    loop {
+        let found: Discovered = response::read(&client.post("/v1/discover", &query).await?)?;
+        if !found.candidates.is_empty() {
+            return Ok(found.candidates.into_iter().map(|candidate| candidate.seen.flavour).collect());
+        }
+        sleep(QUERY_INTERVAL).await;
+    }
+}
+
+/// Returns a command that runs something on one of the offers. It names their domain if others could take the workload.
+fn first_command(global: &Global, offers: &[&Flavour], domain: Option<&String>) -> String {
+    let mut runtimes = offers.iter().flat_map(|offer| offer.characteristics.runtimes.iter().flatten());
+    if !runtimes.any(|runtime| runtime == RUNTIME) {
+        return global.command("tombolo intent new | tombolo submit --wait -");
+    }
+    let place = domain.map(|name| format!(" --where domain={name}")).unwrap_or_default();
+    global.command(&format!("tombolo submit --image nginx --port 80{place}"))
+}
+
+/// Creates a node in the domain of a token, and starts it.
+async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow::Result<()> {
+    let (domain, offers) = (token.domain.clone(), !args.no_offer && token.role != Role::Catalogue);
+    let mut node = ReadyNode::provide(global, &args.new, Domain::Join(token), offers).await?;
+    node.apply(None).await?;
+    let name = domain.name.cell();
+    ensure!(
+        node.status.domain.key == domain.key,
+        "this machine has a node of another domain already, and a node can't change its domain: choose another --data-dir for a \
+         member of {name}, or ask for an invitation from `tombolo lend`"
+    );
+    if global.json() {
+        return Ok(terminal::print_line(&serde_json::to_string_pretty(&node.status)?)?);
+    }
+    terminal::print_line(&fact("member", &format!("of domain {name}, whose nodes use each other's offers")))?;
+    let own: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;
+    for offer in own.iter().filter(|offer| offer.characteristics.runtimes.is_some()) {
+        terminal::print_line(&fact("offers", &capacity(&offer.characteristics.base.0, &[offer])))?;
+    }
+    Ok(terminal::print_line(&fact("next", &global.command("tombolo discover")))?)
+}
+
+/// Describes the amounts that people choose by, with the models of the offers' GPUs.
+pub(super) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
+    let models: BTreeSet<_> = offers.iter().filter_map(|offer| offer.characteristics.gpu_model.as_deref()).collect();
+    let gpus = match models.into_iter().collect::<Vec<_>>().join(", ") {
+        _ if amounts.gpu.is_zero() => String::new(),
+        models if models.is_empty() => format!(", gpu {}", amounts.gpu),
+        models => format!(", gpu {} ({})", amounts.gpu, models.cell()),
+    };
+    format!("cpu {}, memory {}{gpus}", amounts.cpu, size(amounts.memory.to_units()))
+}
+
+/// Describes the prices of offers, each with the capacity that it is for.
+pub(super) fn prices(offers: &[&Flavour]) -> String {
+    if offers.iter().all(|offer| offer.price.rate.amount == Money(0)) {
+        return "free of charge".to_owned();
+    }
+    let price = |offer: &&Flavour| {
+        format!(
+            "at its share of {} for {}",
+            offer.price.rate.cell(),
+            capacity(&offer.characteristics.base.0, &[*offer])
+        )
+    };
+    offers.iter().map(price).collect::<Vec<_>>().join("\n")
+}

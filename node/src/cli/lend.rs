@@ -1,0 +1,251 @@
+//! `tombolo lend`: lends this machine to another domain by one invitation.
+
+mod terms;
+
+use std::{
+    io::{self, IsTerminal as _},
+    net::IpAddr,
+};
+
+use clap::Args;
+use daemon::{
+    api::schema::{EndLoanBody, Flavour, Lent, LoanBody, LoanEnded},
+    config::{ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_price, with_setting},
+    data_dir::DataDir,
+    measure,
+};
+use kernel::Span;
+use rear_proto::{Kind, limits, price::Rate};
+
+use super::{
+    Global,
+    cells::{Cell as _, count},
+    client::Client,
+    complete,
+    exit::WrongUsage,
+    response,
+    setup::{self, NewNode, ReadyNode, Settings},
+    shell::quoted,
+    terminal, zone,
+};
+
+/// The port of an address without one.
+const USUAL_PORT: u16 = 7401;
+
+#[derive(Debug, Args)]
+pub(crate) struct LendArgs {
+    /// Your name for the borrower [default: the machine's only borrower, or else a new one under its own name]
+    #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
+    to: Option<String>,
+    /// The most that the borrower may use, such as cpu=4,memory=8Gi,gpu=1, or none [default: the previous limit, or none]
+    #[arg(long, value_name = "AMOUNTS")]
+    limit: Option<String>,
+    /// The lifetime of the invitation; the loan lasts until you end it
+    #[arg(long, default_value = "1d", value_name = "SPAN")]
+    ttl: Span,
+    /// Lend the machine of this member of the domain instead; run at a supernode
+    #[arg(long, value_name = "NODE", add = complete::members(), conflicts_with_all = ["price", "reach", "registry"])]
+    node: Option<String>,
+    /// End the loan: withdraw its invitation, and stop the borrower's workloads
+    #[arg(long, conflicts_with_all = ["limit", "ttl", "price", "reach", "registry", "address", "domain", "listen"])]
+    stop: bool,
+    #[command(flatten)]
+    machine: MachineArgs,
+    #[command(flatten)]
+    new: NewNode,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Settings of the node, for all borrowers and for your own domain")]
+struct MachineArgs {
+    /// The price of each of the machine's offers, such as 0.50EUR/h; a part costs its share [default: as before, at first 0]
+    #[arg(long, value_name = "RATE")]
+    price: Option<Rate>,
+    /// Let workloads reach this host, such as pypi.org or '*.hf.co', or '*' for the whole web; may be repeated
+    #[arg(long, value_name = "HOST")]
+    reach: Vec<String>,
+    /// Also get borrowers' images from this registry; may be repeated
+    #[arg(long, value_name = "HOST")]
+    registry: Vec<String>,
+    /// The name or address at which other networks reach this node, if a router forwards its port
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = external_addresses)]
+    address: Option<[String; 2]>,
+}
+
+/// Parses the local name of a partner.
+pub(super) fn partner_name(text: &str) -> Result<String, String> {
+    limits::partner_name(text).map(|()| text.to_owned()).map_err(|refusal| refusal.text())
+}
+
+/// Parses a host with an optional port into its multiaddresses for QUIC and TCP.
+fn external_addresses(text: &str) -> Result<[String; 2], String> {
+    let wrong = || "write it like lab.example.org, 192.0.2.1:7401 or [2001:db8::1]:7401".to_owned();
+    let (host, port) = match text.rsplit_once(':').filter(|_| text.parse::<IpAddr>().is_err()) {
+        Some((host, port)) => (host, port.parse().map_err(|_| wrong())?),
+        None => (text, USUAL_PORT),
+    };
+    let is_name =
+        !host.is_empty() && host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-.".contains(letter));
+    let host = match host.trim_matches(['[', ']']).parse() {
+        Ok(IpAddr::V4(ip)) => format!("/ip4/{ip}"),
+        Ok(IpAddr::V6(ip)) => format!("/ip6/{ip}"),
+        Err(_) if is_name => format!("/dns/{host}"),
+        Err(_) => return Err(wrong()),
+    };
+    Ok([format!("{host}/udp/{port}/quic-v1"), format!("{host}/tcp/{port}")])
+}
+
+/// Runs `tombolo lend`.
+pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> {
+    if args.stop {
+        return stop(global, args).await;
+    }
+    let limit = args.limit.as_deref().map(zone::amounts).transpose()?;
+    let is_this_machine = args.node.is_none();
+    let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), is_this_machine).await?;
+    let mut settings = node.settings()?;
+    match (&mut settings, &node.data) {
+        (Some(settings), Some(data)) => {
+            if is_this_machine {
+                offer_machine(settings, data, &node.client()?).await?;
+            }
+            args.machine.apply(settings)?;
+            if node.can_be_supernode() {
+                settings.promote()?;
+            }
+        }
+        _ => args.machine.refuse_changes()?,
+    }
+    node.apply(settings).await?;
+    if !node.can_be_supernode() {
+        node.client()?.learn_names().await;
+        anyhow::bail!(
+            "only a supernode invites other domains: run `{}` {}",
+            args.for_member(&node.status.id.to_string()),
+            node.place_of_supernode()
+        );
+    }
+    let body = LoanBody { node: args.node.clone(), to: args.to.clone(), limit, ttl: Some(args.ttl) };
+    let response = node.client()?.post("/v1/loans", &body).await?;
+    if global.json() {
+        return Ok(terminal::print_line(&serde_json::to_string_pretty(&response)?)?);
+    }
+    let lent: Lent = response::read(&response)?;
+    let runtime = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config.runtime);
+    let command = global.command(&format!("tombolo lend{}", option("--node", args.node.as_deref())));
+    for (label, text) in terms::describe(&lent, runtime.as_ref(), &command, args.to.is_some()) {
+        setup::print_fact(label, &text);
+    }
+    print_invitation(lent, args.ttl)
+}
+
+/// Prints the borrower's command for people, and only the token for scripts.
+fn print_invitation(Lent { token, warning, .. }: Lent, ttl: Span) -> anyhow::Result<()> {
+    let Some(token) = token else { return Ok(()) };
+    if let Some(warning) = warning {
+        terminal::eprint_line(&format!("warning: {warning}"));
+    }
+    if !io::stdout().is_terminal() {
+        return Ok(terminal::print_line(&token)?);
+    }
+    terminal::eprint_line(&format!("\nSend this command as safely as a password. It works once, within {ttl}:"));
+    Ok(terminal::print_line(&format!("tombolo join {token}"))?)
+}
+
+/// Lets the node run containers if the machine has an engine, and offer the machine if it offers nothing.
+async fn offer_machine(settings: &mut Settings, data: &DataDir, client: &Client) -> anyhow::Result<()> {
+    let config = settings.config.clone();
+    if config.runtime.containers == ContainerEngine::Kubernetes {
+        return Ok(());
+    }
+    let engine = runtime::check_engine().await;
+    if let Err(problem) = &engine {
+        terminal::eprint_line(&format!("note: borrowers can't run containers: {problem}. Then repeat this command"));
+    }
+    let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
+    let has_offer = flavours.iter().any(|flavour| flavour.characteristics.runtimes.is_some())
+        || config.offer.iter().any(|offer| matches!(offer.kind, Kind::K8Slice(_)));
+    if !has_offer {
+        let programs = setup::programs(engine.is_ok(), &config).await;
+        let offers = measure::machine(data.path())?.offers(&programs.runtimes, &programs.gpus);
+        settings.change("offer", |text| with_offers(text, &offers))?;
+    }
+    if engine.is_ok() && !runs_containers(&config) {
+        let runtimes = joined(&config.vfabric.runtimes, &[RUNTIME.to_owned()]);
+        settings.change("runtimes", |text| with_containers(&with_setting(text, "vfabric", "runtimes", runtimes)?))?;
+    }
+    Ok(())
+}
+
+/// Returns a list with the new entries that it lacks.
+fn joined(known: &[String], new: &[String]) -> Vec<String> {
+    known.iter().chain(new.iter().filter(|entry| !known.contains(entry))).cloned().collect()
+}
+
+impl MachineArgs {
+    fn apply(&self, settings: &mut Settings) -> anyhow::Result<()> {
+        if let Some(rate) = &self.price {
+            settings.change("price", |text| with_price(text, rate))?;
+        }
+        let config = settings.config.clone();
+        let lists = [
+            ("runtime", "reach", &config.runtime.reach, &self.reach[..]),
+            ("runtime", "registries", &config.runtime.registries, &self.registry[..]),
+        ];
+        for (section, key, known, new) in lists.into_iter().filter(|(.., new)| !new.is_empty()) {
+            settings.set(section, key, joined(known, new))?;
+        }
+        self.address.as_ref().map_or(Ok(()), |addresses| settings.set("", "external-addresses", addresses.to_vec()))
+    }
+
+    /// Refuses these options for a node whose configuration this command doesn't change.
+    fn refuse_changes(&self) -> Result<(), WrongUsage> {
+        if self.price.is_none() && self.reach.is_empty() && self.registry.is_empty() && self.address.is_none() {
+            return Ok(());
+        }
+        let text = "--price, --reach, --registry and --address work only for a node of this user: edit the config.toml of this node, \
+                    and restart it";
+        Err(WrongUsage(text.to_owned()))
+    }
+}
+
+impl LendArgs {
+    /// Returns the command with which a supernode makes this loan of a member's machine.
+    fn for_member(&self, id: &str) -> String {
+        let node = self.node.as_deref().or(Some(id));
+        let options = [("--node", node), ("--to", self.to.as_deref()), ("--limit", self.limit.as_deref())];
+        format!("tombolo lend{}", options.map(|(name, value)| option(name, value)).concat())
+    }
+}
+
+fn option(name: &str, value: Option<&str>) -> String {
+    value.map(|value| format!(" {name} {}", quoted(value))).unwrap_or_default()
+}
+
+async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::Result<()> {
+    let response = Client::find(global)?.post("/v1/loans/end", &EndLoanBody { node, to }).await?;
+    response::print_response(global, &response, |LoanEnded { to, contracts }| match contracts {
+        0 => format!("ended the loan to {}", to.cell()),
+        _ => format!("ended the loan to {}, and {}", to.cell(), count(contracts, "contract")),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_a_name_or_an_ip_address_with_an_optional_port() {
+        for (text, address) in [
+            ("lab.example.org", "/dns/lab.example.org/tcp/7401"),
+            ("192.0.2.1:443", "/ip4/192.0.2.1/tcp/443"),
+            ("2001:db8::1", "/ip6/2001:db8::1/tcp/7401"),
+            ("[2001:db8::1]:9", "/ip6/2001:db8::1/tcp/9"),
+        ] {
+            assert_eq!(external_addresses(text).unwrap()[1], address);
+        }
+        for wrong in ["", ":1", "lab:port", "https://lab", "a/b"] {
+            assert!(external_addresses(wrong).is_err(), "{wrong}");
+        }
+    }
+}

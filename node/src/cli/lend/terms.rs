@@ -1,0 +1,81 @@
+//! Describes a loan to its lender: the amounts, the borrower, and the permissions of the borrower's workloads.
+
+use daemon::{
+    api::schema::{Flavour, Lent, Limits, Loan},
+    config::{RUNTIME, Runtime},
+};
+use kernel::{Resource, Resources};
+use rear_proto::library;
+
+use crate::cli::{
+    cells::{self, Cell},
+    join::{capacity, prices},
+};
+
+/// Returns the facts of a loan, each with its label. `runtime` has the machine's permissions, if they are known, and `command`
+/// changes its loans.
+pub(super) fn describe(
+    lent: &Lent,
+    runtime: Option<&Runtime>,
+    command: &str,
+    is_named: bool,
+) -> Vec<(&'static str, String)> {
+    let Lent { loan, offers, others, .. } = lent;
+    let offers: Vec<&Flavour> = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some()).collect();
+    let all = offers.iter().fold(Resources::default(), |sum, offer| sum.saturating_add(&offer.characteristics.base.0));
+    let amounts = match (offers.is_empty(), loan.limit.is_empty()) {
+        (true, _) => "nothing yet, since the machine has no offer: `tombolo lend` on it makes one".to_owned(),
+        (false, true) => format!("{}\n{}; --limit lends less", capacity(&all, &offers), prices(&offers)),
+        (false, false) => format!("{}\n{}", capacity(&within(all, &loan.limit), &offers), prices(&offers)),
+    };
+    let name = loan.to.cell();
+    let borrower = match (loan.joined, is_named) {
+        (true, _) => format!("{name}, who has joined and needs no invitation; --to NAME invites another"),
+        (false, true) => format!("the first domain that uses the invitation, as {name}"),
+        (false, false) => "the first domain that uses the invitation".to_owned(),
+    };
+    let mut facts = vec![("lends", amounts), ("to", borrower)];
+    if !others.is_empty() {
+        facts.push(("also to", others.iter().map(other).collect::<Vec<_>>().join("\n")));
+    }
+    if !offers.is_empty() {
+        facts.push(("runs", programs(&offers, runtime)));
+    }
+    facts.extend(runtime.map(|runtime| match &runtime.reach[..] {
+        [] => ("reaches", "no host of the internet or of your network; --reach permits some".to_owned()),
+        hosts => ("reaches", format!("{}, and no other host", hosts.join(", ").cell())),
+    }));
+    let to = if is_named || !others.is_empty() { format!(" --to {name}") } else { String::new() };
+    facts.push(("ends", format!("with `{command} --stop{to}`")));
+    facts
+}
+
+/// Returns amounts within their limits.
+fn within(all: Resources, limits: &Limits) -> Resources {
+    let of =
+        |resource: Resource| limits.get(resource.name()).map_or(all.of(resource), |most| all.of(resource).min(*most));
+    Resources { cpu: of(Resource::Cpu), memory: of(Resource::Memory), gpu: of(Resource::Gpu), ..all }
+}
+
+fn other(Loan { to, limit, joined, .. }: &Loan) -> String {
+    let state = if *joined { "" } else { " (invited)" };
+    let limit = if limit.is_empty() { "no limit".to_owned() } else { cells::limits(limit) };
+    format!("{}{state}: {limit}", to.cell())
+}
+
+/// Names the programs that a borrower can run, and the sources of its images.
+fn programs(offers: &[&Flavour], runtime: Option<&Runtime>) -> String {
+    let runs = |word: &str| {
+        offers.iter().flat_map(|offer| offer.characteristics.runtimes.iter().flatten()).any(|it| it == word)
+    };
+    let registries =
+        runtime.map_or_else(|| "the machine's `runtime.registries`".to_owned(), |it| it.registries.join(", "));
+    let library = runs(library::IMAGES).then(|| "the borrower's library".to_owned());
+    let sources: Vec<String> =
+        library.into_iter().chain(Some(registries.cell()).filter(|list| !list.is_empty())).collect();
+    match (runs(RUNTIME), runs("wasm")) {
+        (true, true) => format!("WebAssembly, and containers with images from {}", sources.join("\nand from ")),
+        (true, false) => format!("containers with images from {}", sources.join("\nand from ")),
+        (false, _) => "WebAssembly, but no containers".to_owned(),
+    }
+}

@@ -1,0 +1,210 @@
+//! Provides the node that `lend` and `join` need: creates it, starts it, and changes its configuration.
+
+use std::{fs, net::IpAddr, path::PathBuf};
+
+use anyhow::Context as _;
+use clap::Args;
+use daemon::{
+    api::schema::Status,
+    config::{Config, ContainerEngine, with_setting},
+    containers,
+    data_dir::DataDir,
+    init::{self, Domain, Programs},
+    measure,
+};
+use kernel::ip_of;
+use rear_proto::membership::Role;
+
+use super::{
+    Global,
+    background::{self, Started},
+    cells::Cell as _,
+    client::Client,
+    domain, node, system, terminal,
+};
+
+/// Settings for a node that the command creates.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "If this machine has no node yet")]
+pub(super) struct NewNode {
+    /// The name of its domain, which the other side sees [default: the name of this machine]
+    #[arg(long, value_name = "NAME", value_parser = domain::name)]
+    domain: Option<String>,
+    /// A multiaddress to listen on; may be repeated [default: port 7401 on all addresses]
+    #[arg(long, value_name = "MULTIADDR")]
+    listen: Vec<String>,
+}
+
+impl NewNode {
+    /// Returns a new domain for the node.
+    pub(super) fn own_domain(&self) -> Domain {
+        let of_machine = || Some(measure::host_name()).filter(|name| !name.is_empty());
+        Domain::Found(self.domain.clone().or_else(of_machine).unwrap_or_else(|| init::DEFAULT_DOMAIN.to_owned()))
+    }
+}
+
+/// A node whose daemon runs.
+pub(super) struct ReadyNode<'a> {
+    global: &'a Global,
+    /// Its data directory, unless the node is the system's, or is known only by its API.
+    pub(super) data: Option<DataDir>,
+    pub(super) status: Status,
+    /// How this command has started the daemon, if it has.
+    started: Option<Started>,
+}
+
+impl<'a> ReadyNode<'a> {
+    /// Creates a node in a domain unless there is one, and starts its daemon unless it runs.
+    pub(super) async fn provide(
+        global: &'a Global,
+        new: &NewNode,
+        domain: Domain,
+        offers: bool,
+    ) -> anyhow::Result<Self> {
+        let is_own = !global.means_system() && global.api().is_none();
+        let data = Some(global.own_data_dir()).filter(|data| is_own && *data.path() != *daemon::system::DATA);
+        let mut started = None;
+        if let Some(data) = &data {
+            if !data.has_node()? {
+                create(global, data, new, domain, offers).await?;
+            } else if new.domain.is_some() || !new.listen.is_empty() {
+                terminal::eprint_line("note: this machine has a node already, so --domain and --listen change nothing");
+            }
+            started = background::ensure_running(global, data).await?;
+        }
+        Ok(Self { global, data, status: status(global).await?, started })
+    }
+
+    pub(super) fn client(&self) -> anyhow::Result<Client> {
+        Client::find(self.global)
+    }
+
+    /// Returns the configuration, if this user may change it.
+    pub(super) fn settings(&self) -> anyhow::Result<Option<Settings>> {
+        self.data.as_ref().map(Settings::read).transpose()
+    }
+
+    /// Returns whether the node is a supernode, or may make itself one.
+    pub(super) fn can_be_supernode(&self) -> bool {
+        let has_role = |role: Role| self.status.role.as_deref() == Some(role.name());
+        has_role(Role::Supernode) || has_role(Role::Node) && self.status.issuer
+    }
+
+    /// Returns the place at which a member runs the commands for partners.
+    pub(super) fn place_of_supernode(&self) -> String {
+        let domain = self.status.domain.name.cell();
+        match self.status.supernodes.first() {
+            Some(supernode) => format!("at {}, the supernode of domain {domain}", supernode.node.cell()),
+            None => format!("at the first node of domain {domain}"),
+        }
+    }
+
+    /// Stores changed settings, and restarts the daemon for them. Then tells how the daemon runs, if this command has started it.
+    pub(super) async fn apply(&mut self, settings: Option<Settings>) -> anyhow::Result<()> {
+        if let (Some(data), Some(settings)) = (&self.data, settings.filter(|settings| !settings.changes.is_empty())) {
+            settings.write(data)?;
+            print_fact("changed", &format!("{} in {}", settings.changes.join(", "), settings.path.display()));
+            self.started = Some(background::restart(self.global, data).await?);
+            self.status = status(self.global).await?;
+        }
+        if let Some(started) = self.started.take() {
+            print_fact("daemon", &started.describe(self.global));
+        }
+        Ok(())
+    }
+}
+
+async fn status(global: &Global) -> anyhow::Result<Status> {
+    Client::find(global)?.read::<Vec<Status>>("/v1/status").await?.pop().context("the daemon has no status")
+}
+
+async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, offers: bool) -> anyhow::Result<()> {
+    // A node without offers needs no engine, and would not start while that is down.
+    let has_engine = offers && runtime::check_engine().await.is_ok();
+    let created = init::init(data, domain, None, offers, programs(has_engine, &Config::default()).await).await?;
+    print_fact("node", &format!("created in {}, in domain {}", data.path().display(), created.domain.name.cell()));
+    if global.has_default_dir() {
+        system::use_folder(data.path())?;
+    }
+    if new.listen.is_empty() {
+        return Ok(());
+    }
+    let mut settings = Settings::read(data)?;
+    settings.set("", "listen", new.listen.clone())?;
+    if new.listen.iter().all(|address| ip_of(address).as_ref().is_some_and(IpAddr::is_loopback)) {
+        // No other machine could use such a node.
+        settings.set("", "mdns", false)?;
+        settings.set("transport", "map-ports", false)?;
+    }
+    settings.write(data)
+}
+
+/// Returns the programs that this machine can run, with its GPUs.
+pub(super) async fn programs(has_engine: bool, config: &Config) -> Programs {
+    let mut programs =
+        Programs { runtimes: vec!["wasm".to_owned()], containers: ContainerEngine::Docker, gpus: Vec::new() };
+    if has_engine {
+        let gpus = runtime::find_gpus(config.runtime.cdi_dirs.clone()).await;
+        node::note_gpu_problems(&gpus);
+        programs.runtimes.push(containers::RUNTIME.to_owned());
+        programs.gpus = gpus.devices;
+    }
+    programs
+}
+
+/// The configuration of a node, with changes to its text.
+pub(super) struct Settings {
+    path: PathBuf,
+    /// The values before the changes.
+    pub(super) config: Config,
+    text: String,
+    changes: Vec<String>,
+}
+
+impl Settings {
+    fn read(data: &DataDir) -> anyhow::Result<Self> {
+        let path = data.used_config();
+        Ok(Self { config: Config::read(&path)?, text: fs::read_to_string(&path)?, path, changes: Vec::new() })
+    }
+
+    fn write(&self, data: &DataDir) -> anyhow::Result<()> {
+        Ok(data.replace(&self.path, self.text.as_bytes())?)
+    }
+
+    /// Changes the text by a function that fails if the text has an unusual form. `name` names the change for people.
+    pub(super) fn change(&mut self, name: &str, change: impl FnOnce(&str) -> Option<String>) -> anyhow::Result<()> {
+        let text = change(&self.text).with_context(|| {
+            format!(
+                "cannot change {name} in {}: check the value, or edit the file and restart the node",
+                self.path.display()
+            )
+        })?;
+        if text != self.text {
+            self.text = text;
+            self.changes.push(name.to_owned());
+        }
+        Ok(())
+    }
+
+    pub(super) fn set(&mut self, section: &str, key: &str, value: impl Into<toml::Value>) -> anyhow::Result<()> {
+        self.change(key, |text| with_setting(text, section, key, value))
+    }
+
+    /// Makes the node a supernode.
+    pub(super) fn promote(&mut self) -> anyhow::Result<()> {
+        if self.config.role == Role::Supernode {
+            return Ok(());
+        }
+        self.change("role to supernode", |text| with_setting(text, "", "role", Role::Supernode.name()))
+    }
+}
+
+/// Returns the lines of a fact behind its label.
+pub(super) fn fact(label: &str, text: &str) -> String {
+    format!("{}{label:9}{:#}{}", terminal::HEADING, terminal::HEADING, text.replace('\n', "\n         "))
+}
+
+/// Prints a fact on standard error: standard output is for the result.
+pub(super) fn print_fact(label: &str, text: &str) {
+    terminal::eprint_line(&fact(label, text));
+}

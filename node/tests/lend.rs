@@ -1,0 +1,145 @@
+//! `lend` and `join` on machines without a node, and with one. Without Docker and a static busybox, the first test only says so.
+
+use std::{fs, process::Command};
+
+use serde_json::Value;
+use tombolo::sandbox::{Node, Sandbox};
+
+use crate::{
+    containers::{create_image, docker, import},
+    support::{self, fetch, page, refused, rows, text},
+};
+
+const LOOPBACK: [&str; 2] = ["--listen", "/ip4/127.0.0.1/udp/0/quic-v1"];
+
+/// A machine whose daemon the commands start in the background. The daemon ends with the test.
+struct Machine(Node);
+
+impl Machine {
+    fn new(sandbox: &Sandbox, name: &str) -> Self {
+        Self(sandbox.node(name))
+    }
+
+    /// Runs a command that creates the node, in a domain with the machine's name.
+    async fn first(&self, args: &[&str]) -> (String, String) {
+        let output = self.0.command(&[args, &LOOPBACK, &["--domain", &self.0.name()]].concat()).await.unwrap();
+        assert_eq!(output.code, Some(0), "{output:?}");
+        (output.stdout, output.stderr)
+    }
+
+    async fn run(&self, args: &[&str]) -> String {
+        self.0.expect(args).await.unwrap()
+    }
+
+    /// Submits a workload, and waits for its page.
+    async fn serves(&self, submit: &[&str], name: &str, part: &str) {
+        self.run(submit).await;
+        let intent = self.0.json(&["intents", "show", name]).await.unwrap();
+        // A container runs before its program listens.
+        while !fetch(&intent).await.is_ok_and(|page| page.contains(part)) {}
+    }
+
+    async fn active_contracts(&self) -> Vec<Value> {
+        let all = self.0.json(&["contracts"]).await.unwrap();
+        rows(&all).iter().filter(|contract| contract["state"] == "Active").cloned().collect()
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        let mut stop = Command::new(env!("CARGO_BIN_EXE_tombolo"));
+        let _ = stop.args(["node", "stop", "--data-dir"]).arg(self.0.dir()).output();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
+    if !create_image() {
+        return;
+    }
+    let sandbox = support::sandbox();
+    let (ben, mira) = (Machine::new(&sandbox, "ben"), Machine::new(&sandbox, "mira"));
+    let (token, terms) = ben.first(&["lend", "--limit", "cpu=1,memory=256Mi"]).await;
+    for part in
+        ["cpu 1, memory 256", "free of charge", "docker.io", "borrower's library", "no host", "node stop", "--stop"]
+    {
+        assert!(terms.contains(part), "{part}: {terms}");
+    }
+    let (joined, _) = mira.first(&["join", &token]).await;
+    for part in ["cpu 1, memory 256", "ben", "tombolo submit --image nginx --port 80"] {
+        assert!(joined.contains(part), "{part}: {joined}");
+    }
+
+    let (login, config) = (mira.0.json(&["library", "login"]).await.unwrap(), sandbox.path().join("docker"));
+    let client = |args: &[&str]| docker(&[&["--config", config.to_str().unwrap()], args].concat()).unwrap();
+    let (registry, user, token) = (text(&login, "registry"), text(&login, "user"), text(&login, "token"));
+    let image = format!("{registry}/lent:1");
+    import(&image, "page of a borrower\n");
+    client(&["login", registry, "--username", user, "--password", token]);
+    client(&["push", &image]);
+    client(&["rmi", &image]);
+    let submit =
+        "submit --name web --image library.internal/lent:1 --port 80 --memory 64Mi -- busybox httpd -f -h /www";
+    mira.serves(&submit.split(' ').collect::<Vec<_>>(), "web", "page of a borrower").await;
+
+    assert!(ben.run(&["lend", "--stop"]).await.contains("ended the loan to mira, and 1 contract"));
+    assert!(ben.active_contracts().await.is_empty());
+    let id = text(&ben.0.json(&["status"]).await.unwrap()[0], "id").to_owned();
+    while !crate::containers::leftovers(&id).is_empty() {}
+    for image in docker(&["images", "--quiet", "library.internal/lent"]).unwrap().lines() {
+        docker(&["rmi", image]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_plain_node_without_offers_becomes_a_lender_and_remembers_its_loan() {
+    let sandbox = support::sandbox();
+    let (mut ben, mira) = (Machine::new(&sandbox, "ben"), Machine::new(&sandbox, "mira"));
+    ben.run(&["init", "--role", "node", "--no-offer", "--runtime", "wasm"]).await;
+    ben.0.use_loopback().unwrap();
+    ben.0.configure("name = \"lab-of-ben\"").unwrap();
+    ben.0.start().await.unwrap();
+    let lost = ben.run(&["lend", "--to", "mira", "--limit", "cpu=1", "--price", "2EUR/d", "--reach", "a.test"]).await;
+    let (config, starts) =
+        (ben.0.dir().join("config.toml"), async || ben.0.json(&["status"]).await.unwrap()[0]["starts"].clone());
+    let before = (fs::read_to_string(&config).unwrap(), starts().await);
+    let again = ben.0.command(&["lend", "--price", "2EUR/d", "--reach", "a.test"]).await.unwrap();
+    assert!(["cpu 1,", "2 EUR/day", "a.test"].iter().all(|part| again.stderr.contains(part)), "{again:?}");
+    assert_eq!((fs::read_to_string(&config).unwrap(), starts().await), before, "a repetition changes nothing");
+    ben.run(&["node", "stop"]).await;
+    ben.run(&["node", "start"]).await;
+
+    let output = mira.0.command(&[&["join", &lost][..], &LOOPBACK].concat()).await.unwrap();
+    refused(&output, 1, &["does not accept this token"]);
+    let joined = mira.run(&["join", &again.stdout]).await;
+    assert!(joined.contains("lab-of-ben") && joined.contains("2 EUR/day"), "{joined}");
+    let file = page(&sandbox, "page");
+    mira.serves(&["submit", "--wait", file.to_str().unwrap()], "page", "").await;
+    assert_eq!(ben.active_contracts().await.len(), 1);
+
+    assert_eq!(ben.run(&["lend", "--limit", "cpu=1500m"]).await, "", "the borrower needs no invitation");
+    while mira.0.json(&["zone", "list"]).await.unwrap()[0]["limit"]["cpu"] != "1500m" {}
+    mira.run(&["delete", "page", "--wait"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
+    let sandbox = support::sandbox();
+    let [head, member, mira] = ["head", "member", "mira"].map(|name| Machine::new(&sandbox, name));
+    head.first(&["lend"]).await;
+    let token = head.run(&["domain", "invite"]).await;
+    assert!(member.first(&["join", &token]).await.0.contains("of domain head"));
+    refused(&mira.0.command(&["join", "tombolo-join-x"]).await.unwrap(), 2, &["no invitation"]);
+    assert!(!mira.0.dir().exists());
+
+    let output = member.0.command(&["lend", "--to", "mira", "--limit", "cpu=1"]).await.unwrap();
+    refused(&output, 1, &["only a supernode", "--to mira --limit cpu=1"]);
+    let command = output.stderr.rsplit('`').nth(1).unwrap();
+    let token = head.run(&command.split(' ').skip(1).collect::<Vec<_>>()).await;
+    mira.first(&["join", &token]).await;
+    let file = page(&sandbox, "page");
+    mira.serves(&["submit", "--wait", file.to_str().unwrap()], "page", "head").await;
+    assert_eq!(member.active_contracts().await.len(), 1);
+    head.run(&["lend", "--stop", "--node", command.split(' ').nth(3).unwrap()]).await;
+    while !member.active_contracts().await.is_empty() {}
+}
