@@ -243,6 +243,7 @@ impl RunningNode {
             tasks.spawn(WorkloadExecutor::listen(agent_handle.clone(), reports, stop.child_token()));
             tasks.spawn(net.clone().listen(events, tunnels.clone(), library.clone(), stop.child_token()));
             tasks.spawn(stop.child_token().run_until_cancelled_owned(announcing));
+            tasks.spawn(stop.child_token().run_until_cancelled_owned(expose.clone().follow_addresses()));
             if let Some(library) = library.clone() {
                 tunnels.offer_library(library.clone());
                 tasks.spawn(stop.child_token().run_until_cancelled_owned(library.clean_regularly()));

@@ -103,6 +103,20 @@ async fn sender(to: SocketAddr) -> UdpSocket {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn senders_of_datagrams_reach_all_replicas_at_one_address() {
+    let Some((_other, pair)) = three_nodes().await else { return };
+    let spec = format!("  workloads:\n{}", workload("dns", &format!("replicas: 3, ports: [{ECHO}]")));
+    let id = submit(&pair.consumer, &intent(&pair.sandbox, "names", &spec)).await;
+    let names = running(&pair.consumer, &id).await;
+    let address = text(&names["addresses"][0], "url").strip_prefix("udp://").unwrap().parse().unwrap();
+    let mut hosts = std::collections::BTreeSet::new();
+    while hosts.len() < 3 {
+        hosts.insert(echo(&sender(address).await, b"?").await);
+    }
+    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn replicas_with_all_ports_reach_each_other_by_name_and_by_announced_address() {
     let Some((_other, mut pair)) = three_nodes().await else { return };
     let workers = workload("worker", &format!("replicas: 3, ports: [{ORDERS}, all]"));

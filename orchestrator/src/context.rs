@@ -33,6 +33,7 @@ impl TimerKey for Timer {
             TimerKind::Stable(_) => "check whether a replica is stable",
             TimerKind::EndOfData => "end of the kept data",
             TimerKind::Schedules => "next run of a schedule",
+            TimerKind::Drained => "stop of removed replicas",
             TimerKind::Accounts => "next request for an account",
             TimerKind::Job => "next check of a job",
         }
@@ -56,6 +57,8 @@ pub(crate) enum TimerKind {
     Accounts,
     /// The workers of a job may need new plans, or its time is over.
     Job,
+    /// The replicas that scaling has removed have had time for their last requests.
+    Drained,
 }
 
 /// Requests that may still receive messages.

@@ -5,10 +5,18 @@
 
 use std::collections::BTreeMap;
 
+use kernel::Span;
 use rear_proto::{Code, Refusal, workload::Workload};
 
 use super::{Context, IntentState, replica::Replica, update::UpdateKind};
-use crate::intent::{Component, Image};
+use crate::{
+    context::TimerKind,
+    intent::{Component, Image},
+};
+
+/// Time between the last new connection to a removed replica and its stop. A server that stops closes the connections whose
+/// requests are still on their way, which takes a round trip.
+const DRAIN_GRACE: Span = Span::secs(2);
 
 impl IntentState {
     /// Sets the numbers of replicas of the named workloads.
@@ -39,6 +47,22 @@ impl IntentState {
         }
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.why))?;
         self.update(context, intent, UpdateKind::Scaling)
+    }
+
+    /// Lets the removed replicas that have ports run for a moment, without new connections.
+    pub(super) fn drain(&mut self, context: &mut Context<'_>, is_removed: impl Fn(usize) -> bool) {
+        for index in (0..self.replicas.len()).filter(|index| is_removed(*index)) {
+            if !self.replicas[index].workload.ports.is_empty() {
+                self.replace_by(index, usize::MAX);
+                context.timers.set(self.timer(TimerKind::Drained), context.now + DRAIN_GRACE);
+            }
+        }
+    }
+
+    /// Stops the old replicas that nothing replaces.
+    pub(crate) fn stop_removed(&mut self, context: &mut Context<'_>) {
+        context.timers.cancel(&self.timer(TimerKind::Drained));
+        self.stop_replaced(context, |replaced| replaced.by == usize::MAX);
     }
 
     /// Gives the first replica of each workload in a changed intent the name under which it runs, if it differs in nothing else.

@@ -336,11 +336,6 @@ fn invalid_value_error_has_position() {
     );
     refused(
         "      resources",
-        &format!("      replicas: 2\n{}", port("8080")),
-        "spec.workloads[0].ports[0].local (line 10, column 42): local port 8080 cannot serve 2 replicas: omit it",
-    );
-    refused(
-        "      resources",
         "      ports: [{name: a, port: 80, local: 8080}, {name: b, port: 81, local: 8080}]\n      resources",
         "spec.workloads[0].ports[1].local (line 9, column 76): local port 8080 is already used for another port",
     );

@@ -83,12 +83,12 @@ fn address_and_first_replica_stay_from_one_replica_to_three_and_back() {
     assert_eq!((harness.view().phase, harness.addresses()), (Phase::Running, vec![url(4001)]));
     assert_eq!(harness.spread().unwrap().1, "web web-2 web-3");
 
-    let out = harness.scale("web", 1);
-    assert_eq!(out, ["undeploy 2 web-2 contract 2", "undeploy 3 web-3 contract 3", "expose 1 http", "respond 2"]);
+    assert_eq!(harness.scale("web", 1), ["expose 1 http", "respond 2"]);
     assert_eq!(harness.manager.local_port(RequestId(1), "http"), LocalPort::Last(4001));
     assert_eq!(harness.spread().unwrap().1, "web", "the port stays open until the replica has it");
     harness.report_port(1, 4001);
     assert_eq!((harness.addresses(), harness.spread()), (vec![url(4001)], None));
+    assert_eq!(requests_in(&harness.wake()), ["undeploy 2 web-2 contract 2", "undeploy 3 web-3 contract 3"]);
 }
 
 #[test]
@@ -108,10 +108,18 @@ fn address_and_name_of_the_first_replica_survive_a_restart_and_a_change_of_other
 #[test]
 fn address_keeps_its_number_without_replicas() {
     let mut harness = Harness::serving(page(1));
-    assert_eq!(harness.scale("web", 0), ["undeploy 1 web contract 1", "respond 2"]);
+    assert_eq!(harness.scale("web", 0), ["respond 2"]);
     assert_eq!((harness.addresses(), harness.spread()), (Vec::new(), None));
-    assert_eq!(harness.scale("web", 1), ["look up 2", "respond 2"]);
+    assert_eq!(harness.scale("web", 1), ["undeploy 1 web contract 1", "look up 2", "respond 2"]);
     assert_eq!(harness.manager.local_port(RequestId(2), "http"), LocalPort::Last(4001));
+}
+
+#[test]
+fn restart_releases_a_removed_replica_that_still_ran() {
+    let mut harness = Harness::serving(page(2));
+    harness.scale("web", 1);
+    let out = requests_in(&harness.restart());
+    assert_eq!(out, ["adopt 1 contract 2", "undeploy 1  contract 2", "adopt 2 contract 1"]);
 }
 
 #[test]
