@@ -211,7 +211,7 @@ mod tests {
     #[test]
     fn several_rows_keep_the_first_columns_and_name_the_others() {
         let rows = [row("0123456789", "abcdefghij"), row("x", "y")];
-        assert_eq!(shown(&rows, 12), ["A     B", "012…  abcd…", "x     y", "`-o wide` also shows CITY"]);
+        assert_eq!(shown(&rows, 12), ["A      B", "0123…  abcd…", "x      y", "`-o wide` also shows CITY"]);
         assert_eq!(shown(&rows, 1), ["A", "012…", "x", "`-o wide` also shows B, CITY"], "at least one column");
     }
 }
