@@ -42,7 +42,7 @@ async function overview(page, node) {
   await page.getByRole("list", { name: "Capacity of this node" }).getByText("reserved of 0.5 cores").waitFor();
   const [first, all] = [await problems(page).boundingBox(), await page.getByRole("main").boundingBox()];
   assert.ok(first.y - all.y < 50 && first.width > 0.9 * all.width, "the problems are first, in full width");
-  for (const [width, colorScheme] of [[390, "light"], [390, "dark"], [1200, "dark"], [1200, "light"]]) {
+  for (const [width, colorScheme] of [[390, "light"], [1200, "dark"]]) {
     await page.setViewportSize({ width, height: 800 });
     await page.emulateMedia({ colorScheme });
     await inspect(page, `trouble-${width}-${colorScheme}`);

@@ -7,12 +7,12 @@ import { InviteNode } from "./invitations.js";
 import { useNames } from "./names.js";
 import { Age, Bar, Figure, Section, State, Table } from "./parts.js";
 import { call } from "./session.js";
+import { compare } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 const GPUS = { title: "GPUs", field: "gpus", write: String };
 /** The longest page of the API. Further nodes are in the sums and in the table, but without their capacity. */
 const PAGE = 1000;
-const { compare } = new Intl.Collator(undefined, { numeric: true });
 
 const Remove = ({ node, name }) => html`
   <${Act} label="Remove" title=${`Remove ${name} from the domain?`} needs="admin" isDanger text="Other nodes then refuse it. Its contracts end."

@@ -1,14 +1,13 @@
 // The domain and its partners, drawn so that 1,000 nodes stay readable: one square for each node, at a fixed place.
 
 import { State } from "./parts.js";
-import { count } from "./values.js";
+import { compare, count } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 /** From this number of nodes on, their names show only for the pointer. */
 const MANY = 24;
 
 const nameOf = (node) => node.name ?? `…${node.node.slice(-8)}`;
-const { compare } = new Intl.Collator(undefined, { numeric: true });
 const byName = (one, other) => compare(nameOf(one), nameOf(other));
 
 function describe(node) {

@@ -35,5 +35,7 @@ export function useNames() {
 export function Words({ text }) {
   const { ends } = useKnown();
   const named = String(text ?? "").replace(/(?<!\w)\w{8}(?!\w)/g, (word) => ends.get(word) ?? word);
-  return named.split("`").map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
+  // No line ends between a number and its unit.
+  const joined = (part) => part.replace(/(\d) (?=(s|min|h|d)\b)/g, "$1\u00a0");
+  return named.split("`").map((part, index) => (index % 2 ? html`<code>${part}</code>` : joined(part)));
 }

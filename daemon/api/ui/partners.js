@@ -6,7 +6,7 @@ import { AcceptPartner, InvitePartner } from "./invitations.js";
 import { useNames } from "./names.js";
 import { Age, Bar, Section, State, Table } from "./parts.js";
 import { call } from "./session.js";
-import { amounts, options, parseAmounts, positive, quantity, word, writeAmounts } from "./values.js";
+import { amounts, compare, options, parseAmounts, positive, quantity, word, writeAmounts } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 const of = (name, action = "") => `/v1/partners/${encodeURIComponent(name)}${action}`;
@@ -244,7 +244,10 @@ export function Partners({ node }) {
       isSupernode &&
       html`
       <${Requests} />
-      <${Section} title="Zones" actions=${html`<${NewZone} nodes=${members.filter((it) => !it.revoked).map((it) => [it.node, nameOf(it.node)])} />`}>
+      <${Section} title="Zones" actions=${html`<${NewZone} nodes=${members
+        .filter((it) => !it.revoked)
+        .map((it) => [it.node, nameOf(it.node)])
+        .sort((one, two) => compare(one[1], two[1]))} />`}>
         <${Table} data=${zones} label="Zones" id=${(it) => [it.owner, it.zone].join()} empty="There are no zones. Without one, partners see nothing of this domain."
           columns=${[
             ["Zone", (it) => html`${it.zone}<br /><small>${it.place ?? it.where}</small>`],

@@ -16,6 +16,9 @@ export const plain = (number) => String(Math.round(number * 1000) / 1000);
 /** Writes a number of cores. */
 export const cores = (number) => `${plain(number)} ${number === 1 ? "core" : "cores"}`;
 
+/** Compares names as people sort them: node-9 is before node-10. */
+export const { compare } = new Intl.Collator(undefined, { numeric: true });
+
 /** Adds a value of each row. */
 export const sum = (rows, value) => rows.reduce((total, row) => total + value(row), 0);
 
