@@ -5,6 +5,7 @@ mod all_ports;
 mod backoff;
 mod capacity_intents;
 mod data;
+mod early_ports;
 mod events;
 mod exit;
 mod finished;

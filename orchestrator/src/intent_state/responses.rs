@@ -188,6 +188,7 @@ impl IntentState {
         self.restart_reason = self.replicas.iter().find_map(super::Replica::restart_reason);
         if matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status == Status::Running) {
             self.replicas[index].is_trial = false;
+            self.take_ports_late(context, index);
             self.stop_replaced(context, |replaced| replaced.by == index);
         }
         self.note_running(context);

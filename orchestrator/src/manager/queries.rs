@@ -237,7 +237,7 @@ impl Manager {
     pub fn replaces(&self, request: RequestId, older: RequestId) -> bool {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.is_some_and(|(state, index)| state.has_replaced(index, older))
+        state.is_some_and(|(state, index)| state.has_replaced(index, older) && !state.is_open_early(index))
     }
 
     /// Returns the ports of an intent whose connections the daemon spreads over several replicas.

@@ -192,3 +192,26 @@ fn alias_must_be_a_free_name_of_a_workload_with_all_ports() {
         assert!(invalid.why.contains(why), "{invalid}");
     }
 }
+
+#[test]
+fn old_replica_keeps_its_local_port_until_a_replacement_with_open_ports_is_ready() {
+    let version = |image: &str| {
+        let mut intent = containers(&[("web", 1)]);
+        let workload = &mut intent.workloads[0].workload;
+        (workload.image, workload.ports) = (Image::Oci(image.to_owned()), vec![Port::tcp("http", 80)]);
+        workload.make_pod().unwrap().open_unready = true;
+        intent
+    };
+    let running = |request| Input::Manager(ToOrchestrator::Status { request, status: Status::Running });
+    let (mut harness, old, new) = (Harness::new(), RequestId(1), RequestId(2));
+    harness.submit_intent(version("web:1"));
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request: old, local: None }));
+    harness.handle(ready(old, 1));
+    harness.handle(running(old));
+    harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: version("web:2") });
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request: new, local: None }));
+    harness.handle(ready(new, 2));
+    assert!(!harness.manager.replaces(new, old));
+    assert_eq!(requests_in(&harness.handle(running(new))), ["expose 2 http", "undeploy 1 web contract 1"]);
+    assert!(harness.manager.replaces(new, old));
+}
