@@ -380,6 +380,12 @@ impl Driver for Kubernetes {
     }
 
     async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
+        // A contract made by hand has not asked for the runtime.
+        if pod.pod.needs_compose() {
+            let text =
+                "a cluster lacks the runtime compose, which this pod needs: use a provider with Docker or Podman";
+            return Err(StartError::Invalid(text.to_owned()));
+        }
         let id = pod.id.clone();
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
