@@ -130,6 +130,7 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
     let token = head.run(&["domain", "invite"]).await;
     assert!(member.first(&["join", &token]).await.0.contains("of domain head"));
     refused(&mira.0.command(&["join", "tombolo-join-x"]).await.unwrap(), 2, &["no invitation"]);
+    assert_eq!(mira.0.command(&["lend", "--reach", "http://a.test/"]).await.unwrap().code, Some(2));
     assert!(!mira.0.dir().exists());
 
     let output = member.0.command(&["lend", "--to", "mira", "--limit", "cpu=1"]).await.unwrap();

@@ -39,7 +39,7 @@ kernel::settings! {
         /// refusing it.
         pub role_is_default: bool,
         /// The name of this node in tables and logs of its domain; by default, that of its machine. Partners don't learn
-        /// it.
+        /// it, except from an invitation of `lend` in a domain named "home".
         pub name: String,
         /// Multiaddresses on which to accept other nodes, over QUIC and TCP; port 0 lets the system choose. Behind a
         /// firewall, choose fixed ports and open them. `[]` for a node that only connects to others.

@@ -62,10 +62,10 @@ struct MachineArgs {
     #[arg(long, value_name = "RATE")]
     price: Option<Rate>,
     /// Let workloads reach this host, such as pypi.org or '*.hf.co', or '*' for the whole web; may be repeated
-    #[arg(long, value_name = "HOST")]
+    #[arg(long, value_name = "HOST", value_parser = host)]
     reach: Vec<String>,
     /// Also get borrowers' images from this registry; may be repeated
-    #[arg(long, value_name = "HOST")]
+    #[arg(long, value_name = "HOST", value_parser = host)]
     registry: Vec<String>,
     /// The name or address at which other networks reach this node, if a router forwards its port
     #[arg(long, value_name = "HOST[:PORT]", value_parser = external_addresses)]
@@ -75,6 +75,15 @@ struct MachineArgs {
 /// Parses the local name of a partner.
 pub(super) fn partner_name(text: &str) -> Result<String, String> {
     limits::partner_name(text).map(|()| text.to_owned()).map_err(|refusal| refusal.text())
+}
+
+/// Parses a host or a pattern of hosts, with an optional port.
+fn host(text: &str) -> Result<String, &'static str> {
+    let is_host =
+        !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.:*[]".contains(letter));
+    is_host
+        .then(|| text.to_owned())
+        .ok_or("write one host without a scheme or a path, like example.org or example.org:8443")
 }
 
 /// Parses a host with an optional port into its multiaddresses for QUIC and TCP.

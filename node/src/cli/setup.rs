@@ -72,7 +72,14 @@ impl<'a> ReadyNode<'a> {
             }
             started = background::ensure_running(global, data).await?;
         }
-        Ok(Self { global, data, status: status(global).await?, started })
+        let status = status(global).await?;
+        if status.version != env!("CARGO_PKG_VERSION") {
+            let version = status.version.cell();
+            terminal::eprint_line(&format!(
+                "note: the daemon runs with version {version}: restart it if this command fails"
+            ));
+        }
+        Ok(Self { global, data, status, started })
     }
 
     pub(super) fn client(&self) -> anyhow::Result<Client> {
