@@ -213,6 +213,7 @@ impl Auditor {
             }
             WorldEvent::Coming { node, event } => {
                 self.custody.record_event(event);
+                self.liveness.record_event(event);
                 self.tasks.record_event(*node, event);
                 self.lines.record_event(world, *node, event);
             }

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent::{Batch, Output, Watch};
+use agent::{Batch, Command, Event, Output, Watch};
 use kernel::{IntentId, Span, Time};
 use orchestrator::{Phase, view::WorkloadView};
-use rear_proto::Table;
+use rear_proto::{Table, workload::Restart};
 
 use super::{Checked, failed};
 use crate::{plan::NodeNo, scenario::Scenario, world::World};
@@ -33,6 +33,8 @@ struct TrackedIntent {
     deleted: bool,
     /// Whether the node has accepted the intent; it may forget it only in a crash before the intent is on the disk.
     known: bool,
+    /// Whether all its workloads end by themselves.
+    is_job: bool,
     due: Option<Time>,
 }
 
@@ -44,8 +46,20 @@ impl Liveness {
 
     pub(super) fn record_submission(&mut self, world: &World, node: NodeNo, intent: IntentId) {
         let due = world.now() + self.stated_within;
-        self.intents.insert(intent, TrackedIntent { node, deleted: false, known: false, due: Some(due) });
+        self.intents
+            .insert(intent, TrackedIntent { node, deleted: false, known: false, is_job: false, due: Some(due) });
         self.due.insert((due, intent));
+    }
+
+    /// Notes whether a submitted intent is a job.
+    pub(super) fn record_event(&mut self, event: &Event) {
+        if let Event::Command { command, .. } = event
+            && let Command::Submit { id, intent, .. } = &**command
+            && let Some(tracked) = self.intents.get_mut(id)
+        {
+            let mut workloads = intent.workloads.iter().map(|component| &component.workload);
+            tracked.is_job = workloads.all(|it| it.ports.is_empty() && it.restart != Restart::Always);
+        }
     }
 
     pub(super) fn record_deletion(&mut self, world: &World, _node: NodeNo, intent: IntentId) {
@@ -150,10 +164,11 @@ impl Liveness {
                 || managers.orchestrator.workloads(&intent).iter().any(stays);
             // Jobs wait for a day in the line, and those with tasks go on waiting after they have run.
             let is_patient = managers.orchestrator.tasks(&intent).is_some()
-                || managers
-                    .orchestrator
-                    .wait(&intent, world.clock(node))
-                    .is_some_and(|(_, left)| left > Some(Span::ZERO));
+                || tracked.is_job
+                    && managers
+                        .orchestrator
+                        .wait(&intent, world.clock(node))
+                        .is_some_and(|(_, left)| left > Some(Span::ZERO));
             // A scenario's shorter limit also holds for the line.
             let is_patient = is_patient && self.stated_within >= STATED_WITHIN;
             let waits = waits || is_patient && managers.orchestrator.positions().contains_key(&intent);
