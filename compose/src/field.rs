@@ -18,7 +18,7 @@ use crate::{
 pub(crate) struct Field<'a> {
     pub(crate) cx: &'a Context<'a>,
     pub(crate) item: &'a Item,
-    /// The service, or the file for a value outside of services.
+    /// The start of its messages, such as the name of its service.
     owner: &'a str,
     path: String,
 }

@@ -155,8 +155,7 @@ fn read(project: &Project, cx: &Context<'_>, random: &mut dyn FnMut() -> [u8; 32
         (origin, text.clone())
     };
     let tree = Loader::new(cx).project(project.files.iter().map(file).collect(), 0)?;
-    let shown = cx.shown(first);
-    application::read(&Field::new(cx, &shown, &tree), name, project, random)
+    application::read(&Field::new(cx, "application", &tree), name, project, random)
 }
 
 /// Returns the application's name, unless the project has none that can be one.

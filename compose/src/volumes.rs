@@ -1,6 +1,9 @@
 //! Decides for all services together which mounts are written data, and turns mounts into the volumes of a pod.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 use kernel::Quantity;
 use manifests::shared::Contents;
@@ -27,7 +30,7 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
     for Mounted { field, source, .. } in services.iter_mut().flat_map(|service| &mut service.mounts) {
         let Source::Kept { store: store @ Store::Folder(_), start, .. } = source else { continue };
         let Store::Folder(path) = &*store else { continue };
-        let shown = field.cx.shown(path);
+        let shown = Path::new(".").join(field.cx.shown(path)).display().to_string();
         let is_around =
             |other: &Store| matches!(other, Store::Folder(outer) if outer != path && path.starts_with(outer));
         if written.iter().any(is_around) {
@@ -43,6 +46,26 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
             (false, Start::Files(files)) => *source = Source::Folder(std::mem::take(files)),
             (false, Start::Missing) => field.refuse(format!("{shown} doesn't exist: create it")),
             (false, Start::Empty | Start::Image) => *source = Source::Folder(Vec::new()),
+        }
+    }
+    services.iter_mut().for_each(|service| add_mount_points(&mut service.mounts));
+}
+
+/// Adds the paths of inner mounts to read-only folders: an engine cannot create them there, and empty folders don't travel.
+fn add_mount_points(mounts: &mut [Mounted<'_>]) {
+    let is_file = |mount: &Mounted<'_>| matches!(mount.source, Source::File(_));
+    let points: Vec<_> = mounts.iter().take(MAX_VOLUMES).map(|it| (it.target.clone(), is_file(it))).collect();
+    for Mounted { target, source, .. } in mounts {
+        let Source::Folder(files) = source else { continue };
+        for (point, is_file) in &points {
+            let Some(inner) = point.strip_prefix(&*target).and_then(|rest| rest.strip_prefix('/')) else { continue };
+            if !files
+                .iter()
+                .any(|file| Path::new(&file.path).starts_with(inner) || Path::new(inner).starts_with(&file.path))
+            {
+                let path = if *is_file { inner.to_owned() } else { format!("{inner}/.keep") };
+                files.push(Content { path, bytes: Vec::new(), mode: 0o444 });
+            }
         }
     }
 }

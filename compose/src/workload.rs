@@ -5,7 +5,7 @@ use manifests::shared::{Contents, with_volumes};
 use orchestrator::intent::{Component, Image, NO_HOSTS, Port, Workload};
 use rear_proto::{
     limits::MAX_ARGUMENT,
-    pod::{Container, MAX_BUNDLE, MAX_POD, Pod, Value, Variable, VolumeSource},
+    pod::{Container, MAX_BUNDLE, MAX_POD, Pod, Probe, Value, Variable, VolumeSource},
     workload::Restart,
 };
 
@@ -19,6 +19,11 @@ use crate::{
     volumes::{self, Volumes},
     words,
 };
+
+/// The seconds between the checks of a container that the others of its pod wait for.
+const START_PERIOD: u32 = 2;
+/// The failed checks after which that container starts again. A database may need minutes for its first start.
+const START_FAILURES: u32 = 300;
 
 /// Returns the workload, and the values of its bundle.
 pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Component, Contents) {
@@ -40,7 +45,7 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
             Role::Init => {
                 pod.init_containers.push(Container { readiness_probe: None, image_check: false, ..container })
             }
-            Role::Sidecar => pod.init_containers.push(Container { sidecar: true, ..container }),
+            Role::Sidecar => pod.init_containers.push(sidecar(service, container)),
             Role::Main => pod.containers.push(container),
         }
     }
@@ -77,6 +82,18 @@ fn container(service: &Service<'_>, volumes: &mut Volumes, contents: &mut Conten
     }
     container.mounts = service.mounts.iter().map(|mounted| volumes.mount(mounted, contents)).collect();
     container
+}
+
+/// Makes a container one that the next ones wait for. They wait for its startup probe only.
+fn sidecar(service: &Service<'_>, mut container: Container) -> Container {
+    if container.image_check {
+        service
+            .field
+            .note("the others of its workload don't wait for the image's health check: set 'healthcheck.test'");
+    }
+    let probe = container.readiness_probe.take();
+    let startup_probe = probe.map(|probe| Probe { period: START_PERIOD, failures: START_FAILURES, ..probe });
+    Container { sidecar: true, startup_probe, image_check: false, ..container }
 }
 
 /// Reads the keys that apply to all containers of a pod.

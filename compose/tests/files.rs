@@ -40,6 +40,14 @@ fn paths_become_files_or_volumes() {
 }
 
 #[test]
+fn read_only_folders_have_places_for_inner_mounts() {
+    let project = web("volumes: ['./www:/www:ro', /www/cache, './a:/www/b/a', /www/c, /www2]");
+    let app = project.file("www/c/d", "").file("a", "").runs();
+    let VolumeSource::Files { files } = app.mounted("web", "/www") else { panic!("the folder has no files") };
+    assert_eq!(files.iter().map(|file| &*file.path).collect::<Vec<_>>(), ["c/d", "b/a", "cache/.keep"]);
+}
+
+#[test]
 fn files_outside_of_the_folder_travel_only_with_consent() {
     let secret = "services: { web: { image: a, secrets: [key] } }\nsecrets: { key: { file: ~/.ssh/key } }";
     let projects = [

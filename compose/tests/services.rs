@@ -101,6 +101,10 @@ fn containers_of_one_pod_keep_their_order() {
     let first: Vec<_> = app.pod("web").init_containers.iter().map(|it| (&*it.name, it.sidecar)).collect();
     assert_eq!((first, app.names()), (vec![("db", true), ("migrate", false)], vec!["web", "cache"]));
     assert!(app.component("web").after.is_empty());
+    app.has_note("don't wait for the image's health check");
+    let checked = ORDERED.replace("db: { image: a", "db: { healthcheck: { test: ready }, image: a");
+    let app = sample(&checked).file("compose.override.yaml", changes).runs();
+    assert!(app.pod("web").init_containers[0].startup_probe.is_some());
 }
 
 #[test]

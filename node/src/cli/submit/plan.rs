@@ -40,6 +40,7 @@ pub(super) fn show(global: &Global, described: &Described) -> anyhow::Result<()>
     for UsedService { name, service, .. } in &intent.uses {
         terminal::print_line(&format!("  {} leads to the offered service {}", name.cell(), service.cell()))?;
     }
+    intent.workloads.iter().try_for_each(print_relations)?;
     super::compose::print_sent(sent)?;
     notes.iter().try_for_each(|note| Ok(terminal::print_line(&format!("note: {}", note.to_string().cell()))?))
 }
@@ -64,4 +65,14 @@ fn print_component(component: &Component) -> anyhow::Result<()> {
         resources.cpu,
         resources.memory,
     ))?)
+}
+
+/// Prints the chosen local ports of a workload, and the workloads that start before it.
+fn print_relations(Component { workload, local, after, .. }: &Component) -> anyhow::Result<()> {
+    let name = workload.name.cell();
+    for (local, port) in workload.ports.iter().filter_map(|port| Some((local.get(&port.name)?, port))) {
+        let protocol = if port.protocol.is_tcp() { "" } else { "/udp" };
+        terminal::print_line(&format!("  port {local}{protocol} of this machine leads to {name}:{}", port.port))?;
+    }
+    after.keys().try_for_each(|first| Ok(terminal::print_line(&format!("  {name} starts after {}", first.cell()))?))
 }
