@@ -154,6 +154,7 @@ fn place(replicas: &[&Workload]) -> String {
 fn report_success(global: &Global, intent: &Intent, took: Duration) -> anyhow::Result<bool> {
     if !global.json() {
         let (phase, took) = (intent.phase.to_lowercase(), took.as_millis());
+        let phase = if intent.state == "stopped" { "stopped" } else { &phase };
         terminal::print_line(&format!("{GOOD}{phase}{GOOD:#} after {took} ms"))?;
         print_addresses(intent)?;
     }
