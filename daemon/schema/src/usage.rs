@@ -86,7 +86,7 @@ pub struct NodePoint {
     pub borrowed: Capacity,
 }
 
-/// The capacity that one customer has had at this node in the last 30 days, whatever its price.
+/// The capacity that one customer has had at this node in the last 30 days, at any price.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Lending {
