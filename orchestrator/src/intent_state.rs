@@ -79,7 +79,7 @@ pub(crate) struct IntentState {
     restart_reason: Option<String>,
     /// Why a replica waits for other workloads.
     order_reason: Option<String>,
-    /// Whether all replicas have run at the same time.
+    /// Whether all replicas have run at the same time, except those that waited for their turn in the order.
     has_run: bool,
     /// Since when a part of an intent that has run lacks a place; after a restart, since then.
     interrupted: Option<Time>,

@@ -37,7 +37,7 @@ impl Address {
         Self { last: Some(last), opened: None }
     }
 
-    fn url(&self) -> Option<&str> {
+    pub(super) fn url(&self) -> Option<&str> {
         self.opened.as_ref()?.as_deref().ok()
     }
 }
@@ -127,10 +127,12 @@ impl IntentState {
         })
     }
 
-    /// Returns the number of replicas of a workload, if the request is that of one of them, or of one that they replace.
+    /// Returns the number of replicas of a workload, if the request is that of one of them, or of one that they replace. A
+    /// replacement with early ports counts only once it is ready.
     pub(crate) fn replicas_with(&self, workload: &str, request: RequestId) -> Option<u16> {
         let mut own = (0..self.replicas.len()).filter(|index| self.replicas[*index].component == workload);
-        let is_own = own.any(|index| self.is_current(index, request) || self.has_replaced(index, request));
+        let is_present = |index| self.is_current(index, request) && !self.is_open_early(index);
+        let is_own = own.any(|index| is_present(index) || self.has_replaced(index, request));
         self.intent.component(workload).filter(|_| is_own).map(|component| component.replicas)
     }
 

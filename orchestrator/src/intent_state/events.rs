@@ -67,7 +67,7 @@ impl IntentState {
         let change = match status {
             Status::Starting | Status::Stopped => return,
             Status::Running => {
-                replica.course.trouble.take_if(|trouble| !matches!(trouble, Trouble::Port(_)));
+                replica.course.trouble.take_if(|trouble| !matches!(trouble, Trouble::Port(..)));
                 Change::Started
             }
             Status::Succeeded => Change::Done,

@@ -11,10 +11,13 @@ impl IntentState {
         let Some(replica) = self.replicas.get(index) else { return LocalPort::Free };
         let component = self.intent.workloads.iter().find(|component| component.workload.name == replica.component);
         let chosen = component.and_then(|component| component.local.get(name)).copied();
-        let address = self.address(&replica.component, name).and_then(|address| address.last);
+        let held = self.address(&replica.component, name);
+        let address = held.and_then(|address| address.last);
+        // The workload keeps its open address until the replacement is ready, which must not take another port meanwhile.
+        let awaited = address.filter(|_| self.is_open_early(index) && held.is_some_and(|it| it.url().is_some()));
         // A single replica holds the address of its workload; several must leave it free.
         if component.is_none_or(|component| component.replicas == 1)
-            && let Some(port) = chosen.map(LocalPort::Chosen).or(address.map(LocalPort::Last))
+            && let Some(port) = chosen.or(awaited).map(LocalPort::Chosen).or(address.map(LocalPort::Last))
         {
             return port;
         }
@@ -70,7 +73,7 @@ impl IntentState {
                     .into(),
             );
             let text = format!("this machine cannot open the port '{name}' of {}: {why}", replica.workload.name);
-            self.replicas[index].course.trouble = Some(super::standing::Trouble::Port(text));
+            self.replicas[index].course.trouble = Some(super::standing::Trouble::Port(name.to_owned(), text));
             self.changed = true;
         }
     }

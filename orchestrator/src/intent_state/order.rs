@@ -33,6 +33,11 @@ impl IntentState {
         })
     }
 
+    /// Returns whether a replica has its place, and waits for other workloads.
+    pub(super) fn awaits_turn(&self, replica: &Replica) -> bool {
+        replica.is_placed_early() && self.awaited(replica).next().is_some()
+    }
+
     /// Deploys the replicas whose wait is over, and ends those that would wait for ever.
     pub(super) fn follow_order(&mut self, context: &mut Context<'_>) {
         if self.order_reason.is_none() && self.intent.workloads.iter().all(|component| component.after.is_empty()) {

@@ -13,6 +13,7 @@ use super::{
     data::{RESULT_RETRIES, SLOT_RETRIES},
     here,
     replica::{Assignment, Run, State},
+    standing::Trouble,
 };
 use crate::{
     context::{Context, TimerKind},
@@ -211,9 +212,9 @@ impl IntentState {
         gives_up
     }
 
-    /// If all replicas run or have ended, records that and clears the reason.
+    /// If all replicas run, have ended or wait for their turn in the order, records that and clears the reason.
     pub(super) fn note_running(&mut self, context: &Context<'_>) {
-        let is_settled = |replica: &super::Replica| replica.is_running() || replica.is_ended_pod();
+        let is_settled = |it: &super::Replica| it.is_running() || it.is_ended_pod() || self.awaits_turn(it);
         let has_slots = self.job.is_none() || self.slots().any(|index| is_settled(&self.replicas[index]));
         let mut others = self.replicas.iter().filter(|replica| replica.slot.is_none());
         if self.target == TargetState::Live && has_slots && others.all(is_settled) {
@@ -222,8 +223,9 @@ impl IntentState {
             self.is_dirty |= self.reason != failure || !self.has_run;
             self.reason = failure;
             self.interrupted = None;
-            if !self.has_run {
-                self.has_run = true;
+            self.has_run = true;
+            if self.times.running.is_none() && !self.replicas.iter().any(|replica| self.awaits_turn(replica)) {
+                self.is_dirty = true;
                 self.times = Times { running: Some(context.now.since(self.arrived)), ..self.times() };
             }
         }
@@ -234,6 +236,7 @@ impl IntentState {
             return;
         }
         self.remember_port(index, &name, &url);
+        self.replicas[index].course.trouble.take_if(|trouble| matches!(trouble, Trouble::Port(of, _) if *of == name));
         let State::Deployed { run, .. } = &mut self.replicas[index].state else { return };
         let endpoint = Endpoint { name: name.clone(), url };
         match run.endpoints.iter_mut().find(|known| known.name == endpoint.name) {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kernel::Span;
 use rear_proto::{Code, Refusal, workload::Workload};
 
-use super::{Context, IntentState, replica::Replica, update::UpdateKind};
+use super::{Context, IntentState, TargetState, replica::Replica, update::UpdateKind};
 use crate::{
     context::TimerKind,
     intent::{Component, Image},
@@ -25,7 +25,9 @@ impl IntentState {
     /// If a workload is unknown or has data or tasks, a number is too large, or the intent can't be changed.
     pub(crate) fn scale(&mut self, context: &mut Context<'_>, replicas: &BTreeMap<String, u16>) -> Result<(), Refusal> {
         let mut intent = self.intent.clone();
-        if self.phase().has_ended() || self.is_deleting() {
+        // Beside a workload without replicas, jobs that have succeeded decide the phase.
+        let is_paused = self.target == TargetState::Live && intent.workloads.iter().any(|it| it.replicas == 0);
+        if self.phase().has_ended() && !is_paused || self.is_deleting() {
             let text = format!("intent '{}' has ended or is ending: submit it again", intent.name);
             return Err(Refusal::new(Code::Closed, text));
         }

@@ -39,8 +39,8 @@ pub(super) enum Trouble {
     Lost(String),
     /// Its data is out of reach; the text follows its name.
     Data(String),
-    /// This machine can't open one of its ports, as the text says.
-    Port(String),
+    /// This machine can't open its port with this name, as the text says.
+    Port(String, String),
 }
 
 impl Course {
@@ -123,7 +123,7 @@ impl IntentState {
             Some(Trouble::Ended(_)) => Condition::Restarting,
             Some(Trouble::Refused(_) | Trouble::Data(_)) => Condition::Waiting,
             None | Some(Trouble::Lost(_)) if matches!(replica.state, State::Waiting { .. }) => Condition::Waiting,
-            None | Some(Trouble::Lost(_) | Trouble::Port(_)) => Condition::Starting,
+            None | Some(Trouble::Lost(_) | Trouble::Port(..)) => Condition::Starting,
         };
         let State::Deployed { run, .. } = &replica.state else { return on_its_way };
         match run.status {
@@ -163,7 +163,7 @@ impl IntentState {
             Trouble::Ended(reason) => replica.ending(reason, None),
             Trouble::Lost(why) => format!("{name} lost its place: {}", cut(why)),
             Trouble::Data(text) => format!("{name} {text}"),
-            Trouble::Port(text) => text.clone(),
+            Trouble::Port(_, text) => text.clone(),
             Trouble::Refused(refusal) if replica.is_service() || self.contract.is_some() => cut(&refusal.text()),
             Trouble::Refused(refusal) => match refusal.code() {
                 Code::Unavailable => {

@@ -112,7 +112,8 @@ impl IntentState {
         self.keep_names(&mut new, kind);
         self.keep_addresses(&new.intent);
         // A job goes on only if nothing of it has changed. Otherwise all its tasks run again.
-        let has_failed = self.slots().any(|index| self.replicas[index].failure().is_some());
+        let tries_again = |replica: &Replica| kind == UpdateKind::Submission && replica.failure().is_some();
+        let has_failed = self.slots().any(|index| tries_again(&self.replicas[index]));
         let same_job = self.intent.job() == new.intent.job() && self.intent.place == new.intent.place && !has_failed;
         // A workload that had no names to follow doesn't learn the first ones.
         let follows = |intent: &Intent, workload: &str| intent.has_names() || !intent.networks_of(workload).is_empty();
@@ -125,8 +126,8 @@ impl IntentState {
             context.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
         }
         let successors = self.successors(&new);
-        // The only name of a single workload is its own, which is not worth a restart.
-        let needs_names = kind == UpdateKind::Submission || new.intent.workloads.len() > 1;
+        // Scaling gives only a single workload its first name, its own, which is not worth a restart.
+        let needs_names = kind == UpdateKind::Submission;
         let successor = |before: usize| successors.get(&before).copied().unwrap_or(usize::MAX);
         for replaced in &mut self.replaced {
             // A provider that was silent may come back to a workload that has changed.
@@ -159,8 +160,8 @@ impl IntentState {
             let same_place = !self.intent.place.moves(&new.intent.place, !old.workload.resources.gpu.is_zero());
             let is_same =
                 old.workload == replacement.workload && has_protocols && has_images && same_place && !learns_names;
-            // A failed replica gets another try, and the others may need an ended service again.
-            if is_same && old.failure().is_none() && !has_ended {
+            // A submission gives a failed replica another try, and the others may need an ended service again.
+            if is_same && !tries_again(old) && !has_ended {
                 kept.push((before, index));
             } else {
                 replacement.last_ports.clone_from(&old.last_ports);
@@ -194,8 +195,9 @@ impl IntentState {
                 }
                 _ => {}
             }
-            let Replica { component, is_pod, .. } = &new.replicas[index];
-            new.replicas[index] = Replica { component: component.clone(), is_pod: *is_pod, ..replica };
+            let Replica { component, is_pod, awaits_others, .. } = &new.replicas[index];
+            let awaits_others = if self.was_placed { replica.awaits_others } else { *awaits_others };
+            new.replicas[index] = Replica { component: component.clone(), is_pod: *is_pod, awaits_others, ..replica };
         }
         self.replicas = new.replicas;
         // Its need may have changed.

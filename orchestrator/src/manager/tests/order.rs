@@ -144,3 +144,26 @@ fn file_with_an_order_that_never_ends_is_refused() {
         assert!(error.contains(why), "{error}");
     }
 }
+
+#[test]
+fn long_job_runs_on_while_the_workload_after_it_finds_no_other_place() {
+    let (mut harness, requests) = until_setup(shop());
+    report(&mut harness, requests[2], Status::Running);
+    harness.now = harness.now + Span::secs(2 * 86_400);
+    assert_eq!((harness.manager.waiting(harness.now).count(), harness.view().times.running), (0, None));
+    assert_eq!(requests_in(&harness.handle(ended(requests[3]))), ["release 4", "look up 5"]);
+    let request = RequestId(5);
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+    let out = harness.handle(Input::Manager(ToOrchestrator::Failed { request, refusal: no_capacity() }));
+    assert_eq!((requests_in(&out), harness.view().phase), (Vec::new(), Phase::Discovering));
+}
+
+#[test]
+fn order_that_is_added_during_the_first_search_applies() {
+    let mut harness = Harness::new();
+    let mut unordered = shop();
+    unordered.workloads.iter_mut().for_each(|component| component.after.clear());
+    let requests = harness.submit_intent(unordered);
+    harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: shop() });
+    assert_eq!(place(&mut harness, &requests), ["db-1", "db-2"]);
+}

@@ -3,6 +3,7 @@
 use rear_proto::{
     local::LocalPort,
     pod::{Container, Pod, Volume, VolumeSource},
+    workload::{Cause, Reason, Restart},
 };
 
 use super::*;
@@ -171,4 +172,61 @@ fn refused_scaling_changes_nothing() {
     }
     assert_eq!(harness.scale("db", 2), ["respond 2"]);
     assert_eq!(harness.scale("web", 2), ["look up 4", "respond 2"]);
+}
+
+/// Runs the pods `web` and `setup`, and lets `setup` end for good.
+fn after_setup(status: Status) -> Harness {
+    let mut shop = page(1);
+    shop.workloads.extend(intent(&[("setup", 1)]).workloads);
+    shop.workloads[1].workload.restart = Restart::Never;
+    for component in &mut shop.workloads {
+        component.workload.image = Image::Oci("shop".to_owned());
+        component.workload.make_pod();
+    }
+    let (mut harness, request) = (Harness::serving(shop), RequestId(2));
+    harness.handle(Input::Manager(ToOrchestrator::Status { request, status }));
+    harness.handle(Input::Manager(ToOrchestrator::LastLines { request, lines: Vec::new() }));
+    harness
+}
+
+#[test]
+fn scaling_does_not_repeat_a_failed_job() {
+    let mut harness = after_setup(Status::Failed { reason: Reason::new(Cause::Exited(1), "exited with code 1") });
+    assert_eq!(harness.scale("web", 2), ["look up 3", "respond 2"]);
+    assert_eq!(harness.view().workloads[2].status, "Failed");
+}
+
+#[test]
+fn workload_returns_from_no_replicas_without_repeating_a_job() {
+    let mut harness = after_setup(Status::Succeeded);
+    harness.scale("web", 0);
+    assert_eq!(harness.scale("web", 1), ["undeploy 1 web contract 1", "look up 3", "respond 2"]);
+}
+
+#[test]
+fn address_passes_to_a_new_single_replica_only_when_that_is_ready() {
+    let mut wanted = page(2);
+    let workload = &mut wanted.workloads[0].workload;
+    (workload.image, workload.all_ports) = (Image::Oci("web".to_owned()), true);
+    workload.make_pod().unwrap().open_unready = true;
+    let (mut harness, request) = (Harness::serving(wanted), RequestId(3));
+    harness.report_address(Ok(url(5000)));
+    harness.scale("web", 1);
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+    harness.handle(ready(request, 3));
+    let claim = |it: &Manager| (it.local_port(request, "http"), it.replicas_with(&ID, "web", request));
+    assert_eq!(claim(&harness.manager), (LocalPort::Chosen(5000), None));
+    assert_eq!(harness.spread().unwrap().1, "web-1");
+    let out = harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+    assert_eq!(requests_in(&out), ["expose 3 http", "undeploy 1 web-1 contract 1"]);
+    assert_eq!(claim(&harness.manager), (LocalPort::Last(5000), Some(1)));
+}
+
+#[test]
+fn port_that_has_opened_is_no_problem_any_more() {
+    let (mut harness, request) = (Harness::serving(page(1)), RequestId(1));
+    harness.handle(Input::NotExposed { request, port: "http".to_owned(), why: "it is taken".to_owned() });
+    harness.report_port(1, 4002);
+    harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Starting }));
+    assert_eq!(harness.view().standing.problem, None);
 }
