@@ -42,7 +42,12 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     // A mistake in one name must not leave the others half deleted.
     let mut ids = Vec::new();
     for name in &args.ids {
-        let Intent { id, .. } = client.read(path(name)?).await?;
+        let Intent { id, kept, .. } = client.read(path(name)?).await?;
+        if args.delete_data && !kept.is_empty() && !global.json() {
+            terminal::eprint_line(
+                "note: the data goes once this node can place an order at its provider, or else when its time there ends",
+            );
+        }
         ids.extend((!ids.contains(&id)).then_some(id));
     }
     let (watch, timeout) = (Stopwatch::start(), args.timeout.to_std());

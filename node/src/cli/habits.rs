@@ -16,7 +16,7 @@ const HABITS: [(&[&str], &str); 17] = [
     (&["ps", "list", "ls", "get", "pods"], "`tombolo intents` lists the workloads that you have submitted"),
     (
         &["stop", "down", "rm", "kill", "remove"],
-        "`tombolo delete NAME` stops an intent; `tombolo scale NAME 0` keeps it for later",
+        "`tombolo delete NAME` stops an intent; its providers keep its data for a while",
     ),
     (&["start", "daemon", "agent"], "`tombolo run` runs this node's daemon; `tombolo submit` runs a workload"),
     (
@@ -44,6 +44,16 @@ const HABITS: [(&[&str], &str); 17] = [
     (&["jobs"], "`tombolo job list` lists the jobs"),
     (&["info"], "`tombolo status` shows this node"),
     (&["version"], "`tombolo --version` prints the version"),
+];
+
+/// A command, an option of other programs, and the advice for it. An empty option stands for a word too many.
+const ARGUMENTS: [(&str, &str, &str); 6] = [
+    ("submit", "-f", "name the files without `-f`: `tombolo submit FILE`"),
+    ("exec", "", "put `--` before the command: `tombolo exec NAME -- sh`; `--workload` chooses a workload"),
+    ("logs", "", "`tombolo logs NAME --workload WORKLOAD` prints the log of one workload"),
+    ("restart", "", "`tombolo restart NAME --workload WORKLOAD` restarts one workload"),
+    ("scale", "--replicas", "write only the number: `tombolo scale NAME 3`"),
+    ("delete", "--all", "name the intents: `tombolo delete NAME NAME`; `tombolo intents` lists them"),
 ];
 
 /// Commands that are lists themselves, so that `list` after them adds nothing.
@@ -81,13 +91,18 @@ pub(super) fn advise(mut error: Error, command: Option<&str>) -> Error {
             HABITS.iter().find(|(words, _)| words.contains(&word)).map(|(_, advice)| *advice)
         }
         (ErrorKind::InvalidSubcommand, Some("intent")) => Some("`tombolo intents` lists and shows intents"),
+        (ErrorKind::InvalidSubcommand, Some("intents")) if error.get(ContextKind::SuggestedSubcommand).is_none() => {
+            Some("`tombolo intents show NAME` shows one intent")
+        }
         // A long option is more likely a mistyped one of the daemon.
         (ErrorKind::UnknownArgument, Some("run")) if error.get(ContextKind::SuggestedArg).is_none() => Some(
             "`tombolo run` runs this node's daemon. `tombolo submit --image nginx --port 80` runs a container, and \
              `tombolo job run -- COMMAND` a program that ends",
         ),
-        (ErrorKind::UnknownArgument, Some("submit")) if word(ContextKind::InvalidArg) == "-f" => {
-            Some("name the files without `-f`: `tombolo submit FILE`")
+        (ErrorKind::UnknownArgument, Some(command)) => {
+            let word = word(ContextKind::InvalidArg);
+            let is_meant = |habit: &str| if habit.is_empty() { !word.starts_with('-') } else { habit == word };
+            ARGUMENTS.iter().find(|(of, habit, _)| *of == command && is_meant(habit)).map(|(.., advice)| *advice)
         }
         _ => None,
     };
@@ -118,6 +133,10 @@ mod tests {
             ("tombolo stop web", "tombolo delete NAME"),
             ("tombolo run nginx", "tombolo submit --image"),
             ("tombolo run -p 80:80 nginx", "tombolo submit --image"),
+            ("tombolo exec -it web sh", "NAME -- sh"),
+            ("tombolo logs shop db", "--workload"),
+            ("tombolo scale web --replicas=2", "scale NAME 3"),
+            ("tombolo intents nginx", "intents show NAME"),
             ("tombolo submit -f x.yaml", "without `-f`"),
         ] {
             let error = error(line);

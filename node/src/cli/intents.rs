@@ -58,10 +58,19 @@ const EVENTS: usize = 10;
 /// Runs `tombolo intents …`.
 pub(crate) async fn intents(global: &Global, args: IntentsArgs) -> anyhow::Result<()> {
     match args {
-        IntentsArgs { table, command: None } => tables::show(global, &tables::INTENTS, &table).await,
+        IntentsArgs { table, command: None } => list(global, &table).await,
         IntentsArgs { command: Some(IntentsCommand::Show { id, steps }), .. } => show(global, &id, steps).await,
         IntentsArgs { command: Some(IntentsCommand::Restore { id }), .. } => restore(global, &id).await,
     }
+}
+
+/// Prints the intents. People see deleted ones only while these have data, or on request.
+async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
+    if global.json() || args.state.is_some() || args.limit.is_some() || terminal::width() == usize::MAX {
+        return tables::show(global, &tables::INTENTS, args).await;
+    }
+    tables::show_some(global, &tables::INTENTS, args, |row| row["phase"] != "Deleted" || row.get("kept").is_some())
+        .await
 }
 
 /// Returns the intent when its version exceeds `after`, or after a timeout.

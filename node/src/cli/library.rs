@@ -1,6 +1,9 @@
 //! `tombolo library …`: models, images and other files that domains publish, share and copy.
 
-use std::path::{Component, Path, PathBuf};
+use std::{
+    io::{self, IsTerminal as _},
+    path::{Component, Path, PathBuf},
+};
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
@@ -220,7 +223,14 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
         }
         LibraryCommand::Login => {
             print_response(global, &client.get("/v1/library/login").await?, |LibraryLogin { registry, user, token }| {
-                format!("docker login {registry} --username {user} --password {token}")
+                let login = format!("docker login {registry} --username {user} --password {token}");
+                if !io::stdout().is_terminal() {
+                    return login;
+                }
+                format!(
+                    "{login}\ndocker tag NAME:TAG {registry}/NAME:TAG\ndocker push {registry}/NAME:TAG\n\
+                     tombolo submit --image library.internal/NAME:TAG"
+                )
             })
         }
         LibraryCommand::Fetch { revision, to } => fetch(global, &client, &revision, to.as_deref()).await,

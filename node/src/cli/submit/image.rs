@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, str::FromStr};
 use anyhow::anyhow;
 use clap::Args;
 use daemon::documents::{Described, Origin};
-use kernel::Quantity;
+use kernel::{Quantity, Span};
 use orchestrator::{
-    intent::{Constraints, MAX_REPLICAS, PERMITTED_HOSTS},
+    intent::{Constraints, DEFAULT_WAIT, MAX_REPLICAS, PERMITTED_HOSTS},
     parse,
 };
 use rear_proto::{Money, Rate, Selector, price::Currency};
@@ -81,6 +81,8 @@ struct Spec {
     place: serde_json::Map<String, serde_json::Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     price: Option<Price>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wait: Option<Span>,
 }
 
 #[derive(Debug, Serialize)]
@@ -164,7 +166,9 @@ impl ImageArgs {
         };
         let place = fields(&self.place.clone().map(constraints).transpose()?.unwrap_or_default())?;
         let price = self.max_price.map(|it| Price { max: it.amount, currency: it.currency, period: it.period.name() });
-        let spec = Spec { workloads: [workload], place, price };
+        // Without ports, it would wait as long as a job does, and its user with it.
+        let wait = self.port.is_empty().then_some(DEFAULT_WAIT);
+        let spec = Spec { workloads: [workload], place, price, wait };
         let document = Document { api_version: "tombolo/v1", kind: "Intent", metadata: Metadata { name }, spec };
         document.described()?;
         Ok(Some(document))
@@ -257,6 +261,11 @@ mod tests {
         let workload = intent("--image nginx -e A=no -e B=010 -e C=", &args).unwrap().workloads.remove(0).workload;
         assert_eq!(workload.args, args);
         assert_eq!(workload.env.values().collect::<Vec<_>>(), ["no", "010", ""]);
+    }
+
+    #[test]
+    fn a_container_without_ports_waits_no_longer_than_a_server() {
+        assert_eq!(intent("--image redis", &[]).unwrap().wait_limit(), DEFAULT_WAIT);
     }
 
     #[test]

@@ -40,6 +40,8 @@ struct Printed {
     places: BTreeSet<String>,
     /// The last reason, and the number of restarts at that time.
     trouble: (Option<String>, u32),
+    /// The last sentence about it; several reasons have the same one.
+    problem: String,
 }
 
 /// Waits until an intent runs or has ended. Returns whether it runs or has succeeded.
@@ -112,9 +114,10 @@ impl Printed {
         }
         let has_ended = matches!(&*intent.phase, "Running" | "Succeeded" | "Failed" | "Deleted");
         let trouble = (intent.reason.clone(), intent.restarts);
-        if let Some(problem) = cells::problem(intent).filter(|_| !has_ended && trouble != self.trouble) {
+        let is_new = |problem: &String| trouble != self.trouble && *problem != self.problem;
+        if let Some(problem) = cells::problem(intent).filter(|problem| !has_ended && is_new(problem)) {
             terminal::eprint_line(&format!("{}: {problem}", cells::state(&intent.state, "waiting")));
-            self.trouble = trouble;
+            (self.trouble, self.problem) = (trouble, problem);
         }
         Ok(())
     }
@@ -172,6 +175,12 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     let name = intent.name.cell();
     let problem = cells::problem(intent).unwrap_or_else(|| unfinished(intent));
     terminal::eprint_line(&format!("tombolo: {name} {outcome}: {problem}"));
+    if intent.workloads.iter().any(|it| it.cause.as_deref() == Some("NotStarted") && it.contract.is_some()) {
+        let login = global.command("tombolo library login");
+        terminal::eprint_line(&format!(
+            "{DIM}an image of your own reaches other machines through the library: `{login}`{DIM:#}"
+        ));
+    }
     let command = |verb| global.command(&format!("tombolo {verb} {name}"));
     let has_started = intent.workloads.iter().any(|it| it.exit_code.is_some() || it.restarts > 0);
     let help = if has_started {
