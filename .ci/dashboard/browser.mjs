@@ -74,8 +74,8 @@ export async function open(node, { width = 1200, colorScheme = "light", prepare,
   if (process.env.UI) await context.route(/127.0.0.1:\d+\/(ui\/.*)?$/, (route) => route.fulfill({ path: file(route.request().url()) }));
   const page = await context.newPage();
   const link = JSON.parse(run(node, "ui", "--json", ...(isScreen ? ["--screen"] : []))).url;
-  // The next request for a log may be on its way while the intent is deleted.
-  const isLate = (url, status) => url.includes("/logs?") && /\b404\b/.test(status);
+  // The next request for a log or the replicas may be on its way while the intent is deleted.
+  const isLate = (url, status) => /\/(logs\?|scale$)/.test(url) && /\b404\b/.test(status);
   page.on("console", (message) => {
     if (!isLate(message.location().url, message.text())) problems.push(`${node}: the console has "${message.text()}" of ${message.location().url}`);
   });

@@ -105,11 +105,18 @@ async function leave(user, alpha) {
   await alpha.getByText("This domain has no partners.").waitFor();
 }
 
-/** The page of a supernode without an offer adds up its domain. */
-async function domain(beta) {
+/** The page of a supernode without an offer adds up its domain, a plain node says that it can't, and a lender sees its customers. */
+async function domain(beta, user) {
   await beta.getByRole("link", { name: "Domain", exact: true }).click();
   await beta.getByRole("list", { name: "Capacity of the domain" }).getByText("on offer, 2 cores free").waitFor();
   await beta.getByRole("row", { name: /^beta-1 .* connected .*4Gi free/ }).waitFor();
+  await go(user, "domain");
+  await user.getByText("The page of a supernode has all of them.").waitFor();
+  const lender = await open("beta-1");
+  await go(lender, "node");
+  await lender.getByRole("region", { name: "Lending" }).getByRole("cell").first().waitFor();
+  await inspect(lender, "lending");
+  await lender.close();
 }
 
 async function severalNodes(alpha) {
@@ -177,7 +184,7 @@ try {
   await markup(id);
   await limits(user, beta);
   await leave(user, alpha);
-  await domain(beta);
+  await domain(beta, user);
   await severalNodes(alpha);
   await Promise.all([alpha, beta, user].map((page) => page.close()));
   await start("gamma", "", "--domain", "gamma", "--no-offer");

@@ -42,8 +42,11 @@ export function Domain({ node }) {
   if (!domain) return html`<p class=${error ? "problem" : "soft"}>${error ?? "Loading…"}</p>`;
   const capacities = new Map(domain.nodes.map((it) => [it.node, it]));
   const resources = [CPU, MEMORY, ...(domain.offered.gpus ? [GPUS] : [])];
+  // Only supernodes hear of all offers.
+  const isPartial = node.role !== "supernode" && domain.nodes.some((it) => !it.self && !it.offered);
   const capacity = (resource) => (member) => {
     const it = capacities.get(member.node);
+    if (isPartial && it && !it.offered && !it.self) return html`<span class="soft">unknown</span>`;
     const total = it?.offered?.[resource.field];
     return (
       total > 0 &&
@@ -60,6 +63,7 @@ export function Domain({ node }) {
       one.revoked - two.revoked || one.connected - two.connected || compare(nameOf(one.node), nameOf(two.node)),
   );
   return html`
+    ${isPartial && html`<p class="soft">These sums have only the offers that this node knows. The page of a supernode has all of them.</p>`}
     <${Sums} domain=${domain} resources=${resources} />
     <${Section} title=${`Nodes of ${domain.name}`} actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">The node that created the domain invites and removes nodes.</span>`}>
       <${Table} data=${{ ...members, value: rows }} label="Nodes" id=${(it) => it.node} empty=""

@@ -6,7 +6,7 @@ import { LastHour } from "./capacity.js";
 import { useNames, Words } from "./names.js";
 import { Age, Remedy, Section, State, Table } from "./parts.js";
 import { call, may } from "./session.js";
-import { amounts, options, price, word } from "./values.js";
+import { amounts, options, plain, price, word } from "./values.js";
 import { html, useEffect, useState } from "./vendor/preact.js";
 
 function Checks({ warnings }) {
@@ -72,6 +72,23 @@ function Tokens() {
     <//>`;
 }
 
+const hours = (seconds) => plain(seconds / 3600);
+
+/** The customers of this node, also those at a price of 0. */
+function Lending() {
+  const data = useApi("/v1/lending", "contracts");
+  if (!data.value?.length) return null;
+  const columns = [
+    ["Customer", (it) => it.customer],
+    ["Contracts", (it) => `${it.contracts}${it.inForce ? `, ${it.inForce} in force` : ""}`],
+    ["Core hours", (it) => hours(it.coreSeconds)],
+    ["GiB hours", (it) => hours(it.gibSeconds)],
+    data.value.some((it) => it.gpuSeconds) && ["GPU hours", (it) => hours(it.gpuSeconds)],
+    ["Since", (it) => html`<${Age} at=${it.since} />`],
+  ].filter(Boolean);
+  return html`<${Section} title="Lent in the last 30 days"><${Table} data=${data} columns=${columns} label="Lending" id=${(it) => it.customer} empty="" /><//>`;
+}
+
 export function ThisNode({ node }) {
   const nameOf = useNames();
   const hosted = useApi("/v1/hosted", "hosted", "contracts");
@@ -91,6 +108,7 @@ export function ThisNode({ node }) {
           ["Price", (it) => price(it.price)],
         ]} />
     <//>
+    <${Lending} />
     ${
       virtual.value?.length > 0 &&
       html`
