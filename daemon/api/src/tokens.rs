@@ -145,6 +145,7 @@ impl Tokens {
             if tokens.iter().filter(|token| token.code.is_none()).count() >= MAX_TOKENS {
                 return Err(Problem::malformed(format!("there are {MAX_TOKENS} tokens: revoke one")));
             }
+            self.end_codes(&name);
             tokens.push(new);
             Ok(())
         })?;

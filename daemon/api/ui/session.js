@@ -75,6 +75,8 @@ async function ofKey() {
   const key = localStorage.getItem(KEY);
   if (!key) return null;
   return send("POST", "/v1/sessions/resume", { key }).catch((error) => {
+    // Another tab has used a new link meanwhile.
+    if (localStorage.getItem(KEY) !== key) return ofKey();
     if (error.status >= 400 && error.status < 429) localStorage.removeItem(KEY);
     return null;
   });
@@ -107,7 +109,7 @@ export async function logIn() {
   );
 }
 
-/** Ends the session of this tab, which may come from an earlier link, and removes everything of the node from the page. */
+/** Ends the session of this tab, and removes everything of the node from the page. */
 async function leave() {
   const ending = session && send("DELETE", "/v1/sessions");
   replace(null);
@@ -119,6 +121,9 @@ async function leave() {
 
 /** Ends the key of this browser, and the sessions of all its tabs. */
 export function logOut() {
+  const key = localStorage.getItem(KEY);
+  // The session may have run out, so the key ends itself.
+  if (key) session = { token: key };
   localStorage.removeItem(KEY);
   tabs.postMessage("out");
   return leave();

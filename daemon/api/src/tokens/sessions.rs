@@ -57,11 +57,18 @@ impl Tokens {
         SessionCode { code, expires_at: expires }
     }
 
+    /// Ends the codes of an earlier token with this name.
+    pub(super) fn end_codes(&self, name: &str) {
+        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
+        codes.retain(|code| code.opener.name.as_deref() != Some(name));
+    }
+
     /// Opens a session. Other users of the machine may see the code in the list of processes: if a second browser brings it, the
     /// login of the first one ends, with everything that it has created.
     fn exchange(&self, ExchangeBody { code, remember, key }: ExchangeBody) -> Result<Session, Problem> {
         let (hash, now) = (Digest::of(code.as_bytes()), (self.clock)());
-        if let Some(key) = key.filter(|key| self.key(key).is_some_and(|known| known.code == Some(hash))) {
+        let previous = key.as_deref().and_then(|key| self.key(key));
+        if let Some(key) = key.filter(|_| previous.as_ref().is_some_and(|known| known.code == Some(hash))) {
             return self.resume(&key);
         }
         self.change(|tokens| {
@@ -81,6 +88,11 @@ impl Tokens {
         let scope = opener.scope;
         let (token, expires_at) = self.add(if remember { Kind::Key } else { Kind::Session }, opener, hash)?;
         if remember {
+            // The browser forgets its previous key, so it could never end that one.
+            self.change(|tokens| {
+                previous.into_iter().for_each(|key| remove(tokens, &key.name, |token| token.code.is_some()));
+                Ok(())
+            })?;
             let session = self.resume(&token)?;
             return Ok(Session { key: Some(token), ..session });
         }
@@ -272,6 +284,30 @@ mod tests {
         assert!(tokens.click(&link, other.key.as_ref()).is_err());
         assert_eq!([&first, &second, &other].map(|it| tokens.scope(&it.token)), [None, None, Some(Scope::Admin)]);
         assert!(tokens.resume(&first.key.unwrap()).is_err());
+    }
+
+    #[test]
+    fn a_new_link_ends_the_previous_key_of_its_browser() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = start(folder.path(), &Arc::default());
+        let old = tokens.click(&tokens.link("admin"), None).unwrap();
+        let new = tokens.click(&tokens.link("admin"), old.key.as_ref()).unwrap();
+        assert!(tokens.resume(&old.key.unwrap()).is_err() && tokens.scope(&old.token).is_none());
+
+        let key = new.key.unwrap();
+        tokens.log_out(&tokens.caller(&key).unwrap()).unwrap();
+        assert!(tokens.stored.read().unwrap().is_empty(), "a key can end itself");
+    }
+
+    #[test]
+    fn a_link_of_a_revoked_token_does_not_work_for_a_new_one_with_its_name() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = start(folder.path(), &Arc::default());
+        let bob = |scope| tokens.create(TokenBody { name: "bob".to_owned(), scope, ttl: None }, None).unwrap().token;
+        let link = tokens.link(&bob(Scope::Admin));
+        tokens.revoke("bob").unwrap();
+        bob(Scope::Read);
+        assert!(tokens.click(&link, None).is_err());
     }
 
     #[test]
