@@ -41,6 +41,11 @@ impl Invitations {
         unused.filter_map(move |record| Some((record, record.loan.as_ref().filter(|terms| terms.zone == *zone)?)))
     }
 
+    /// Returns the zone that the unused invitation for a name lends.
+    pub(crate) fn lent_zone(&self, name: &str) -> Option<&ZoneId> {
+        self.unused(name).iter().find_map(|digest| Some(&self.0.get(digest)?.loan.as_ref()?.zone))
+    }
+
     /// Returns the invitation that a secret belongs to, unless it has expired.
     pub(crate) fn find(&self, secret: &[u8; 16], now: Time) -> Option<(Digest, InvitationRecord)> {
         let found = tokens::find_by_secret(&self.0, secret).filter(|(_, record)| record.expires > now);

@@ -10,7 +10,7 @@ use rear_proto::{Code, Refusal, membership, partner::PartnerToken};
 
 use crate::{
     common::{ALPHA, BETA, DAY, Net},
-    partner_links::{quota, zone, zone_id},
+    partner_links::{Orders as _, quota, share_all, zone, zone_id},
 };
 
 /// Lets beta lend its zone 1.
@@ -101,4 +101,40 @@ fn a_partner_borrows_under_its_name_and_only_after_it_has_joined() {
     assert_eq!((granted(&net, ALPHA), borrowers(&net)), (None, vec![("alpha".to_owned(), false)]));
     join(&mut net, ALPHA, &token).unwrap();
     assert_eq!(granted(&net, ALPHA), Some(4));
+}
+
+#[test]
+fn a_partner_that_gets_all_zones_gets_no_loan_of_another() {
+    let mut net = Net::partners();
+    net.done(BETA, share_all(None));
+    assert!(lend(&mut net, None, Some(1)).unwrap().is_some());
+    assert_eq!(borrowers(&net), [("guest".to_owned(), false)]);
+}
+
+#[test]
+fn the_end_of_a_loan_can_be_repeated_for_its_contracts_and_keeps_its_limit() {
+    let mut net = Net::two();
+    let token = lend(&mut net, None, Some(4)).unwrap().unwrap();
+    join(&mut net, ALPHA, &token).unwrap();
+    net.order(1, 1, 2).unwrap();
+    let left = net.operate(BETA, end(None)).unwrap();
+    assert!(matches!(&left, CommandResult::Plan(contracts) if contracts.len() == 1), "{left:?}");
+    net.advance(Span::secs(2));
+    assert_eq!(net.operate(BETA, end(None)), Ok(left));
+    assert_eq!(net.order(2, 1, 1).unwrap_err().code(), Code::NotShared);
+
+    lend(&mut net, Some("alpha"), None).unwrap();
+    net.advance(Span::secs(2));
+    assert_eq!(granted(&net, ALPHA), Some(4));
+}
+
+#[test]
+fn the_loan_of_a_second_machine_does_not_replace_the_invitation_to_the_first() {
+    let mut net = Net::two();
+    let token = lend(&mut net, Some("mira"), Some(4)).unwrap().unwrap();
+    let OperatorCommand::CreateZone(zone) = zone(2) else { unreachable!() };
+    let second = OperatorCommand::Lend { zone, to: Some("mira".to_owned()), limit: None, ttl: DAY };
+    assert_eq!(net.refused(BETA, second.clone()).code(), Code::Closed);
+    join(&mut net, ALPHA, &token).unwrap();
+    assert_eq!((granted(&net, ALPHA), net.lend(BETA, second).unwrap().is_none()), (Some(4), true));
 }

@@ -60,11 +60,11 @@ fn deregister(zone: ZoneId, partner: String) -> OperatorCommand {
     OperatorCommand::DeregisterZone { zone, partner }
 }
 
-fn share_all(cpu: Option<u64>) -> OperatorCommand {
+pub(crate) fn share_all(cpu: Option<u64>) -> OperatorCommand {
     OperatorCommand::ShareAll { partner: "alpha".to_owned(), limit: cpu.map(|cpu| quota(cpu, 0).limit) }
 }
 
-trait Orders {
+pub(crate) trait Orders {
     fn order(&mut self, number: u8, zone: u8, cpu: u64) -> Result<(), Refusal>;
 }
 

@@ -1,6 +1,9 @@
 //! `lend` and `join` on machines without a node, and with one. Without Docker and a static busybox, the first test only says so.
 
-use std::{fs, process::Command};
+use std::{
+    fs,
+    process::{Command, Stdio},
+};
 
 use serde_json::Value;
 use tombolo::sandbox::{Node, Sandbox};
@@ -141,6 +144,59 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
     let file = page(&sandbox, "page");
     mira.serves(&["submit", "--wait", file.to_str().unwrap()], "page", "head").await;
     assert_eq!(member.active_contracts().await.len(), 1);
-    head.run(&["lend", "--stop", "--node", command.split(' ').nth(3).unwrap()]).await;
+    head.run(&["lend", "--to", "mira"]).await;
+    let ended = head.run(&["lend", "--stop", "--node", command.split(' ').nth(3).unwrap()]).await;
+    assert!(ended.contains("still has other machines"), "{ended}");
     while !member.active_contracts().await.is_empty() {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_machine() {
+    let sandbox = support::sandbox();
+    let (ben, mira) = (Machine::new(&sandbox, "ben"), Machine::new(&sandbox, "mira"));
+    let (token, terms) = ben.first(&["lend", "--to", "mira", "--reach", "*"]).await;
+    assert!(terms.contains("the whole web") && !terms.contains("and more"), "{terms}");
+    mira.first(&["join", &token]).await;
+    let status = async || ben.0.json(&["status"]).await.unwrap()[0].clone();
+    let before = status().await;
+    ben.run(&["zone", "create", "everything", "--node", text(&before, "id")]).await;
+    ben.run(&["zone", "share", "everything", "--partner", "mira"]).await;
+
+    let by_hand = "[runtime]\nreach = []\nshared-images = [\"own:1\"]\n[[discovery.expose]]\npartners = [\"*\"]";
+    ben.0.configure(by_hand).unwrap();
+    let terms = ben.0.command(&["lend"]).await.unwrap().stderr;
+    for part in ["no host of", "through zone everything", "discovery.expose"] {
+        assert!(terms.contains(part), "{part}: {terms}");
+    }
+    assert_eq!(terms.contains("own:1"), terms.contains("containers with images"), "{terms}");
+    assert_ne!(status().await["starts"], before["starts"]);
+
+    let (config, elsewhere) = (ben.0.dir().join("config.toml"), sandbox.path().join("kept.toml"));
+    fs::rename(&config, &elsewhere).unwrap();
+    std::os::unix::fs::symlink(&elsewhere, &config).unwrap();
+    ben.run(&["lend", "--reach", "a.test"]).await;
+    assert!(config.is_symlink() && fs::read_to_string(&elsewhere).unwrap().contains("a.test"));
+    assert!(ben.run(&["lend", "--stop"]).await.contains("still has this machine through zone everything"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_daemon_gets_a_signal_and_one_of_node_run_becomes_a_supernode() {
+    let sandbox = support::sandbox();
+    let (mut mira, ben) = (Machine::new(&sandbox, "mira"), Machine::new(&sandbox, "ben"));
+    mira.run(&["init", "--no-offer", "--runtime", "wasm"]).await;
+    mira.0.use_loopback().unwrap();
+    mira.0.configure("[transport]\nmap-ports = false\nport-443 = false").unwrap();
+    let lock = ledger::DirLock::take(mira.0.dir()).unwrap();
+    refused(&mira.0.command(&["node", "stop"]).await.unwrap(), 1, &["is no daemon"]);
+    drop(lock);
+
+    let mut plain = Command::new(env!("CARGO_BIN_EXE_tombolo"));
+    plain.args(["node", "run", "--data-dir"]).arg(mira.0.dir()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut plain = plain.spawn().unwrap();
+    while mira.0.json(&["status"]).await.is_err() {
+        assert_eq!(plain.try_wait().unwrap(), None);
+    }
+    let (token, _) = ben.first(&["lend"]).await;
+    assert!(mira.run(&["join", &token]).await.contains("borrows"));
+    assert!(plain.wait().unwrap().success());
 }

@@ -13,7 +13,7 @@ use federation::{
 use futures::future::join_all;
 use kernel::{NodeId, Time};
 use rear_proto::{
-    Extensions, limits,
+    Code, Extensions, limits,
     operator::{Nodes, Quota, Zone, ZoneId, ZoneInfo},
     partner::PartnerToken,
 };
@@ -44,15 +44,20 @@ pub(crate) async fn lend(Extract(state): Extract<State>, Json(body): Json<LoanBo
     };
     let me = state.0.id;
     let query = move |managers: &Managers, _: Time| {
-        (managers.federation.name(&me).map(str::to_owned), offers_of(managers, node, me))
+        let offers = offers_of(managers, node, me).iter().map(Flavour::from).collect();
+        (managers.federation.name(&me).map(str::to_owned), offers)
     };
     let (name, offers) = state.0.agent.read(query).await?;
     if let (Some(token), Some(name)) = (&mut token, name) {
         invitations::replace_default_name(token, name);
     }
     let (loan, others) = find(&state, &id, body.to.as_deref()).await?;
+    let loan = loan.ok_or_else(unexpected_result)?;
+    let mut other_zones = shared_zones(&state, node, loan.to.clone()).await?;
+    other_zones.retain(|zone| zone != id.as_str());
     Ok(axum::Json(Lent {
-        loan: loan.ok_or_else(unexpected_result)?,
+        loan,
+        other_zones,
         warning: token.as_ref().and_then(|token| invitations::warning(&token.inviter.addresses)),
         token: token.map(|token| token.to_string()),
         zone: id.to_string(),
@@ -63,19 +68,29 @@ pub(crate) async fn lend(Extract(state): Extract<State>, Json(body): Json<LoanBo
 
 /// Ends a loan, and the borrower's contracts on the machine.
 pub(crate) async fn end(Extract(state): Extract<State>, Json(body): Json<EndLoanBody>) -> Answer<LoanEnded> {
-    let (_, zone) = machine(&state, body.node.as_deref()).await?;
+    let (node, zone) = machine(&state, body.node.as_deref()).await?;
     let (loan, _) = find(&state, &zone, body.to.as_deref()).await?;
     let CommandResult::Plan(left) = operate(&state, OperatorCommand::EndLoan { zone, to: body.to }).await? else {
         return Err(unexpected_result());
     };
-    // All at once: each release waits for the end of its workloads.
-    let releases = left.iter().filter_map(|obstacle| {
-        let Obstacle::Contract { contract, .. } = obstacle else { return None };
-        Some(state.0.agent.command(Command::Release(contract.0)))
+    let left = left.into_iter().filter_map(|obstacle| {
+        let Obstacle::Contract { partner, contract, .. } = obstacle else { return None };
+        Some((partner, contract))
     });
-    // A contract may have ended meanwhile.
-    let contracts = join_all(releases).await.into_iter().flatten().count();
-    Ok(axum::Json(LoanEnded { to: loan.ok_or_else(unexpected_result)?.to, contracts }))
+    let (mut users, left): (Vec<_>, Vec<_>) = left.unzip();
+    // An interrupted call has left only contracts.
+    let to = users.pop().or(loan.map(|loan| loan.to)).ok_or_else(unexpected_result)?;
+    let mut contracts = 0;
+    // All at once: each release waits for the end of its workloads.
+    for released in join_all(left.iter().map(|contract| state.0.agent.command(Command::Release(contract.0)))).await {
+        match released {
+            Ok(_) => contracts += 1,
+            // It has ended meanwhile.
+            Err(refusal) if refusal.code() == Code::NotFound => {}
+            Err(refusal) => return Err(refusal.into()),
+        }
+    }
+    Ok(axum::Json(LoanEnded { other_zones: shared_zones(&state, node, to.clone()).await?, to, contracts }))
 }
 
 /// Accepts an invitation, and registers all zones that its domain shares, also later ones.
@@ -117,6 +132,7 @@ async fn find(state: &State, zone: &ZoneId, to: Option<&str>) -> Result<(Option<
     let shown = loans.into_iter().map(|loan| Loan {
         to: loan.borrower,
         limit: zones::limits(&loan.limit),
+        partner: loan.is_partner,
         joined: loan.has_joined,
         invited_until: loan.invited_until,
     });
@@ -125,9 +141,22 @@ async fn find(state: &State, zone: &ZoneId, to: Option<&str>) -> Result<(Option<
     Ok((place.map(|place| others.remove(place)), others))
 }
 
+/// Returns the zones with a member's machine that this supernode shares with a partner.
+async fn shared_zones(state: &State, node: NodeId, partner: String) -> Result<Vec<String>, Problem> {
+    let me = state.0.id;
+    let query = move |managers: &Managers, _: Time| {
+        let (interconnect, offers) = (managers.federation.interconnect(), offers_of(managers, node, me));
+        let link = interconnect.named(&partner).and_then(|partner| interconnect.link(&partner));
+        let shared = interconnect.zones().filter(|(id, _)| link.is_some_and(|link| link.shared().any(|it| it == *id)));
+        let with_machine = shared.filter(|(_, zone)| offers.iter().any(|offer| zone.nodes.contain(offer)));
+        with_machine.map(|(id, _)| id.to_string()).collect()
+    };
+    Ok(state.0.agent.read(query).await?)
+}
+
 /// Returns the offers of a member that partners may see.
-fn offers_of(managers: &Managers, node: NodeId, me: NodeId) -> Vec<Flavour> {
-    let shown = |flavour: &rear_proto::Flavour| (!flavour.properties.is_domain_only()).then(|| Flavour::from(flavour));
+fn offers_of(managers: &Managers, node: NodeId, me: NodeId) -> Vec<rear_proto::Flavour> {
+    let shown = |flavour: &rear_proto::Flavour| (!flavour.properties.is_domain_only()).then(|| flavour.clone());
     if node == me {
         return managers.rear.flavours().filter_map(|flavour| shown(&flavour)).collect();
     }

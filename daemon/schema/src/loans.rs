@@ -35,7 +35,9 @@ pub struct Loan {
     pub to: String,
     /// The maximum that it may use.
     pub limit: Limits,
-    /// Whether it has accepted an invitation.
+    /// Whether it is a partner that has the share already; otherwise the first domain with the invitation gets it.
+    pub partner: bool,
+    /// Whether it uses the share, and needs no invitation.
     pub joined: bool,
     /// The end of its unused invitation, in milliseconds since 1970.
     pub invited_until: Option<Time>,
@@ -43,6 +45,7 @@ pub struct Loan {
 
 /// A new or changed loan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Lent {
     /// The borrower.
     #[serde(flatten)]
@@ -53,6 +56,8 @@ pub struct Lent {
     pub warning: Option<String>,
     /// The zone with the machine.
     pub zone: String,
+    /// Other zones with the machine that the borrower has, each with a limit of its own.
+    pub other_zones: Vec<String>,
     /// The machine's offers that borrowers see.
     pub offers: Vec<Flavour>,
     /// The machine's other borrowers.
@@ -71,11 +76,14 @@ pub struct EndLoanBody {
 
 /// An ended loan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct LoanEnded {
     /// The borrower's local name.
     pub to: String,
     /// Number of its contracts that have ended with the loan.
     pub contracts: usize,
+    /// Zones with the machine that the borrower still has.
+    pub other_zones: Vec<String>,
 }
 
 /// The body of `POST /v1/loans/accept`.

@@ -2,7 +2,7 @@
 //!
 //! The lender needs no support for this, so it may have an earlier version.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::DomainKey;
 use rear_proto::{
@@ -41,9 +41,23 @@ impl PartnerLink {
 
     /// Registers the partner's newly shared zones and gives up its withdrawn ones, if this domain follows them. A zone that the
     /// operator has deregistered stays so.
-    pub(crate) fn follow_zones(&mut self, mut new_request: impl FnMut() -> ZoneRequestNumber) {
+    pub(crate) fn follow_zones(&mut self, new_request: impl FnMut() -> ZoneRequestNumber) {
         let Some(bytes) = self.ours.extensions.get(&FOLLOWS) else { return };
-        let mut followed: BTreeSet<ZoneId> = codec::decode(bytes).unwrap_or_default();
+        let mut followed = codec::decode(bytes).unwrap_or_default();
+        let wants = self.register_once(&mut followed, |_| true, MAX_FOLLOWED, new_request);
+        self.update_statement(|ours| ours.wants = wants);
+        self.set_followed(&followed);
+    }
+
+    /// Returns this domain's requests without the `followed` zones that the partner has withdrawn, and with its new zones that are
+    /// meant. Updates `followed`, which grows to at most `most` zones.
+    pub(super) fn register_once(
+        &mut self,
+        followed: &mut BTreeSet<ZoneId>,
+        is_meant: impl Fn(&ZoneId) -> bool,
+        most: usize,
+        mut new_request: impl FnMut() -> ZoneRequestNumber,
+    ) -> BTreeMap<ZoneId, ZoneRequestNumber> {
         let offered: BTreeSet<ZoneId> = self.offered().map(|(zone, _)| zone.clone()).collect();
         let mut wants = self.ours.wants.clone();
         for zone in followed.difference(&offered) {
@@ -51,16 +65,14 @@ impl PartnerLink {
         }
         followed.retain(|zone| offered.contains(zone));
         let has_access = self.federation(Role::Consumer) == Phase::Registered;
-        for zone in offered.into_iter().filter(|_| has_access) {
+        for zone in offered.into_iter().filter(|zone| has_access && is_meant(zone)) {
             let is_wanted = matches!(self.registration(Role::Consumer, &zone), Phase::Registering | Phase::Registered);
-            let has_room = followed.len() < MAX_FOLLOWED && wants.len() < MAX_ZONES;
-            if has_room && followed.insert(zone.clone()) && !is_wanted {
+            if followed.len() < most && followed.insert(zone.clone()) && !is_wanted && wants.len() < MAX_ZONES {
                 self.given_back.remove(&zone);
                 wants.insert(zone, new_request());
             }
         }
-        self.update_statement(|ours| ours.wants = wants);
-        self.set_followed(&followed);
+        wants
     }
 
     fn set_followed(&mut self, zones: &BTreeSet<ZoneId>) {

@@ -13,7 +13,7 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{Interconnect, PartnerLink, Phase, Role};
+use super::{Interconnect, PartnerLink};
 
 /// Extension of a statement: the zones that the receiver has as a member of a federation, each with its [`Origin`].
 pub(super) const FOR_FEDERATIONS: u16 = 5;
@@ -78,30 +78,16 @@ impl PartnerLink {
     pub(crate) fn follow_federation_zones(
         &mut self,
         is_fellow_member: bool,
-        mut new_request: impl FnMut() -> ZoneRequestNumber,
+        new_request: impl FnMut() -> ZoneRequestNumber,
     ) {
         let marked: BTreeMap<ZoneId, Origin> = read(self.partner_extensions(), FOR_FEDERATIONS);
         let mut registered: BTreeSet<ZoneId> = read(Some(&self.ours.extensions), REGISTERED_FOR_FEDERATIONS);
         if marked.is_empty() && registered.is_empty() {
             return;
         }
-        let offered: BTreeSet<ZoneId> = self.offered().map(|(zone, _)| zone.clone()).collect();
-        let mut wants = self.ours.wants.clone();
-        for zone in registered.difference(&offered) {
-            self.given_back.extend(wants.remove_entry(zone));
-        }
-        registered.retain(|zone| marked.contains_key(zone) && offered.contains(zone));
-        if is_fellow_member && self.federation(Role::Consumer) == Phase::Registered {
-            for zone in offered.iter().filter(|zone| marked.contains_key(zone)) {
-                let is_wanted =
-                    matches!(self.registration(Role::Consumer, zone), Phase::Registering | Phase::Registered);
-                let has_room = wants.len() < rear_proto::limits::MAX_ZONES;
-                if registered.insert(zone.clone()) && !is_wanted && has_room {
-                    self.given_back.remove(zone);
-                    wants.insert(zone.clone(), new_request());
-                }
-            }
-        }
+        let is_meant = |zone: &ZoneId| is_fellow_member && marked.contains_key(zone);
+        let wants = self.register_once(&mut registered, is_meant, usize::MAX, new_request);
+        registered.retain(|zone| marked.contains_key(zone));
         self.update_statement(|ours| {
             ours.wants = wants;
             write(&mut ours.extensions, REGISTERED_FOR_FEDERATIONS, &registered);

@@ -6,7 +6,7 @@
 //! ```
 //! After that, a loan is an ordinary share.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use kernel::{DomainKey, Resources, Span, Time};
 use rear_proto::{
@@ -34,6 +34,8 @@ pub struct Loan {
     pub borrower: String,
     /// The most that it may use.
     pub limit: Resources,
+    /// Whether it has the share already, and needs only to register it.
+    pub is_partner: bool,
     /// Whether it needs no invitation any more.
     pub has_joined: bool,
     /// The end of its unused invitation.
@@ -47,6 +49,7 @@ impl Manager {
         let shares = links.map(|(_, link)| Loan {
             borrower: link.name().to_owned(),
             limit: link.quota(zone).limit,
+            is_partner: true,
             has_joined: link.is_followed() || link.registration(Role::Provider, zone) == Phase::Registered,
             invited_until: None,
         });
@@ -55,7 +58,13 @@ impl Manager {
             let (borrower, invited_until) = (invitation.name.clone(), Some(invitation.expires));
             match loans.iter_mut().find(|loan| loan.borrower == borrower) {
                 Some(loan) => loan.invited_until = invited_until,
-                None => loans.push(Loan { borrower, limit: terms.limit, has_joined: false, invited_until }),
+                None => loans.push(Loan {
+                    borrower,
+                    limit: terms.limit,
+                    is_partner: false,
+                    has_joined: false,
+                    invited_until,
+                }),
             }
         }
         loans
@@ -72,11 +81,20 @@ impl Manager {
     ) -> Result<Option<PartnerToken>, Refusal> {
         let known = self.find_loan(zone, to.as_deref())?;
         let was_named = self.invitations.loans(zone).any(|(_, terms)| terms.is_named);
-        let limit = limit.or(known.as_ref().map(|loan| loan.limit)).unwrap_or(Quota::whole().limit);
+        let limit = limit.or(known.as_ref().map(|loan| loan.limit));
         let chosen = to.clone().or(known.map(|loan| loan.borrower));
         let name = chosen.unwrap_or_else(|| self.free_guest_name());
         let is_known = self.interconnect().named(&name).is_some() || self.partners.is_taken(&name, None);
         let partner = is_known.then(|| self.managed_partner(&name)).transpose()?;
+        if !is_known && self.invitations.lent_zone(&name).is_some_and(|other| other != zone) {
+            let text = format!(
+                "{name} has an unused invitation to another machine: repeat this command after it has joined, or end that loan"
+            );
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        // The limit of an ended loan applies again.
+        let link = partner.and_then(|partner| self.interconnect().link(&partner));
+        let limit = limit.unwrap_or_else(|| link.map_or_else(Quota::whole, |link| link.quota(zone)).limit);
         let terms = LoanTerms { zone: zone.clone(), limit, is_named: to.is_some() || was_named || is_known };
         if let Some(partner) = partner {
             self.share_loan(cx, partner, &terms, offers)?;
@@ -89,14 +107,18 @@ impl Manager {
         self.issue_invitation(cx, name, ttl, Some(terms)).map(Some)
     }
 
-    /// Ends a loan, and withdraws its invitation. Returns the borrower's contracts in the zone, which outlast the share.
+    /// Ends a loan, and withdraws its invitation. Returns the borrower's contracts in the zone, which outlast the share. While
+    /// any are left, a repetition returns them again.
     pub(super) fn end_loan(
         &mut self,
         cx: &mut Context<'_>,
         zone: &ZoneId,
         to: Option<&str>,
     ) -> Result<Vec<Obstacle>, Refusal> {
-        let Some(Loan { borrower, .. }) = self.find_loan(zone, to)? else {
+        let is_user = |partner: &DomainKey| self.links.quota_uses.of(*partner, zone).next().is_some();
+        let users = self.interconnect().links().filter(|(partner, _)| is_user(partner));
+        let borrowers = self.loans(zone).into_iter().map(|loan| loan.borrower);
+        let Some(borrower) = choose(borrowers.chain(users.map(|(_, link)| link.name().to_owned())), to)? else {
             let text = format!("this machine is not lent to {}", to.unwrap_or("anybody"));
             return Err(Refusal::new(Code::NotFound, text));
         };
@@ -138,15 +160,9 @@ impl Manager {
 
     /// Returns the loan to a borrower; without a name, the only loan of the zone.
     fn find_loan(&self, zone: &ZoneId, to: Option<&str>) -> Result<Option<Loan>, Refusal> {
-        let mut loans = self.loans(zone);
-        loans.retain(|loan| to.is_none_or(|name| loan.borrower == name));
-        if loans.len() > 1 {
-            let names: Vec<_> = loans.into_iter().map(|loan| loan.borrower).collect();
-            let text =
-                format!("this machine is lent to {}: name one of them, or a new one, with --to", names.join(", "));
-            return Err(Refusal::new(Code::Malformed, text));
-        }
-        Ok(loans.pop())
+        let loans = self.loans(zone);
+        let chosen = choose(loans.iter().map(|loan| loan.borrower.clone()), to)?;
+        Ok(loans.into_iter().find(|loan| Some(&loan.borrower) == chosen.as_ref()))
     }
 
     fn free_guest_name(&self) -> String {
@@ -155,4 +171,15 @@ impl Manager {
         let is_free = |name: &String| self.check_name(name, None).is_ok() && self.invitations.unused(name).is_empty();
         names.find(is_free).unwrap_or_else(|| GUEST.to_owned())
     }
+}
+
+/// Returns the borrower with a name; without a name, the only one.
+fn choose(borrowers: impl Iterator<Item = String>, to: Option<&str>) -> Result<Option<String>, Refusal> {
+    let mut names: BTreeSet<String> = borrowers.filter(|borrower| to.is_none_or(|name| borrower == name)).collect();
+    if names.len() > 1 {
+        let names = Vec::from_iter(names).join(", ");
+        let text = format!("this machine is lent to {names}: name one of them, or a new one, with --to");
+        return Err(Refusal::new(Code::Malformed, text));
+    }
+    Ok(names.pop_first())
 }

@@ -102,7 +102,11 @@ impl Manager {
                 self.take_over(cx, supernode)?;
                 Ok(DONE)
             }
-            OperatorCommand::CreateZone(zone) => self.create_zone(cx, zone),
+            OperatorCommand::CreateZone(zone) => {
+                self.create_zone(cx, &zone)?;
+                self.share_new_zones(cx, &[zone.info.id]);
+                Ok(DONE)
+            }
             OperatorCommand::DeleteZone(zone) => self.delete_zone(cx, &zone),
             OperatorCommand::Plan { name, domain, dial } => self.plan_partner(cx, &name, domain, dial),
             OperatorCommand::PlanHttp { name, domain, web } => self.plan_http_partner(cx, &name, domain, web),
@@ -205,8 +209,9 @@ impl Manager {
             }
             OperatorCommand::Lend { zone, to, limit, ttl } => {
                 let id = zone.info.id.clone();
+                // Partners that get all zones don't get this one: a loan is for its borrower alone.
                 if self.interconnect().zones().all(|(_, known)| *known != zone) {
-                    self.create_zone(cx, zone)?;
+                    self.create_zone(cx, &zone)?;
                 }
                 let token = self.lend(cx, &id, to, (limit, ttl), &context.offers)?;
                 Ok(token.map_or(DONE, |token| NextStep::Invited(Box::new(token))))
@@ -234,8 +239,8 @@ impl Manager {
         Ok(NextStep::Done(CommandResult::Secret(secret)))
     }
 
-    /// Creates a zone, and shares it with the partners that get all zones.
-    fn create_zone(&mut self, cx: &mut Context<'_>, zone: Zone) -> Result<NextStep, Refusal> {
+    /// Creates a zone that no partner has.
+    fn create_zone(&mut self, cx: &mut Context<'_>, zone: &Zone) -> Result<(), Refusal> {
         zone.info.validate()?;
         if let Some(supernode) = self.supernode_of_zone(&zone.info.id) {
             let text = format!("zone {} already exists at supernode {supernode}", zone.info.id);
@@ -249,8 +254,7 @@ impl Manager {
         let name = zone.info.id.as_str().as_bytes();
         cx.emit(Effect::Keep(record::interconnect(record::ZONE, name, Some(&record))));
         self.schedule_update(cx.now, None);
-        self.share_new_zones(cx, &[zone.info.id]);
-        Ok(DONE)
+        Ok(())
     }
 
     /// Deletes a zone that nobody uses.

@@ -84,6 +84,12 @@ pub(super) async fn ensure_running(global: &Global, data: &DataDir) -> anyhow::R
     wait_until_ready(global, data, None).await.map(|()| None)
 }
 
+/// Returns whether the configuration is newer than the daemon, which writes its address when it starts; `None` without one.
+pub(super) fn has_newer_config(data: &DataDir) -> Option<bool> {
+    let changed = |path| fs::metadata(path).and_then(|file| file.modified()).ok();
+    Some(changed(data.used_config())? > changed(data.api_address())?)
+}
+
 /// Stops the daemon, and starts it in the background.
 pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<Started> {
     let mut options = Vec::new();
@@ -145,7 +151,7 @@ async fn stop(data: &DataDir, process: Pid) -> anyhow::Result<()> {
     timeout(CHANGE_TIMEOUT, ended).await.ok().with_context(late)
 }
 
-/// Returns the process that has locked the data directory.
+/// Returns the daemon that has locked the data directory.
 fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
     let number = match DirLock::take(data.path()) {
         Ok(_) => return Ok(None),
@@ -161,7 +167,15 @@ fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
     let process = number.and_then(|number| Pid::from_raw(number.try_into().ok()?)).filter(has_it_open);
     let foreign =
         || format!("a daemon of another user or in a container uses {}: run this command there", folder.display());
-    process.with_context(foreign).map(Some)
+    let process = process.with_context(foreign)?;
+    // `init` and the commands for maintenance take the same lock.
+    ensure!(
+        fs::read(about(process, "cmdline"))?.split(|byte| *byte == 0).any(|word| word == b"run"),
+        "process {} uses {}, and is no daemon: wait until it has ended",
+        process.as_raw_pid(),
+        folder.display()
+    );
+    Ok(Some(process))
 }
 
 /// Returns whether systemd has started a process.

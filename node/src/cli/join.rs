@@ -66,7 +66,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     // With offers of its own, the node would run the first workloads itself.
     let mut node = ReadyNode::provide(global, &args.new, args.new.own_domain(), false).await?;
     let mut settings = node.settings()?.filter(|_| node.can_be_supernode());
-    settings.as_mut().map(|settings| settings.promote()).transpose()?;
+    settings.as_mut().map(|settings| settings.promote(&node.status)).transpose()?;
     node.apply(settings).await?;
     let client = node.client()?;
     if !node.can_be_supernode() {

@@ -9,7 +9,7 @@ use std::{
 
 use clap::Args;
 use daemon::{
-    api::schema::{EndLoanBody, Flavour, Lent, LoanBody, LoanEnded},
+    api::schema::{EndLoanBody, Flavour, Lent, LoanBody, LoanEnded, Zone},
     config::{ContainerEngine, RUNTIME, runs_containers, with_containers, with_offers, with_price, with_setting},
     data_dir::DataDir,
     measure,
@@ -18,7 +18,7 @@ use kernel::Span;
 use rear_proto::{Kind, limits, price::Rate};
 
 use super::{
-    Global,
+    Global, background,
     cells::{Cell as _, count},
     client::Client,
     complete,
@@ -117,10 +117,12 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         (Some(settings), Some(data)) => {
             if is_this_machine {
                 offer_machine(settings, data, &node.client()?).await?;
+                // The terms describe the file, so the daemon must use it.
+                settings.needs_restart = background::has_newer_config(data) == Some(true);
             }
             args.machine.apply(settings)?;
             if node.can_be_supernode() {
-                settings.promote()?;
+                settings.promote(&node.status)?;
             }
         }
         _ => args.machine.refuse_changes()?,
@@ -140,9 +142,9 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
         return Ok(terminal::print_line(&serde_json::to_string_pretty(&response)?)?);
     }
     let lent: Lent = response::read(&response)?;
-    let runtime = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config.runtime);
+    let config = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config);
     let command = global.command(&format!("tombolo lend{}", option("--node", args.node.as_deref())));
-    for (label, text) in terms::describe(&lent, runtime.as_ref(), &command, args.to.is_some()) {
+    for (label, text) in terms::describe(&lent, config.as_ref(), &command, args.to.is_some()) {
         setup::print_fact(label, &text);
     }
     print_invitation(lent, args.ttl)
@@ -232,10 +234,30 @@ fn option(name: &str, value: Option<&str>) -> String {
 }
 
 async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post("/v1/loans/end", &EndLoanBody { node, to }).await?;
-    response::print_response(global, &response, |LoanEnded { to, contracts }| match contracts {
-        0 => format!("ended the loan to {}", to.cell()),
-        _ => format!("ended the loan to {}, and {}", to.cell(), count(contracts, "contract")),
+    let client = Client::find(global)?;
+    let response = client.post("/v1/loans/end", &EndLoanBody { node, to }).await?;
+    let zones: Vec<Zone> = client.read("/v1/zones").await?;
+    response::print_response(global, &response, |LoanEnded { to, contracts, other_zones }| {
+        let is_shared = |zone: &&Zone| {
+            let mut users = zone.own.iter().flat_map(|own| &own.partners);
+            users.any(|user| user.name == to) && !other_zones.contains(&zone.zone)
+        };
+        let elsewhere: Vec<_> = zones.iter().filter(is_shared).map(|zone| zone.zone.clone()).collect();
+        let ended = match contracts {
+            0 => format!("ended the loan to {}", to.cell()),
+            _ => format!("ended the loan to {}, and {}", to.cell(), count(contracts, "contract")),
+        };
+        let ended = match &other_zones[..] {
+            [] => ended,
+            zones => format!("{ended}; it still has this machine through {}", terms::zones(zones)),
+        };
+        match &elsewhere[..] {
+            [] => ended,
+            zones => format!(
+                "{ended}\nit still has other machines, in {}: --node NODE ends such a loan",
+                terms::zones(zones)
+            ),
+        }
     })
 }
 

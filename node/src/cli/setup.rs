@@ -108,9 +108,16 @@ impl<'a> ReadyNode<'a> {
 
     /// Stores changed settings, and restarts the daemon for them. Then tells how the daemon runs, if this command has started it.
     pub(super) async fn apply(&mut self, settings: Option<Settings>) -> anyhow::Result<()> {
-        if let (Some(data), Some(settings)) = (&self.data, settings.filter(|settings| !settings.changes.is_empty())) {
-            settings.write(data)?;
-            print_fact("changed", &format!("{} in {}", settings.changes.join(", "), settings.path.display()));
+        if let (Some(data), Some(settings)) =
+            (&self.data, settings.filter(|settings| settings.needs_restart || !settings.changes.is_empty()))
+        {
+            let path = settings.path.display();
+            if settings.changes.is_empty() {
+                print_fact("restarts", &format!("the daemon, which runs with other settings than those in {path}"));
+            } else {
+                settings.write(data)?;
+                print_fact("changed", &format!("{} in {path}", settings.changes.join(", ")));
+            }
             self.started = Some(background::restart(self.global, data).await?);
             self.status = status(self.global).await?;
         }
@@ -166,16 +173,25 @@ pub(super) struct Settings {
     pub(super) config: Config,
     text: String,
     changes: Vec<String>,
+    /// Whether the daemon must restart even without changes.
+    pub(super) needs_restart: bool,
 }
 
 impl Settings {
     fn read(data: &DataDir) -> anyhow::Result<Self> {
         let path = data.used_config();
-        Ok(Self { config: Config::read(&path)?, text: fs::read_to_string(&path)?, path, changes: Vec::new() })
+        Ok(Self {
+            config: Config::read(&path)?,
+            text: fs::read_to_string(&path)?,
+            path,
+            changes: Vec::new(),
+            needs_restart: false,
+        })
     }
 
     fn write(&self, data: &DataDir) -> anyhow::Result<()> {
-        Ok(data.replace(&self.path, self.text.as_bytes())?)
+        // The path may be a link to a file that the user keeps elsewhere.
+        Ok(data.replace(&fs::canonicalize(&self.path)?, self.text.as_bytes())?)
     }
 
     /// Changes the text by a function that fails if the text has an unusual form. `name` names the change for people.
@@ -198,7 +214,9 @@ impl Settings {
     }
 
     /// Makes the node a supernode.
-    pub(super) fn promote(&mut self) -> anyhow::Result<()> {
+    pub(super) fn promote(&mut self, status: &Status) -> anyhow::Result<()> {
+        // `node run` overrides the role in the file.
+        self.needs_restart |= status.role.as_deref() != Some(Role::Supernode.name());
         if self.config.role == Role::Supernode {
             return Ok(());
         }

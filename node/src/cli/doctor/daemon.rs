@@ -1,6 +1,6 @@
 //! Checks of the running daemon: its warnings, its domain and its partners.
 
-use std::{fs, net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use anyhow::{Context as _, anyhow};
 use daemon::{
@@ -173,16 +173,12 @@ fn overload(status: &Status) -> Check {
     }
 }
 
-/// Checks whether the configuration is newer than the daemon, which writes its address when it starts.
+/// Checks whether the configuration is newer than the daemon.
 fn restart(global: &Global) -> Check {
     const ID: &str = "restart";
-    let data = global.data_dir();
-    let changed = |path| fs::metadata(path).and_then(|file| file.modified()).ok();
-    match changed(data.used_config()).zip(changed(data.api_address())) {
-        Some((config, start)) if config > start => {
-            Check::warning(ID, "config.toml has changed since the daemon started", "restart the daemon")
-        }
-        Some(_) => Check::ok(ID, "the daemon uses the present configuration"),
+    match crate::cli::background::has_newer_config(&global.data_dir()) {
+        Some(true) => Check::warning(ID, "config.toml has changed since the daemon started", "restart the daemon"),
+        Some(false) => Check::ok(ID, "the daemon uses the present configuration"),
         None => Check::skipped(ID, "the daemon has another data directory"),
     }
 }

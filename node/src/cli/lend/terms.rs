@@ -2,7 +2,7 @@
 
 use daemon::{
     api::schema::{Flavour, Lent, Limits, Loan},
-    config::{RUNTIME, Runtime},
+    config::{Config, RUNTIME, Runtime},
 };
 use kernel::{Resource, Resources};
 use rear_proto::library;
@@ -12,15 +12,16 @@ use crate::cli::{
     join::{capacity, prices},
 };
 
-/// Returns the facts of a loan, each with its label. `runtime` has the machine's permissions, if they are known, and `command`
+/// Returns the facts of a loan, each with its label. `config` is the machine's, if it is known, and `command`
 /// changes its loans.
 pub(super) fn describe(
     lent: &Lent,
-    runtime: Option<&Runtime>,
+    config: Option<&Config>,
     command: &str,
     is_named: bool,
 ) -> Vec<(&'static str, String)> {
-    let Lent { loan, offers, others, .. } = lent;
+    let Lent { loan, offers, others, other_zones, .. } = lent;
+    let runtime = config.map(|config| &config.runtime);
     let offers: Vec<&Flavour> = offers.iter().filter(|offer| offer.characteristics.runtimes.is_some()).collect();
     let all = offers.iter().fold(Resources::default(), |sum, offer| sum.saturating_add(&offer.characteristics.base.0));
     let amounts = match (offers.is_empty(), loan.limit.is_empty()) {
@@ -31,23 +32,44 @@ pub(super) fn describe(
     let name = loan.to.cell();
     let borrower = match (loan.joined, is_named) {
         (true, _) => format!("{name}, who has joined and needs no invitation; --to NAME invites another"),
+        (false, _) if loan.partner => {
+            format!("{name}, a partner that may use it from now on; --to NAME invites another")
+        }
         (false, true) => format!("the first domain that uses the invitation, as {name}"),
         (false, false) => "the first domain that uses the invitation".to_owned(),
     };
     let mut facts = vec![("lends", amounts), ("to", borrower)];
+    if !other_zones.is_empty() {
+        facts.push(("and more", format!("beyond this limit, through {}", zones(other_zones))));
+    }
+    if config.is_some_and(|config| config.discovery.expose.iter().any(|rule| rule.is_for(&loan.to))) {
+        facts.push(("and more", "without a limit, all offers that `discovery.expose` shows to it".to_owned()));
+    }
     if !others.is_empty() {
         facts.push(("also to", others.iter().map(other).collect::<Vec<_>>().join("\n")));
     }
     if !offers.is_empty() {
         facts.push(("runs", programs(&offers, runtime)));
     }
-    facts.extend(runtime.map(|runtime| match &runtime.reach[..] {
-        [] => ("reaches", "no host of the internet or of your network; --reach permits some".to_owned()),
-        hosts => ("reaches", format!("{}, and no other host", hosts.join(", ").cell())),
-    }));
+    facts.push(("reaches", hosts(runtime)));
     let to = if is_named || !others.is_empty() { format!(" --to {name}") } else { String::new() };
     facts.push(("ends", format!("with `{command} --stop{to}`")));
     facts
+}
+
+/// Names zones through which a borrower has the machine without the loan.
+pub(super) fn zones(names: &[String]) -> String {
+    format!("{} {}", if names.len() == 1 { "zone" } else { "zones" }, names.join(", ").cell())
+}
+
+/// Names the hosts that a borrower's workloads may reach.
+fn hosts(runtime: Option<&Runtime>) -> String {
+    let Some(runtime) = runtime else { return "the hosts in the machine's `runtime.reach`".to_owned() };
+    if runtime.reach.is_empty() {
+        return "no host of the internet or of your network; --reach permits some".to_owned();
+    }
+    let hosts = runtime.reach.iter().map(|host| if host == "*" { "the whole web" } else { host.as_str() });
+    format!("{}, and no other host", hosts.collect::<Vec<_>>().join(", ").cell())
 }
 
 /// Returns amounts within their limits.
@@ -57,8 +79,8 @@ fn within(all: Resources, limits: &Limits) -> Resources {
     Resources { cpu: of(Resource::Cpu), memory: of(Resource::Memory), gpu: of(Resource::Gpu), ..all }
 }
 
-fn other(Loan { to, limit, joined, .. }: &Loan) -> String {
-    let state = if *joined { "" } else { " (invited)" };
+fn other(Loan { to, limit, partner, .. }: &Loan) -> String {
+    let state = if *partner { "" } else { " (invited)" };
     let limit = if limit.is_empty() { "no limit".to_owned() } else { cells::limits(limit) };
     format!("{}{state}: {limit}", to.cell())
 }
@@ -71,8 +93,10 @@ fn programs(offers: &[&Flavour], runtime: Option<&Runtime>) -> String {
     let registries =
         runtime.map_or_else(|| "the machine's `runtime.registries`".to_owned(), |it| it.registries.join(", "));
     let library = runs(library::IMAGES).then(|| "the borrower's library".to_owned());
+    let shared = runtime.map(|it| &it.shared_images).filter(|images| !images.is_empty());
+    let shared = shared.map(|images| format!("this machine: {}", images.join(", ").cell()));
     let sources: Vec<String> =
-        library.into_iter().chain(Some(registries.cell()).filter(|list| !list.is_empty())).collect();
+        library.into_iter().chain(Some(registries.cell()).filter(|list| !list.is_empty())).chain(shared).collect();
     match (runs(RUNTIME), runs("wasm")) {
         (true, true) => format!("WebAssembly, and containers with images from {}", sources.join("\nand from ")),
         (true, false) => format!("containers with images from {}", sources.join("\nand from ")),
