@@ -349,6 +349,19 @@ impl Kubernetes {
         addresses
     }
 
+    /// Stops the pod of a workload without a task, and waits for its end: the next pod must not meet it on its volumes.
+    async fn end_pod(&self, id: &str, grace: Duration) -> Result<(), kube::Error> {
+        let parameters = DeleteParams::default().grace_period(u32::try_from(grace.as_secs()).unwrap_or(u32::MAX));
+        for (_, key) in self.cluster.workloads().await?.into_iter().filter(|(other, _)| other == id) {
+            let pods = self.cluster.api::<Pod>(&key.0);
+            unless_missing(pods.delete(&key.1, &parameters).await.map(drop))?;
+            while pods.get_opt(&key.1).await?.is_some() {
+                tokio::time::sleep(task::RETRY_PAUSE).await;
+            }
+        }
+        Ok(())
+    }
+
     /// Removes everything of the workloads that `is_gone` selects, which have no task.
     async fn remove_pods(&self, is_gone: impl Fn(&str) -> bool) -> Result<(), kube::Error> {
         let mut living = BTreeSet::new();
@@ -441,6 +454,9 @@ impl Driver for Kubernetes {
 
     async fn stop_and_keep(&self, id: &str, grace: Duration) -> Option<u64> {
         let Some(workload) = self.workloads.get(id) else {
+            if let Ok(Err(error)) = tokio::time::timeout(grace + task::LOST_TIMEOUT, self.end_pod(id, grace)).await {
+                tracing::warn!(id, error = message(&error), "cannot stop a pod of an earlier run");
+            }
             self.stop(id, grace).await;
             return Some(0);
         };

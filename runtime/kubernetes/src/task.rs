@@ -38,9 +38,9 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two looks at a pod that is being removed, in case the watch has missed its end.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Time after the grace period in which a machine reports the end of a pod, if the machine still runs.
-const LOST_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const LOST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause after a failed call.
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// How long a pod waits for capacity on the machine whose capacity was sold.
 const PLACEHOLDER_TIMEOUT: Duration = Duration::from_secs(10);
 

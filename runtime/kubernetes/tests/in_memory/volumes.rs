@@ -172,6 +172,20 @@ async fn data_of_an_earlier_run_is_kept_until_its_contract_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn changed_pod_gets_the_data_after_that_of_an_earlier_run_has_had_its_grace_period() {
+    let (mut provider, pod) = Provider::running(database()).await;
+    let claim = provider.uid(&beside(&pod, CLAIM));
+    provider.restart().await;
+    soon(provider.driver.stop_and_keep(WEB, Duration::from_secs(7))).await;
+    assert!(provider.api.find(&pod).is_none());
+    assert_eq!(provider.api.versions(&pod).pop().unwrap()["metadata"]["deletionGracePeriodSeconds"], 7);
+    let mut changed = database();
+    changed.pod.hostname = Some("changed".to_owned());
+    provider.run(changed).await;
+    assert_eq!(provider.uid(&beside(&pod, CLAIM)), claim);
+}
+
+#[tokio::test(start_paused = true)]
 async fn workload_without_a_kept_volume_leaves_no_data() {
     let (provider, _) = Provider::running(web()).await;
     assert_eq!(stop_and_keep(&provider).await, None);
