@@ -82,3 +82,37 @@ async fn deleted_data_can_be_restored_or_removed_by_both_sides() {
     pair.consumer.expect(&["delete", &other, "--delete-data", "--wait"]).await.unwrap();
     pair.provider.until("/v1/status", |_| leftovers(pair.provider.id()).is_empty()).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_service_keeps_its_volume_also_through_versions_that_end() {
+    if !create_image() {
+        return;
+    }
+    let offer = container_offer("2", 8).replace("architecture", "storage = \"1Gi\", architecture");
+    let pair = Pair::new(&offer, SETTINGS).await;
+    let file = pair.sandbox.path().join("diary/compose.yaml");
+    fs::create_dir(file.parent().unwrap()).unwrap();
+    let change = async |word: &str| {
+        fs::write(&file, include_str!("data/compose.yaml").replace("first", word)).unwrap();
+        submit(&pair.consumer, &file).await
+    };
+    let id = change("first").await;
+    // The container runs before its program listens.
+    let page = async || loop {
+        if let Ok(page) = fetch(&running(&pair.consumer, &id).await).await {
+            break page;
+        }
+    };
+    assert_eq!(page().await, "first\n");
+    assert_eq!(change("second").await, id);
+    assert_eq!(page().await, "first\nsecond\n");
+
+    change("quit").await;
+    let has_failed = |intent: &Value| intent["reason"].as_str().is_some_and(|it| it.contains("keeps its data"));
+    pair.consumer.follow(&id, has_failed).await.unwrap();
+    assert_eq!(change("third").await, id);
+    assert_eq!(page().await, "first\nsecond\nthird\n");
+    pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
+    assert_eq!(leftovers(pair.provider.id()), "");
+    pair.audited().await;
+}

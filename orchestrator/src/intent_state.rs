@@ -10,6 +10,7 @@ mod events;
 mod exit;
 mod finished;
 mod in_line;
+mod in_place;
 mod job;
 mod local_ports;
 mod order;
@@ -178,6 +179,7 @@ impl IntentState {
             state: State::Empty,
             is_queued: false,
             is_trial: false,
+            is_changing: false,
             last_ports: BTreeMap::new(),
             phase_times: PhaseTimes::default(),
             exit: None,

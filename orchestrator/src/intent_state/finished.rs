@@ -49,8 +49,12 @@ impl IntentState {
         if let State::Deployed { run, .. } = &self.replicas[index].state
             && run.status.is_final()
         {
-            let status = run.status.clone();
-            self.finish(context, index, status, lines);
+            match run.status.clone() {
+                Status::Failed { reason } if self.stays_in_place(index) => {
+                    self.failed_in_place(context, index, &reason)
+                }
+                status => self.finish(context, index, status, lines),
+            }
         }
     }
 
@@ -66,7 +70,7 @@ impl IntentState {
         let replica = &self.replicas[index];
         // A replica that claims a place after a restart had used it before, if all replicas had one.
         let may_have_run = match &replica.state {
-            State::Deployed { run, .. } if run.status.is_final() => {
+            State::Deployed { run, .. } if run.status.is_final() && !self.stays_in_place(index) => {
                 let status = run.status.clone();
                 return self.finish(context, index, status, Vec::new());
             }
@@ -162,7 +166,7 @@ impl IntentState {
         failed.into_iter().chain(lost).find_map(Replica::failure)
     }
 
-    /// Clears the reason for a restarted replica once it has run long enough.
+    /// Clears the reason for a restarted replica, and ends the trial of a changed one, once it has run long enough.
     pub(crate) fn clear_restart_reason(&mut self, context: &Context<'_>, index: usize) {
         let Some(State::Deployed { run, .. }) = self.replicas.get_mut(index).map(|replica| &mut replica.state) else {
             return;
@@ -172,6 +176,7 @@ impl IntentState {
             self.restart_reason = self.replicas.iter().find_map(Replica::restart_reason);
             self.changed = true;
         }
+        self.is_dirty |= is_stable && std::mem::take(&mut self.replicas[index].is_changing);
     }
 
     /// Returns whether nothing of the intent runs or will run again, and everything is released.

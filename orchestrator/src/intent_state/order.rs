@@ -59,7 +59,8 @@ impl IntentState {
 
     /// Returns a replica that waits for a failed one, and that failure.
     fn waiting_in_vain(&self) -> Option<(usize, String)> {
-        let mut early = self.replicas.iter().enumerate().filter(|(_, replica)| replica.is_placed_early());
+        let mut early =
+            self.replicas.iter().enumerate().filter(|(index, it)| it.is_placed_early() && !self.stays_in_place(*index));
         early.find_map(|(index, replica)| Some((index, self.awaited(replica).find_map(|(first, _)| first.failure())?)))
     }
 
@@ -73,8 +74,8 @@ impl IntentState {
         Some(format!("starts when '{}' {state}", first.workload.name))
     }
 
-    /// Returns the indexes of the replicas that still wait for other workloads.
+    /// Returns the indexes of the replicas that still wait for other workloads, or whose new version is on trial.
     pub(super) fn unstarted(&self) -> BTreeSet<u16> {
-        (0..).zip(&self.replicas).filter(|(_, replica)| replica.awaits_others).map(|(index, _)| index).collect()
+        (0..).zip(&self.replicas).filter(|(_, it)| it.awaits_others || it.is_changing).map(|(index, _)| index).collect()
     }
 }

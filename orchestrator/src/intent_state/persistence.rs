@@ -88,6 +88,7 @@ impl IntentState {
         }
         for (replica, data) in state.replicas.iter_mut().zip(kept.contact.data) {
             replica.data = data.map(Into::into);
+            replica.is_changing = replica.awaits_others && replica.has_data_to_find();
         }
         state.deletes_data = kept.contact.deletes_data;
         state.releases = kept.leaving.into_iter().map(release).collect();

@@ -8,7 +8,7 @@ use kernel::{
 };
 use rear_proto::{
     Action, Mode, Refusal,
-    local::{DataPlace, Placement, ToRear, ToVfabric},
+    local::{DataPlace, Keep, Placement, ToRear, ToVfabric},
     price::Rate,
     workload::Status,
 };
@@ -152,6 +152,8 @@ impl IntentState {
         if fresh {
             context.line.note_start(self.id, context.now);
             self.slot_placed(index);
+        } else if self.replicas[index].is_changing {
+            self.redeploy(context, index, Keep::Data);
         }
         self.advance(context);
         self.begin_next_portion(context);
@@ -344,6 +346,7 @@ impl IntentState {
 
     /// Retries a replica if its pause is over.
     pub(crate) fn retry(&mut self, context: &mut Context<'_>, index: usize) {
+        self.retry_in_place(context, index);
         let is_due = |replica: &Replica| matches!(replica.state, State::Waiting { until } if until <= context.now);
         if !self.replicas.get(index).is_some_and(is_due) || !self.seeks_place(index) {
             return;

@@ -32,6 +32,8 @@ pub(crate) struct Replica {
     pub(crate) is_queued: bool,
     /// Whether it is new in an intent that ran before, and has not run yet.
     pub(crate) is_trial: bool,
+    /// Whether it has got a new version in its place, which has not run steadily yet.
+    pub(crate) is_changing: bool,
     /// Whether it starts after other workloads, and was never deployed.
     pub(crate) awaits_others: bool,
     /// Local ports on which its ports were last reachable, by name.

@@ -124,13 +124,15 @@ impl IntentState {
     }
 
     pub(crate) fn status(&mut self, context: &mut Context<'_>, index: usize, status: Status) {
-        let is_service = self.replicas[index].is_service();
+        let status = self.status_on_trial(index, status);
+        let (is_service, is_changing) = (self.replicas[index].is_service(), self.replicas[index].is_changing);
         if !matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status != status) {
             return;
         }
         self.note_status(context.now, index, &status);
         let is_elsewhere = matches!(self.replicas[index].on(), Some(Placement::Remote(_)));
         let reason = match &status {
+            _ if is_changing => None,
             Status::Failed { reason } if is_service => Some(reason),
             Status::BackingOff { reason, .. } if is_elsewhere && reason.cause == Some(Cause::TooLarge) => Some(reason),
             Status::BackingOff { reason, .. }
@@ -164,7 +166,7 @@ impl IntentState {
         match &run.status {
             Status::Running => {
                 run.since.get_or_insert(context.now);
-                if run.restart_reason.is_some() {
+                if run.restart_reason.is_some() || is_changing {
                     context.timers.set(self.timer(TimerKind::Stable(index)), context.now + context.config.steady_after);
                 }
             }

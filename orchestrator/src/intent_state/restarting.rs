@@ -33,6 +33,11 @@ impl IntentState {
             _ => None,
         });
         let Some((index, place)) = stopped else { return false };
+        // Its earlier version may still run.
+        if self.replicas[index].is_changing && !is_confirmed {
+            self.stop_later(context, index);
+            return true;
+        }
         // The row and the story of a job don't grow with its tasks.
         let fresh = self.replicas[index].slot.is_none();
         self.replicas[index].state = State::Placed { request, place, fresh };

@@ -129,7 +129,7 @@ impl IntentState {
         match run.status {
             Status::Running if replica.is_running() => Condition::Running,
             Status::Succeeded => Condition::Done,
-            Status::Failed { .. } if !replica.is_trial => Condition::Failed,
+            Status::Failed { .. } if !replica.is_trial && !replica.is_changing => Condition::Failed,
             Status::BackingOff { .. } => Condition::Restarting,
             Status::Stopped => Condition::Stopped,
             Status::Running | Status::Starting | Status::Failed { .. } => on_its_way,

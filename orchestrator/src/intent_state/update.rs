@@ -1,9 +1,9 @@
 //! Changes a running intent. Unchanged replicas keep running. A changed one serves until its replacement runs; if there is
-//! no capacity for both, it stops first.
+//! no capacity for both, it stops first. One with persistent volumes changes [in its place](super::in_place).
 
 use std::collections::BTreeMap;
 
-use kernel::{Key, RequestId, Resources, Span, Time};
+use kernel::{Key, RequestId, Span, Time};
 use rear_proto::{
     Code, Refusal, Row, Table,
     local::{Keep, Placement, ToRear, ToVfabric},
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
-    intent::{Component, Image, Intent, Port, Protocol, Workload},
+    intent::{Intent, Port, Protocol},
     messages::Effect,
     services::Backend,
     story::Steps,
@@ -137,7 +137,7 @@ impl IntentState {
         if kind == UpdateKind::Scaling {
             self.drain(context, |index| !successors.contains_key(&index));
         }
-        let mut kept = Vec::new();
+        let (mut kept, mut in_place) = (Vec::new(), Vec::new());
         for (&before, &index) in &successors {
             let (old, replacement) = (&self.replicas[before], &mut new.replicas[index]);
             if old.slot.is_some() || replacement.slot.is_some() {
@@ -163,6 +163,9 @@ impl IntentState {
             // A submission gives a failed replica another try, and the others may need an ended service again.
             if is_same && !tries_again(old) && !has_ended {
                 kept.push((before, index));
+            } else if self.may_have_volumes(before) {
+                kept.push((before, index));
+                in_place.push((index, replacement.workload.clone()));
             } else {
                 replacement.last_ports.clone_from(&old.last_ports);
                 if old.failure().is_some() && old.has_data_to_find() && replacement.workload.image.keeps_data() {
@@ -200,6 +203,8 @@ impl IntentState {
             new.replicas[index] = Replica { component: component.clone(), is_pod: *is_pod, awaits_others, ..replica };
         }
         self.replicas = new.replicas;
+        self.resume_trials(context);
+        in_place.into_iter().for_each(|(index, workload)| self.change_in_place(context, index, workload));
         // Its need may have changed.
         was_held.into_iter().for_each(|index| self.replicas[index].state = State::Empty);
         self.in_line = None;
@@ -265,33 +270,6 @@ impl IntentState {
             *number += 1;
         }
         successors
-    }
-
-    /// Checks that no workload starts without the data of its volumes, or of its accounts.
-    fn check_data(&self, new: &Self) -> Result<(), Refusal> {
-        let has_data = |workload: &Workload| matches!(&workload.image, Image::Pod(pod) if pod.keeps_data());
-        let is_moved = |need: &Resources| self.intent.place.moves(&new.intent.place, !need.gpu.is_zero());
-        let has_succeeded = |replica: &Replica| replica.exit.is_some() && replica.failure().is_none();
-        let mut moved = self.replicas.iter().filter(|replica| is_moved(&replica.workload.resources));
-        if let Some(bound) = moved.find(|it| it.has_data_to_find() && !has_succeeded(it)) {
-            return Err(without_data(&bound.component));
-        }
-        let runs = |name: &str| self.replicas.iter().any(|replica| replica.component == name && replica.exit.is_none());
-        for component in self.intent.workloads.iter().filter(|component| has_data(&component.workload)) {
-            let name = &component.workload.name;
-            if !runs(name) {
-                continue;
-            }
-            let changed = new.intent.workloads.iter().find(|other| other.workload.name == *name);
-            let is_same = |changed: &Component| {
-                changed.workload.comparable() == component.workload.comparable()
-                    && changed.replicas == component.replicas
-            };
-            if is_moved(&component.workload.resources) || !changed.is_some_and(is_same) {
-                return Err(without_data(name));
-            }
-        }
-        Ok(())
     }
 
     fn cancel_replica_timers(&self, context: &mut Context<'_>) {
@@ -437,13 +415,4 @@ impl IntentState {
         self.wait(context, index, context.config.longest_retry);
         (self.is_dirty, self.changed) = (true, true);
     }
-}
-
-/// Returns the refusal of a change that would take a workload or a used service away from its data.
-fn without_data(name: &str) -> Refusal {
-    let text = format!(
-        "'{name}' would start without its data: leave it as it is. To stop it for a while, use `tombolo delete`, which keeps the \
-         data, and then `tombolo intents restore`"
-    );
-    Refusal::new(Code::Malformed, text)
 }

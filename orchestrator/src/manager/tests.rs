@@ -20,6 +20,7 @@ mod stories;
 mod tasks;
 mod updates;
 mod uses;
+mod volumes;
 mod waiting;
 
 use kernel::{AllocationId, Digest, Manager as _, RequestId, Span};

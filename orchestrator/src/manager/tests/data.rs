@@ -14,7 +14,7 @@ const WEEK: Span = Span::secs(7 * 86_400);
 /// A silence after which each replica acts that ever does.
 const LONG: Span = Span::secs(3600);
 
-fn send(harness: &mut Harness, message: ToOrchestrator) -> Vec<Effect> {
+pub(super) fn send(harness: &mut Harness, message: ToOrchestrator) -> Vec<Effect> {
     harness.handle(Input::Manager(message))
 }
 
@@ -23,7 +23,7 @@ fn pod(volumes: Vec<Volume>) -> Image {
     Image::Pod(Box::new(Pod { volumes, ..Pod::single(container) }))
 }
 
-fn database() -> Intent {
+pub(super) fn database() -> Intent {
     let mut intent = intent(&[("db", 1)]);
     let workload = &mut intent.workloads[0].workload;
     workload.image = pod(vec![Volume { name: "data".into(), source: VolumeSource::Kept { size: 1 } }]);
@@ -38,7 +38,7 @@ fn job(restart: Restart) -> Intent {
 }
 
 /// Gives a request a place at the provider with this number, which keeps data for a week.
-fn place(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
+pub(super) fn place(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
     let request = RequestId(request);
     send(harness, ToOrchestrator::LookedUp { request, local: None });
     send(
@@ -54,21 +54,21 @@ fn place(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
     )
 }
 
-fn status(harness: &mut Harness, request: u64, status: Status) -> Vec<Effect> {
+pub(super) fn status(harness: &mut Harness, request: u64, status: Status) -> Vec<Effect> {
     send(harness, ToOrchestrator::Status { request: RequestId(request), status })
 }
 
-fn finish(harness: &mut Harness, request: u64, end: Status) -> Vec<Effect> {
+pub(super) fn finish(harness: &mut Harness, request: u64, end: Status) -> Vec<Effect> {
     status(harness, request, end);
     send(harness, ToOrchestrator::LastLines { request: RequestId(request), lines: Vec::new() })
 }
 
-fn silent(harness: &mut Harness, lasts: Span) -> Vec<String> {
+pub(super) fn silent(harness: &mut Harness, lasts: Span) -> Vec<String> {
     requests_in(&send(harness, ToOrchestrator::Silent { request: RequestId(1), lasts }))
 }
 
 /// Runs an intent with request 1 at provider 5.
-fn running(intent: Intent) -> Harness {
+pub(super) fn running(intent: Intent) -> Harness {
     let mut harness = Harness::new();
     harness.submit_intent(intent);
     place(&mut harness, 1, 5);
@@ -77,7 +77,7 @@ fn running(intent: Intent) -> Harness {
 }
 
 /// Returns the request that asks for data, and the number of the provider that it asks.
-fn asked(out: &[Effect]) -> Option<(RequestId, u8)> {
+pub(super) fn asked(out: &[Effect]) -> Option<(RequestId, u8)> {
     out.iter().find_map(|effect| match effect {
         Effect::Rear(ToRear::Acquire { request, data: Some(data), .. }) => Some((*request, data.origin.0[0])),
         _ => None,
@@ -231,7 +231,7 @@ fn an_application_is_not_moved_away_from_its_account() {
     let (mut harness, mut application) = jobs_with_an_account();
     application.place.domains = vec!["elsewhere".into()];
     let out = requests_in(&harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: application }));
-    assert!(out.len() == 1 && out[0].contains("'db' would start without its data"), "{out:?}");
+    assert!(out.len() == 1 && out[0].contains("cannot change 'db': its data can't follow it"), "{out:?}");
 }
 
 #[test]

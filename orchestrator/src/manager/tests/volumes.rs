@@ -1,0 +1,196 @@
+//! Changes of workloads with persistent volumes.
+
+use kernel::Quantity;
+use rear_proto::{
+    local::Keep,
+    pod::{Mount, Pod, Volume, VolumeSource},
+    workload::Restart,
+};
+
+use super::{
+    data::{asked, database, finish, place, running, send, silent, status},
+    *,
+};
+use crate::intent::Image;
+
+const NOTHING: [&str; 0] = [];
+const STOP: &str = "stop 1 with Data";
+
+/// Returns a version of a database that restarts as a service of a compose file does.
+fn version(name: &str) -> Intent {
+    let mut intent = database();
+    intent.workloads[0].workload.restart = Restart::OnFailure;
+    let pod = pod_of(&mut intent);
+    pod.hostname = Some(name.into());
+    pod.containers[0].mounts = vec![Mount { volume: "data".into(), path: "/data".into(), ..Mount::default() }];
+    intent
+}
+
+fn pod_of(intent: &mut Intent) -> &mut Pod {
+    let Image::Pod(pod) = &mut intent.workloads[0].workload.image else { panic!("expected a pod") };
+    pod
+}
+
+/// Describes the requests, with the version that starts and the parts that stay.
+fn orders(out: &[Effect]) -> Vec<String> {
+    let describe = |effect: &Effect| match effect {
+        Effect::Vfabric(ToVfabric::Deploy { request, workload, .. }) => {
+            let rear_proto::workload::Image::Pod(text) = &workload.image else { panic!("expected a pod") };
+            Some(format!("start {} as {}", request.0, Pod::from_json(text).unwrap().hostname.unwrap()))
+        }
+        Effect::Vfabric(ToVfabric::Undeploy { request, keep, .. }) => {
+            assert_eq!(*keep, Keep::Data);
+            Some(format!("stop {} with {keep:?}", request.0))
+        }
+        Effect::Respond { result: Ok(_), .. } => None,
+        other => short(other),
+    };
+    out.iter().filter_map(describe).collect()
+}
+
+fn change(harness: &mut Harness, intent: Intent) -> Vec<String> {
+    orders(&harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent }))
+}
+
+fn stopped(harness: &mut Harness, is_confirmed: bool) -> Vec<String> {
+    orders(&send(harness, ToOrchestrator::Undeployed { request: RequestId(1), is_confirmed }))
+}
+
+/// Restarts the node, and gives the replica its contract back.
+fn restart(harness: &mut Harness) -> Vec<String> {
+    assert_eq!(orders(&harness.restart()), ["adopt 1 contract 5"]);
+    orders(&harness.handle(ready(RequestId(1), 5)))
+}
+
+/// Runs version `a`, and changes it to `b`.
+fn changing() -> Harness {
+    let mut harness = running(version("a"));
+    assert_eq!(change(&mut harness, version("b")), [STOP]);
+    harness
+}
+
+#[test]
+fn the_new_version_starts_under_the_same_contract_only_after_a_confirmed_stop() {
+    let mut harness = changing();
+    assert_eq!(stopped(&mut harness, false), NOTHING);
+    assert_eq!(orders(&harness.wake()), [STOP]);
+    assert_eq!(stopped(&mut harness, true), ["start 1 as b"]);
+    status(&mut harness, 1, Status::Running);
+    assert_eq!((harness.view().phase, harness.view().workloads[0].contract), (Phase::Running, Some(contract(5))));
+    // Once it is steady, a restart of the node leaves it alone.
+    assert_eq!(orders(&harness.wake()), NOTHING);
+    assert_eq!(restart(&mut harness), ["start 1 as b"]);
+}
+
+#[test]
+fn a_restart_in_the_middle_stops_the_version_that_may_run() {
+    for steps in 0..3 {
+        let mut harness = changing();
+        if steps > 0 {
+            stopped(&mut harness, true);
+        }
+        if steps > 1 {
+            status(&mut harness, 1, Status::Running);
+        }
+        for _ in 0..2 {
+            assert_eq!(restart(&mut harness), [STOP]);
+        }
+        assert_eq!(stopped(&mut harness, true), ["start 1 as b"]);
+    }
+}
+
+#[test]
+fn a_second_change_meanwhile_takes_the_place_of_the_first() {
+    for restarts in [false, true] {
+        let mut harness = changing();
+        if restarts {
+            harness.restart();
+        }
+        assert_eq!(change(&mut harness, version("c")), NOTHING);
+        let again = if restarts { harness.handle(ready(RequestId(1), 5)) } else { harness.wake() };
+        assert_eq!(orders(&again), [STOP]);
+        assert_eq!(stopped(&mut harness, true), ["start 1 as c"]);
+    }
+}
+
+#[test]
+fn a_new_version_that_ends_keeps_the_data_and_its_owner_can_go_back() {
+    for end in [Status::Failed { reason: "no such image".into() }, Status::Succeeded] {
+        let mut harness = changing();
+        for restarts in [false, true] {
+            if restarts {
+                assert_eq!(restart(&mut harness), [STOP]);
+            }
+            assert_eq!(stopped(&mut harness, true), ["start 1 as b"]);
+            status(&mut harness, 1, Status::Running);
+            assert_eq!(orders(&finish(&mut harness, 1, end.clone())), NOTHING);
+            assert!(harness.view().reason.unwrap().contains("keeps its data"));
+            assert_eq!(orders(&harness.wake()), [STOP]);
+        }
+        stopped(&mut harness, true);
+        finish(&mut harness, 1, end);
+        assert_eq!(change(&mut harness, version("a")), [STOP]);
+        assert_eq!(stopped(&mut harness, true), ["start 1 as a"]);
+    }
+}
+
+#[test]
+fn a_change_that_loses_its_contract_goes_on_where_the_data_is() {
+    // A pod that was never ready may have written, too.
+    let mut harness = Harness::new();
+    harness.submit_intent(version("a"));
+    place(&mut harness, 1, 5);
+    assert_eq!(change(&mut harness, version("b")), [STOP]);
+    assert_eq!(asked(&harness.handle(ended(RequestId(1)))), Some((RequestId(2), 5)));
+    assert_eq!(change(&mut harness, version("c")), NOTHING);
+    assert_eq!(orders(&place(&mut harness, 2, 5)), ["start 2 as c"]);
+}
+
+#[test]
+fn a_workload_that_has_never_started_can_change_in_any_way() {
+    let mut harness = Harness::new();
+    harness.submit_intent(version("a"));
+    let mut larger = version("b");
+    larger.workloads[0].workload.resources.cpu = Quantity::units(2);
+    assert_eq!(change(&mut harness, larger), ["release 1", "look up 2"]);
+}
+
+#[test]
+fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
+    fn scratch() -> Volume {
+        Volume { name: "scratch".into(), source: VolumeSource::Empty { memory: false, size: 0 } }
+    }
+    type Edit = fn(&mut Intent);
+    let edits: [(Edit, &str); 9] = [
+        (|it| it.workloads[0].replicas = 2, "Keep their number at 1"),
+        (|it| it.workloads[0].workload.name = "other".into(), "Keep the workload"),
+        (|it| it.workloads[0].workload.resources.cpu = Quantity::units(2), "Keep these resources"),
+        (|it| it.workloads[0].workload.restart = Restart::Never, "it is a job"),
+        (|it| it.place.domains = vec!["elsewhere".into()], "another place"),
+        (|it| pod_of(it).volumes[0].source = VolumeSource::Kept { size: 2 }, "same persistent volumes"),
+        (|it| pod_of(it).volumes.insert(0, scratch()), "same persistent volumes"),
+        (|it| pod_of(it).containers[0].mounts[0].sub_path = Some("new".into()), "same persistent volumes"),
+        (|it| pod_of(it).containers[0].mounts[0].path = "/new".into(), "same persistent volumes"),
+    ];
+    let refuses = |harness: &mut Harness, intent, obstacle: &str| {
+        let out = change(harness, intent);
+        assert!(out.len() == 1 && out[0].contains("cannot change 'db'") && out[0].contains(obstacle), "{out:?}");
+    };
+    let mut harness = running(version("a"));
+    for (edit, obstacle) in edits {
+        let mut intent = version("b");
+        edit(&mut intent);
+        refuses(&mut harness, intent, obstacle);
+    }
+    silent(&mut harness, Span::secs(60));
+    refuses(&mut harness, version("b"), "does not respond");
+
+    // A provider of an earlier version.
+    let mut harness = Harness::new();
+    harness.submit_intent(version("a"));
+    send(&mut harness, ToOrchestrator::LookedUp { request: RequestId(1), local: None });
+    harness.handle(ready(RequestId(1), 5));
+    refuses(&mut harness, version("b"), "may remove the data");
+    harness.restart();
+    refuses(&mut harness, version("b"), "may remove the data");
+}
