@@ -2,7 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::{context::Context, machine::Machine, tree, variables::Variables};
+use crate::{
+    context::Context,
+    machine::{Machine, plain},
+    tree,
+    variables::Variables,
+};
 
 /// The names that Compose tries, in its order.
 const NAMES: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
@@ -21,7 +26,24 @@ pub fn is_compose(text: &str) -> bool {
 }
 
 /// Returns the compose files of a folder in the order in which they merge; none if it is no project.
-pub fn files_in(folder: &Path, machine: &dyn Machine) -> Vec<PathBuf> {
+///
+/// # Errors
+/// If `COMPOSE_FILE` or a link leads out of the folder. The user has not named that file, whose folder could become the project's.
+pub fn files_in(folder: &Path, machine: &dyn Machine) -> Result<Vec<PathBuf>, String> {
+    let (cx, files) = (Context::new(machine, Some(folder), &[]), chosen(folder, machine));
+    for file in &files {
+        let mut found = file.ancestors().take(2).filter_map(|path| machine.find(path).ok().flatten());
+        if found.any(|found| cx.check_travel(&found.path).is_err()) {
+            let (file, folder) = (file.display(), folder.display());
+            return Err(format!(
+                "{file} leads out of {folder}: to submit it, name the compose files instead of the folder"
+            ));
+        }
+    }
+    Ok(files)
+}
+
+fn chosen(folder: &Path, machine: &dyn Machine) -> Vec<PathBuf> {
     // The conversion reads `.env` again, and reports its mistakes.
     let (cx, mut variables) = (Context::new(machine, Some(folder), &[folder.join(".env")]), Variables::default());
     drop(Variables::default().read(&folder.join(".env"), false, &mut variables, &cx));
@@ -31,7 +53,7 @@ pub fn files_in(folder: &Path, machine: &dyn Machine) -> Vec<PathBuf> {
         let separator = value("COMPOSE_PATH_SEPARATOR").unwrap_or_else(|| ":".to_owned());
         let files: Vec<_> = listed.split(&separator).map(|name| folder.join(name)).collect();
         // The shell's variable may belong to another project, and this folder hold manifests.
-        if usual.is_some() || files.iter().any(|file| file.starts_with(folder) && exists(file, machine)) {
+        if usual.is_some() || files.iter().any(|file| plain(file).starts_with(folder) && exists(file, machine)) {
             return files;
         }
     }

@@ -12,7 +12,7 @@ use crate::{
     machine::{Found, Kind, Machine},
 };
 
-/// The most bytes that variables and further files may add to a project. Each of them can multiply a text.
+/// The most bytes that variables, further files and references may add to a project. Each of them can multiply a text.
 const MAX_GROWTH: usize = 128 << 20;
 
 pub(crate) struct Context<'a> {
@@ -58,7 +58,10 @@ impl<'a> Context<'a> {
         if self.growth.get() <= MAX_GROWTH {
             return Ok(());
         }
-        Err(format!("variables and files add more than {} MiB to the project: use fewer of them", MAX_GROWTH >> 20))
+        Err(format!(
+            "variables, files and references add more than {} MiB to the project: use fewer of them",
+            MAX_GROWTH >> 20
+        ))
     }
 
     /// Returns whether a path without links lies in the project's folder.

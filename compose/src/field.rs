@@ -13,6 +13,9 @@ use crate::{
     variables::{Filled, Use},
 };
 
+/// The most unknown keys of a mapping that get an error: the search for a suggestion takes a while.
+const MAX_UNKNOWN: usize = 16;
+
 /// A value with its place. A reader that returns `None` has reported the reason.
 #[derive(Clone)]
 pub(crate) struct Field<'a> {
@@ -85,11 +88,17 @@ impl<'a> Field<'a> {
         matches!(self.item.value, Value::List(_))
     }
 
+    /// Counts a visit of this value against the project's limit: each reference to a list reads it again.
+    fn count(&self) -> bool {
+        self.cx.grow(size_of::<Self>() + self.path.len()).map_err(|why| self.cx.refuse("application", why)).is_ok()
+    }
+
     pub(crate) fn entries(&self) -> Vec<(&'a str, Self)> {
         match &self.item.value {
             Value::Map(entries) => {
                 let kept = entries.iter().filter(|(_, item)| item.rule != Rule::Reset);
-                return kept.map(|(key, item)| (key.as_str(), self.below(key, item))).collect();
+                let fields = kept.map(|(key, item)| (key.as_str(), self.below(key, item)));
+                return fields.take_while(|(_, field)| field.count()).collect();
             }
             Value::Null => {}
             Value::Text(_) | Value::Invalid(_) | Value::List(_) => self.expected("a mapping"),
@@ -101,7 +110,8 @@ impl<'a> Field<'a> {
         match &self.item.value {
             Value::List(items) => {
                 let kept = items.iter().enumerate().filter(|(_, item)| item.rule != Rule::Reset);
-                return kept.map(|(at, item)| Self { item, path: format!("{}[{at}]", self.path), ..*self }).collect();
+                let fields = kept.map(|(at, item)| Self { item, path: format!("{}[{at}]", self.path), ..*self });
+                return fields.take_while(Self::count).collect();
             }
             Value::Null => {}
             Value::Text(_) | Value::Invalid(_) | Value::Map(_) => self.expected("a list"),
@@ -168,7 +178,8 @@ impl<'a> Field<'a> {
     /// Refuses the keys of a mapping that are not among the words of `known`.
     pub(crate) fn check_keys(&self, known: &str) {
         let known: Vec<_> = known.split_whitespace().collect();
-        for (key, field) in self.entries().iter().filter(|(key, _)| !key.starts_with("x-") && !known.contains(key)) {
+        let unknown = self.entries().into_iter().filter(|(key, _)| !key.starts_with("x-") && !known.contains(key));
+        for (key, field) in unknown.take(MAX_UNKNOWN) {
             match nearest(key, &known) {
                 Some(nearest) => field.refuse(format!("there is no such key: did you mean '{nearest}'?")),
                 None => field.refuse("there is no such key: remove it"),

@@ -148,28 +148,29 @@ fn read(project: &Project, cx: &Context<'_>, random: &mut dyn FnMut() -> [u8; 32
         note_override(project, first, cx);
     }
     let name = name(project, &variables, cx);
-    variables.0.entry(NAME.to_owned()).or_insert_with(|| Filled::from(name.as_deref().unwrap_or_default()));
+    variables.0.entry(NAME.to_owned()).or_insert_with(|| name.clone().unwrap_or_default());
     let variables = Rc::new(variables);
     let file = |(path, text): &(PathBuf, String)| {
         let origin = Origin { name: cx.shown(path), folder: cx.folder.clone(), variables: Rc::clone(&variables) };
         (origin, text.clone())
     };
     let tree = Loader::new(cx).project(project.files.iter().map(file).collect(), 0)?;
-    application::read(&Field::new(cx, "application", &tree), name, project, random)
+    application::read(&Field::new(cx, "application", &tree), name.map(|name| name.text), project, random)
 }
 
 /// Returns the application's name, unless the project has none that can be one.
-fn name(project: &Project, variables: &Variables, cx: &Context<'_>) -> Option<String> {
+fn name(project: &Project, variables: &Variables, cx: &Context<'_>) -> Option<Filled> {
     // The files may use the name as a variable, so it is needed before their interpolation.
     let written = project.files.iter().rev().filter_map(|(_, text)| {
         let documents = tree::parse(text).ok()?;
-        Some(variables.fill(documents.iter().rev().find_map(|node| node.text("name"))?, cx).ok()?.text)
+        variables.fill(documents.iter().rev().find_map(|node| node.text("name"))?, cx).ok()
     });
     let of_folder = project.folder.as_deref().and_then(Path::file_name).map(|name| {
         name.to_string_lossy().replace(|letter: char| !letter.is_ascii_alphanumeric() && !"_-".contains(letter), "")
     });
-    let names = variables.get(NAME, cx).map(|filled| filled.text).into_iter().chain(written).chain(of_folder);
-    project.name.clone().or_else(|| names.map(|name| names::label(&name)).find(|name| !name.is_empty()))
+    let names = variables.get(NAME, cx).into_iter().chain(written).chain(of_folder.as_deref().map(Filled::from));
+    let mut valid = names.map(|name| Filled { text: names::label(&name.text), ..name });
+    project.name.as_deref().map(Filled::from).or_else(|| valid.find(|name| !name.text.is_empty()))
 }
 
 fn note_override(project: &Project, first: &Path, cx: &Context<'_>) {

@@ -15,13 +15,15 @@ use crate::{
     machine::plain,
     merge::{lengthen, merge},
     tree::{self, Item, Origin, Value},
-    variables::Variables,
+    variables::{Use, Variables},
 };
 
 /// The longest chain of `extends` or `include`. A longer one is a circle.
 const MAX_DEPTH: usize = 16;
 /// The most files that `extends` and `include` read.
 const MAX_FILES: usize = 256;
+/// The most services of a file, with those of all profiles. Each `extends` searches them.
+const MAX_SERVICES: usize = 1024;
 /// The parts of a project that `include` takes over.
 const SECTIONS: [&str; 5] = ["services", "volumes", "networks", "secrets", "configs"];
 
@@ -69,6 +71,10 @@ impl<'a> Loader<'a> {
             item.get_mut("services").into_iter().flat_map(Item::entries_mut).for_each(|(_, service)| lengthen(service));
             merge(&mut file, item, "");
         }
+        if file.get_mut("services").is_some_and(|services| services.entries_mut().len() > MAX_SERVICES) {
+            cx.refuse(&origin.name, format!("a file can have {MAX_SERVICES} services: submit several applications"));
+            return None;
+        }
         Some(file)
     }
 
@@ -79,8 +85,11 @@ impl<'a> Loader<'a> {
             field.refuse(format!("a project can have {MAX_FILES} files: use fewer of them"));
             return None;
         }
-        let text = field.ok(self.cx.machine.text(path).map_err(|why| self.cx.unreadable(&plain(path), &why)))?;
-        field.ok(self.cx.grow(text.len()))?;
+        let missing = || format!("the file {} doesn't exist: create it", self.cx.shown(&plain(path)));
+        let (path, text) = field.ok(self.cx.travelling_text(path).and_then(|read| read.ok_or_else(missing)))?;
+        if !self.cx.is_inside(&path) {
+            field.record(&[Use::File(path, text.len() as u64)].into());
+        }
         Some(text)
     }
 

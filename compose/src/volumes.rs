@@ -80,6 +80,10 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
             continue;
         };
         let shared = other.mounts.iter().filter(|mount| !matches!(mount.source, Source::Memory(_)));
+        let size = |mount| size_of::<Mounted<'_>>() + files(mount).iter().map(|it| it.bytes.len()).sum::<usize>();
+        if field.ok(field.cx.grow(shared.clone().map(size).sum())).is_none() {
+            break;
+        }
         mounts.extend(shared.map(|it| Mounted { read_only: it.read_only || mode == "ro", ..it.clone() }));
         field.note(format!("it gets the mounts that {name} lists, not the volumes that its image declares"));
         if mounts.len() > MAX_VOLUMES {
@@ -115,6 +119,12 @@ impl Volumes {
         let mut mount = Mount { path: target.clone(), read_only: *read_only, ..Mount::default() };
         if let Some(known) = store(mounted).and_then(|store| self.kept.get(store)) {
             return Mount { volume: known.clone(), ..mount };
+        }
+        if self.volumes.len() == MAX_VOLUMES {
+            let text =
+                format!("a workload can have {MAX_VOLUMES} volumes and mounted files: mount whole folders instead");
+            field.cx.refuse("volumes", text);
+            return mount;
         }
         // The name leads to the data, so it must not depend on the other mounts.
         let wanted = match store(mounted) {
@@ -165,10 +175,15 @@ impl Volumes {
 /// Returns whether a service gets a file that names Docker's name server.
 pub(crate) fn names_resolver(service: &Service<'_>) -> bool {
     const RESOLVER: &[u8] = b"127.0.0.11";
-    let mut files = service.mounts.iter().flat_map(|mount| match &mount.source {
-        Source::Kept { start: Start::Files(files), .. } | Source::Folder(files) => files.as_slice(),
+    let mut all = service.mounts.iter().flat_map(files);
+    all.any(|file| file.bytes.windows(RESOLVER.len()).any(|bytes| bytes == RESOLVER))
+}
+
+/// Returns the files that a mount takes along.
+fn files<'a>(mount: &'a Mounted<'_>) -> &'a [Content] {
+    match &mount.source {
+        Source::Kept { start: Start::Files(files), .. } | Source::Folder(files) => files,
         Source::File(file) => std::slice::from_ref(file),
         Source::Kept { .. } | Source::Memory(_) | Source::Library(_) => &[],
-    });
-    files.any(|file| file.bytes.windows(RESOLVER.len()).any(|bytes| bytes == RESOLVER))
+    }
 }

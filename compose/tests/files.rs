@@ -66,6 +66,49 @@ fn files_outside_of_the_folder_travel_only_with_consent() {
 }
 
 #[test]
+fn compose_files_outside_of_the_folder_travel_only_with_consent() {
+    let other = ("/home/ada/compose.yaml", "services: { db: { image: a, environment: [KEY=1] } }");
+    for project in [web("extends: { file: ../compose.yaml, service: db }"), sample("include: [../compose.yaml]")] {
+        let project = project.file(other.0, other.1);
+        project.is_refused(&["--allow /home/ada/compose.yaml"]);
+        let app = project.with(|it| it.allowed = vec![other.0.into()]).runs();
+        assert_eq!(app.0.sent.files.keys().collect::<Vec<_>>(), [other.0]);
+    }
+    for listed in ["../compose.yaml:compose.yaml", "compose.yaml:${HOME}/compose.yaml"] {
+        let project = web("").file(other.0, other.1).file(".env", &format!("COMPOSE_FILE={listed}"));
+        project.is_refused(&["leads out of /home/ada/My_Shop"]);
+    }
+}
+
+#[test]
+fn a_variable_in_the_name_of_the_project_counts_as_sent() {
+    let text = "name: $KEY\nservices: { web: { image: a, environment: [A=$COMPOSE_PROJECT_NAME] } }";
+    let app = sample(text).shell("KEY", "private").runs();
+    assert_eq!(app.env("web"), ["A=private"]);
+    assert!(app.0.sent.variables.contains("KEY"));
+}
+
+#[test]
+fn references_cannot_multiply_the_work() {
+    let list = |count, item: fn(usize) -> String| (0..count).map(item).collect::<Vec<_>>().join(", ");
+    web(&format!("volumes: [{}]", list(65, |at| format!("/{at}")))).is_refused(&["can have 64 volumes"]);
+    let extending = list(1025, |at| format!("s{at}: {{ extends: s0 }}"));
+    sample(&format!("services: {{ {extending} }}")).is_refused(&["can have 1024 services"]);
+    assert_eq!(web(&list(100, |at| format!("key{at}: 1"))).is_refused(&[]).lines().count(), 16);
+
+    let (mounts, declared) = (list(500, |at| format!("'a:/{at}'")), list(500, |at| format!("{at:01000}: {{}}")));
+    let mounting =
+        format!("services: {{ a: {{ image: a, volumes: [{mounts}] }} }}\nvolumes: {{ a: {{}}, {declared} }}");
+    let inheriting = format!(
+        "services: {{ a: {{ image: a, configs: [c] }}, b: {{ image: a, volumes_from: [{}] }} }}\nconfigs: {{ c: {{ file: c }} }}",
+        list(60, |_| "a".to_owned())
+    );
+    for text in [mounting, inheriting] {
+        sample(&text).file("c", &"c".repeat(4 << 20)).is_refused(&["add more than 128 MiB"]);
+    }
+}
+
+#[test]
 fn the_machine_itself_cannot_be_mounted() {
     let mounts = "volumes: ['/var/run/docker.sock:/s', '/:/host:ro', '/sys/fs:/sys', '/tmp/../proc:/p']";
     let errors = web(mounts).with(|it| it.allowed = vec!["/".into()]).is_refused(&["web: volumes[0]: the engine"]);

@@ -46,7 +46,7 @@ impl Sample {
     fn convert(&self) -> Result<Application, String> {
         let mut project = self.project.clone();
         if project.files.is_empty() {
-            let files = compose::files_in(Path::new(FOLDER), &self.machine).into_iter();
+            let files = compose::files_in(Path::new(FOLDER), &self.machine)?.into_iter();
             project.files = files.map(|path| (path.clone(), self.machine.text(&path).unwrap())).collect();
         }
         compose::convert(&project, &self.machine, || [7; 32]).map_err(|errors| errors.to_string())

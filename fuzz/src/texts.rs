@@ -95,7 +95,7 @@ pub(crate) fn compose(bytes: &[u8]) {
     machine.files.insert("/home/key".into(), format!("KEY={PRIVATE}").into());
     machine.variables.insert("HOME".to_owned(), "/home".to_owned());
     let _ = compose::is_compose(text(bytes));
-    let files = compose::files_in(Path::new("/home/app"), &machine).into_iter();
+    let files = compose::files_in(Path::new("/home/app"), &machine).unwrap_or_default().into_iter();
     let files = files.filter_map(|path| Some((path.clone(), compose::Machine::text(&machine, &path).ok()?)));
     match compose::convert(&compose::Project::new(files.collect(), Some("/home/app".into())), &machine, || [7; 32]) {
         Ok(application) => {

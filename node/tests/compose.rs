@@ -4,6 +4,7 @@ use std::{
     fs,
     os::unix::fs::{PermissionsExt as _, symlink},
     path::{Path, PathBuf},
+    process::Command,
 };
 
 use serde_json::{Value, json};
@@ -66,6 +67,55 @@ async fn application_runs_with_its_names_order_files_and_volumes() {
     pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn project_leaves_the_one_with_a_number_after_its_name_alone() {
+    if !create_image() {
+        return;
+    }
+    let pair = Pair::new(&container_offer("2", 8), SETTINGS).await;
+    for (name, outcome) in [("shop-2", "created"), ("shop", "created"), ("shop", "unchanged")] {
+        let text = format!("name: {name}\nservices:\n  web: {{ image: '{IMAGE}', scale: 0 }}\n");
+        let folder = project(&pair.sandbox, &[("compose.yaml", text.as_bytes())]);
+        let output = pair.consumer.command(&["submit", word(&folder)]).await.unwrap();
+        assert!(output.stderr.contains(&format!("application {name} {outcome}")), "{output:?}");
+    }
+    pair.consumer.expect(&["delete", "shop", "shop-2", "--wait"]).await.unwrap();
+    pair.audited().await;
+}
+
+#[tokio::test]
+async fn a_folder_stands_for_one_project_inside_it() {
+    let sandbox = support::sandbox();
+    let node = sandbox.node("node");
+    let text: &[u8] = b"services:\n  web: { image: nginx }\n";
+    let folder = project(&sandbox, &["dev.yaml", "live.yaml", "a/compose.yaml", "b/compose.yaml"].map(|it| (it, text)));
+    let (a, b) = (folder.join("a"), folder.join("b"));
+    let submit = async |words: &[&str]| node.command(&[&["submit", "--dry-run"], words].concat()).await.unwrap();
+    refused(&submit(&[word(&folder)]).await, 1, &["has no compose.yaml"]);
+    refused(&submit(&[word(&a), word(&b)]).await, 1, &["submit it separately"]);
+    symlink("../live.yaml", a.join("compose.override.yaml")).unwrap();
+    refused(&submit(&[word(&a)]).await, 1, &["compose.override.yaml leads out of"]);
+    // The file lies inside, but its folder would become that of the project.
+    symlink("..", b.join("up")).unwrap();
+    symlink("b/compose.yaml", folder.join("back.yaml")).unwrap();
+    fs::write(b.join(".env"), "COMPOSE_FILE=up/back.yaml").unwrap();
+    refused(&submit(&[word(&b)]).await, 1, &["back.yaml leads out of"]);
+    assert_eq!(submit(&["--image", "nginx", "--without", "web"]).await.code, Some(2));
+}
+
+#[test]
+fn the_shell_completes_files_and_standard_input_has_no_folder() {
+    let sandbox = support::sandbox();
+    let folder = project(&sandbox, &[("compose.yaml", b"services:\n  web: { image: nginx }\n")]);
+    let printed = |command: &mut Command| String::from_utf8(command.output().unwrap().stdout).unwrap();
+    let program = || Command::new(env!("CARGO_BIN_EXE_tombolo"));
+    let words = ["--", "tombolo", "submit", "co"];
+    assert_eq!(printed(program().current_dir(&folder).env("TOMBOLO_COMPLETE", "fish").args(words)), "compose.yaml\n");
+    let input = fs::File::open(folder.join("compose.yaml")).unwrap();
+    let plan = printed(program().args(["submit", "--dry-run", "/dev/stdin"]).stdin(input));
+    assert_eq!(plan.lines().next(), Some("web"));
 }
 
 #[tokio::test]

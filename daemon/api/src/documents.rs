@@ -124,7 +124,8 @@ pub fn read(
 pub fn read_compose(project: Project, machine: &dyn Machine) -> anyhow::Result<Described> {
     let project = Project { may_listen, ..project };
     let compose::Application { intent, bundles, notes, sent } = compose::convert(&project, machine, rand::random)?;
-    let names = project.name.is_none().then(|| vec![intent.name.clone()]);
+    // The last name also stands for those with a number, and `shop-2` is more likely the project of another folder.
+    let names = project.name.is_none().then(|| vec![intent.name.clone(), format!("{}-app", intent.name)]);
     Ok(Described { intent, bundles, notes, origin: Origin::Application { names }, sent })
 }
 

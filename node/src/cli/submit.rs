@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use clap::Args;
+use clap::{Args, ValueHint};
 use daemon::{
     api::schema::{ApiError, ApplicationBody, Applied, Intent, SubmitBody, Submitted},
     data_dir::home,
@@ -44,7 +44,7 @@ use super::{
 #[derive(Debug, Args)]
 pub(crate) struct SubmitArgs {
     /// Compose files, Kubernetes manifests or intents, or folders with them; `-` reads standard input
-    #[arg(required_unless_present = "image", value_name = "FILE")]
+    #[arg(required_unless_present = "image", value_name = "FILE", value_hint = ValueHint::AnyPath)]
     words: Vec<OsString>,
     /// Wait until the intents run, and print their places, prices and addresses; with -v, each step of the protocol
     #[arg(long)]
@@ -294,7 +294,7 @@ fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Describ
         components.insert(digest, bytes);
         Ok((digest, size))
     };
-    let read = match args.compose.read(args.name.as_deref(), files, &sources).transpose() {
+    let read = match args.compose.read(args.name.as_deref(), &args.paths(), files, &sources).transpose() {
         Some(project) => project.map(|described| vec![described]),
         None => documents::read(sources, args.name.clone(), &default_name(&args.paths()), component),
     };
@@ -317,7 +317,7 @@ fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
             files.push(path.clone());
             continue;
         }
-        if let project @ [_, ..] = &compose::files_in(path)[..] {
+        if let project @ [_, ..] = &compose::files_in(path)?[..] {
             files.extend_from_slice(project);
             continue;
         }

@@ -25,13 +25,13 @@ use crate::{
 #[command(next_help_heading = "Compose files")]
 pub(super) struct ComposeArgs {
     /// Also run the services of this profile [default: those of COMPOSE_PROFILES]
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', conflicts_with = "image")]
     profile: Vec<String>,
     /// Leave out a service
-    #[arg(long, value_name = "SERVICE", value_delimiter = ',')]
+    #[arg(long, value_name = "SERVICE", value_delimiter = ',', conflicts_with = "image")]
     without: Vec<String>,
     /// Send the files at this path to providers, although it is outside of the compose file's folder
-    #[arg(long, value_name = "PATH", value_parser = paths())]
+    #[arg(long, value_name = "PATH", value_parser = paths(), conflicts_with = "image")]
     allow: Vec<PathBuf>,
 }
 
@@ -39,10 +39,11 @@ pub(super) struct ComposeArgs {
 struct Local;
 
 impl ComposeArgs {
-    /// Converts the sources if they are compose files.
+    /// Converts the sources if they are compose files. `named` has the files and folders as the user has named them.
     pub(super) fn read(
         &self,
         name: Option<&str>,
+        named: &[PathBuf],
         files: &[PathBuf],
         sources: &[Source],
     ) -> anyhow::Result<Option<Described>> {
@@ -56,6 +57,7 @@ impl ComposeArgs {
         if let Some(other) = sources.iter().find(|source| is_other(&source.text)) {
             bail!("{} is no compose file: submit it apart from the compose files", other.name);
         }
+        check_folders(named)?;
         let located: Vec<_> = files.iter().map(|file| located(file)).collect();
         let folder = located.first().and_then(|file| Some(file.as_ref()?.parent()?.to_owned()));
         let file = |(path, source): (Option<PathBuf>, &Source)| {
@@ -73,16 +75,32 @@ impl ComposeArgs {
 }
 
 /// Returns the compose files of a folder; none if it holds other documents.
-pub(super) fn files_in(folder: &Path) -> Vec<PathBuf> {
-    let files = compose::files_in(&folder.canonicalize().unwrap_or_else(|_| folder.to_owned()), &Local);
+pub(super) fn files_in(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+    let files = compose::files_in(&folder, &Local).map_err(anyhow::Error::msg)?;
     let first = files.first().and_then(|file| Local.text(file).ok());
-    if first.is_some_and(|text| !compose::is_compose(&text)) { Vec::new() } else { files }
+    Ok(if first.is_some_and(|text| !compose::is_compose(&text)) { Vec::new() } else { files })
+}
+
+/// Refuses folders whose compose files don't belong together, such as two projects, or variants for tests and for production.
+fn check_folders(named: &[PathBuf]) -> anyhow::Result<()> {
+    for (at, folder) in named.iter().enumerate().filter(|(_, path)| path.is_dir()) {
+        if at > 0 {
+            bail!("{} would merge into the project before it: submit it separately", folder.display());
+        }
+        if files_in(folder)?.is_empty() {
+            bail!("{} has no compose.yaml: name the compose file to submit", folder.display());
+        }
+    }
+    Ok(())
 }
 
 /// Returns the absolute path of a file; `None` for standard input or a pipe, which have no folder.
 fn located(file: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(file).ok().filter(|path| file != "-" && path.is_file())?;
-    Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+    // `/dev/stdin` and `/dev/fd/0` lead to a file elsewhere.
+    let folder = path.parent()?.canonicalize().ok().filter(|it| it != Path::new("/dev") && !it.starts_with("/proc"))?;
+    Some(folder.join(path.file_name()?))
 }
 
 /// Prints each file and each variable of the shell that would go to providers.
