@@ -15,6 +15,7 @@ mod application;
 mod choice;
 mod container;
 mod context;
+mod endings;
 mod env_file;
 mod environment;
 mod field;

@@ -10,9 +10,9 @@ use crate::{container, field::Field, groups::Group, service::Service};
 /// A service that starts before another one.
 pub(crate) struct Need<'a> {
     field: Field<'a>,
-    service: usize,
+    pub(crate) service: usize,
     /// `None` if its start is enough.
-    condition: Option<Condition>,
+    pub(crate) condition: Option<Condition>,
 }
 
 /// The place of a container in its pod.

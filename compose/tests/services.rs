@@ -65,6 +65,22 @@ fn users_restarts_and_health_checks_become_fields_of_the_pod() {
 }
 
 #[test]
+fn a_server_with_a_volume_never_counts_as_a_job_that_has_succeeded() {
+    let text = "services:
+  web: { image: a, depends_on: { db: { condition: service_started }, setup: { condition: service_completed_successfully } } }
+  db: { image: a, command: postgres, volumes: [/data] }
+  cache: { image: a, restart: on-failure, volumes: [/data] }
+  page: { image: a, command: httpd, ports: [80], volumes: [/data] }
+  setup: { image: a, volumes: [/data] }
+  backup: { image: a, command: dump, volumes: [/data] }";
+    let app = sample(text).runs();
+    let restart = |name| app.component(name).workload.restart;
+    assert_eq!(["db", "cache", "page"].map(restart), [Restart::Always; 3]);
+    assert_eq!(["web", "setup", "backup"].map(restart), [Restart::OnFailure; 3]);
+    app.has_note("its volumes are deleted when it ends with code 0");
+}
+
+#[test]
 fn all_names_of_a_service_lead_to_all_its_ports() {
     let text = "services:
   web: { image: a, links: ['My_DB:database'], container_name: web }
