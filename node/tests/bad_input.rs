@@ -279,7 +279,7 @@ async fn a_full_disk_is_a_refusal_and_loses_nothing() {
     let consumer = sandbox.join("consumer", &provider, "").await.unwrap();
     let file = support::without_wait(page(&sandbox, "page"));
     let waited = consumer.command(&["submit", file.to_str().unwrap(), "--wait"]).await.unwrap();
-    refused(&waited, 1, &["failed", "disk"]);
+    refused(&waited, 1, &["failed", "cannot save new contracts"]);
     assert_eq!(available(&provider).await, before);
 }
 

@@ -166,7 +166,7 @@ async fn intents_table_has_whole_names_and_reasons_for_programs() {
         .unwrap();
     let table = node.expect(&["intents"]).await.unwrap();
     let intent = &node.json(&["intents"]).await.unwrap()[0];
-    assert!([&id[..12], name, text(intent, "reason")].iter().all(|word| table.contains(word)), "{table}");
+    assert!([&id[..12], name, text(intent, "problem")].iter().all(|word| table.contains(word)), "{table}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -313,6 +313,10 @@ fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Describ
 fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for path in paths {
+        if is_like_image(path) && path.try_exists().is_ok_and(|exists| !exists) {
+            let word = path.display();
+            bail!("cannot read {word}: there is no such file; `tombolo submit --image {word}` runs an image");
+        }
         if !path.is_dir() {
             files.push(path.clone());
             continue;
@@ -342,6 +346,12 @@ fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
         files.extend(inside);
     }
     Ok(files)
+}
+
+/// Returns whether a word looks more like the name of an image than that of a file, as `nginx` and `redis:7.2` do.
+fn is_like_image(word: &Path) -> bool {
+    let word = word.to_string_lossy();
+    word.starts_with(|first: char| first.is_ascii_alphanumeric()) && (word.contains(':') || !word.contains('.'))
 }
 
 /// Returns the name for an application, from the first file or folder.
