@@ -108,7 +108,7 @@ async fn a_changed_service_keeps_its_volume_also_through_versions_that_end() {
     assert_eq!(page().await, "first\nsecond\n");
 
     change("quit").await;
-    let has_failed = |intent: &Value| intent["reason"].as_str().is_some_and(|it| it.contains("keeps its data"));
+    let has_failed = |intent: &Value| intent["state"] == "restarting" && intent["workloads"][0]["exitCode"] == 0;
     pair.consumer.follow(&id, has_failed).await.unwrap();
     assert_eq!(change("third").await, id);
     assert_eq!(page().await, "first\nsecond\nthird\n");
