@@ -27,21 +27,23 @@ const HEADING: Style = Style::new().bold().underline();
 const LITERAL: Style = Style::new().bold();
 /// The width of the longest name.
 const NAME_WIDTH: usize = 12;
+/// The width of a group's heading with its rule.
+const RULE_WIDTH: usize = 40;
 
 /// Returns the command line with this page. clap itself lists commands under one heading only.
 pub(super) fn command() -> Command {
     let command = Cli::command();
-    let mut groups = String::new();
+    // Scripts find all commands between this heading and the next empty line.
+    let mut groups = format!("{HEADING}Commands:{HEADING:#}\n");
     for (heading, names) in GROUPS {
-        let _ = writeln!(groups, "{HEADING}{heading}:{HEADING:#}");
+        let _ = writeln!(groups, " {LITERAL}{:─<RULE_WIDTH$}{LITERAL:#}", format!("{heading} "));
         for found in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let (name, about) = (found.get_name(), found.get_about().unwrap_or_default());
             let _ = writeln!(groups, "  {LITERAL}{name:NAME_WIDTH$}{LITERAL:#}  {about}");
         }
-        groups.push('\n');
     }
     command.help_template(format!(
-        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}`tombolo help COMMAND` explains a command and its options."
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}\n`tombolo help COMMAND` explains a command and its options."
     ))
 }
 
@@ -58,6 +60,16 @@ mod tests {
         shown.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, shown);
+    }
+
+    #[test]
+    fn all_commands_stand_in_one_block() {
+        let page = command().render_long_help().to_string();
+        let block = page.split("\n\n").find(|block| block.starts_with("Commands:\n")).unwrap();
+        assert!(
+            GROUPS.iter().flat_map(|(_, names)| *names).all(|name| block.contains(&format!("\n  {name}  "))),
+            "{block}"
+        );
     }
 
     #[test]
