@@ -171,7 +171,8 @@ impl IntentState {
         let Some(State::Deployed { run, .. }) = self.replicas.get_mut(index).map(|replica| &mut replica.state) else {
             return;
         };
-        let is_stable = run.since.is_some_and(|since| context.now.since(since) >= context.config.steady_after);
+        let is_old = run.since.is_some_and(|since| context.now.since(since) >= context.config.steady_after);
+        let is_stable = is_old && !run.status.is_final();
         if is_stable && run.restart_reason.take().is_some() {
             self.restart_reason = self.replicas.iter().find_map(Replica::restart_reason);
             self.changed = true;

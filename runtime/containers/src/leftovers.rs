@@ -2,15 +2,23 @@
 
 use std::env;
 use std::path::Path;
+use std::time::Duration;
 
 use bollard::errors::Error;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 
 use super::engine::Engine;
 use super::errors::message;
 use super::{EngineError, find_engine};
 
 impl Engine {
+    /// Asks the programs of a pod that has no task to end, so that they can save their data.
+    pub(super) async fn stop_pod(&self, id: &str, grace: Duration) {
+        let all = self.containers().await.unwrap_or_default();
+        let programs = all.iter().filter(|(name, pod)| pod == id && *name != self.namespace(id));
+        join_all(programs.map(|(name, _)| self.stop(name, grace))).await;
+    }
+
     /// Removes everything of the pods that `is_gone` selects, which have no task; `folder` has their files. `all`: also volumes
     /// that survive restarts.
     pub(super) async fn remove_pods(

@@ -315,6 +315,7 @@ impl Driver for Containers {
 
     async fn stop_and_keep(&self, id: &str, grace: Duration) -> Option<u64> {
         let Some(workload) = self.workloads.get(id) else {
+            self.engine.stop_pod(id, grace).await;
             if let Err(error) = self.engine.remove_pods(&self.config.folder, |other| other == id, false).await {
                 tracing::warn!(id, %error, "cannot remove a pod of an earlier run");
             }

@@ -135,6 +135,18 @@ fn a_new_version_that_ends_keeps_the_data_and_its_owner_can_go_back() {
 }
 
 #[test]
+fn a_version_that_has_ended_does_not_pass_its_trial_by_waiting() {
+    let mut harness = changing();
+    stopped(&mut harness, true);
+    status(&mut harness, 1, Status::Running);
+    // Its trial would be over before its next try.
+    harness.now = harness.now + Span::secs(40);
+    assert_eq!(orders(&finish(&mut harness, 1, Status::Succeeded)), NOTHING);
+    assert_eq!(orders(&harness.wake()), NOTHING);
+    assert_eq!(orders(&harness.wake()), [STOP]);
+}
+
+#[test]
 fn a_change_that_loses_its_contract_goes_on_where_the_data_is() {
     // A pod that was never ready may have written, too.
     let mut harness = Harness::new();
