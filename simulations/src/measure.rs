@@ -9,6 +9,7 @@ mod faults;
 mod figures;
 mod gauge;
 mod intent_outcomes;
+mod interruptions;
 mod messages;
 
 use std::{
@@ -28,6 +29,7 @@ use self::{
     faults::Faults,
     gauge::{Gauge, MOST},
     intent_outcomes::{IntentOutcome, IntentOutcomes, Reason, Submission},
+    interruptions::Interruptions,
     messages::Messages,
 };
 use crate::{
@@ -53,6 +55,7 @@ pub struct Meter {
     counts: Vec<Counts>,
     messages: Messages,
     outcomes: IntentOutcomes,
+    interruptions: Interruptions,
     to_running: Vec<Vec<u32>>,
     prices: Vec<Vec<u32>>,
     answers_refused: BTreeMap<&'static str, u64>,
@@ -79,6 +82,7 @@ struct Counts {
     ran: u64,
     refused: u64,
     failed: u64,
+    interruptions: u64,
 }
 
 /// The measures of a domain.
@@ -103,6 +107,7 @@ impl Meter {
             counts: vec![Counts::default()],
             messages: Messages::default(),
             outcomes: IntentOutcomes::default(),
+            interruptions: Interruptions::new(bucket),
             to_running: Vec::new(),
             prices: Vec::new(),
             answers_refused: BTreeMap::new(),
@@ -139,6 +144,8 @@ impl Meter {
             ("ran", count(|it| it.ran)),
             ("refused", count(|it| it.refused)),
             ("failed", count(|it| it.failed)),
+            ("interruptions", count(|it| it.interruptions)),
+            ("interrupted", self.interruptions.gauge.means(now)),
             ("messages", count(|it| it.messages)),
             ("bytes", count(|it| it.bytes)),
             ("lists", count(|it| it.lists)),
@@ -308,12 +315,17 @@ impl Meter {
         if let Some((_, intent)) = self.pending_submission.filter(|(at, _)| *at == node) {
             self.handle_refusal(world, node, intent, batch);
         }
+        let (now, managers) = (world.age().0, world.managers(node));
+        self.interruptions.end(now, node, managers);
         let mut accounts = false;
         for row in &batch.rows {
             match row.table {
                 Table::Intents => {
                     if let Ok(id) = row.key.as_slice().try_into() {
                         self.update_intent(world, node, &IntentId(id));
+                        let has_begun =
+                            managers.is_some_and(|it| self.interruptions.begin(now, node, it, IntentId(id)));
+                        self.counts[self.at].interruptions += u64::from(has_begun);
                     }
                 }
                 Table::Allocations => {
@@ -384,6 +396,7 @@ impl Observer for Meter {
             }
             WorldEvent::Died { node } => {
                 self.up.add(now, -1);
+                self.interruptions.end(now, *node, None);
                 self.update_account(world, *node);
                 self.pending_submission = self.pending_submission.filter(|(at, _)| at != node);
             }

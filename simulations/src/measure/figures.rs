@@ -78,6 +78,13 @@ impl Measures {
         jain(&served)
     }
 
+    /// Returns how often intents stopped running after they had run, and the mean time of that in seconds; `None` if none did.
+    pub fn interruptions(&self) -> Option<(f64, f64)> {
+        let sum = |name| self.series.get(name).map_or(0.0, |values: &Vec<f64>| values.iter().sum());
+        let count = sum("interruptions");
+        (count > 0.0).then(|| (count, sum("interrupted") * to_f64(self.bucket.0) / 1000.0 / count))
+    }
+
     fn utilisation(&self) -> f64 {
         let Some(series) = self.series.get("utilisation") else { return 0.0 };
         let arrival_buckets = usize::try_from(self.length.0 / self.bucket.0.max(1)).unwrap_or(usize::MAX);

@@ -163,3 +163,14 @@ fn fault_keeps_its_name_in_a_trimmed_run() {
         assert_eq!(measures.faults.iter().map(|it| it.name).collect::<Vec<_>>(), ["slow"]);
     }
 }
+
+#[test]
+fn only_lost_providers_interrupt_intents() {
+    assert_eq!(run(3, "").2.interruptions(), None);
+    let (_, tally, measures) = run(3, &CRASH.replace("poor", "rich").replace("5s", "20s"));
+    let (count, mean) = measures.interruptions().expect("the provider had workloads");
+    assert!(count <= to_f64(tally.running), "{count} {tally:?}");
+    // No intent lives longer than 30 seconds.
+    assert!(mean > 0.0 && mean < 30.0, "{mean}");
+    assert_eq!(measures.series["interrupted"].last(), Some(&0.0));
+}

@@ -38,6 +38,7 @@ pub(super) fn figures(outcome: &Outcome) -> Result<Vec<Figure>, PlotError> {
     let all = [
         to_running(measures)?,
         intents(measures)?,
+        interrupted(measures)?,
         utilisation(measures)?,
         contracts(measures)?,
         price(measures)?,
@@ -155,6 +156,12 @@ fn utilisation(measures: &Measures) -> Result<Option<Figure>, PlotError> {
 fn contracts(measures: &Measures) -> Result<Option<Figure>, PlotError> {
     let axis = Axis { label: text::number, most: None, by_factors: false };
     one_curve(measures, "Contracts", "in use at the same time".to_owned(), "contracts", 1.0, axis, Colour::Blue)
+}
+
+fn interrupted(measures: &Measures) -> Result<Option<Figure>, PlotError> {
+    let axis = Axis { label: text::number, most: None, by_factors: false };
+    let note = "intents that have run, and wait to run again".to_owned();
+    one_curve(measures, "Outages", note, "interrupted", 1.0, axis, Colour::Red)
 }
 
 fn one_curve(

@@ -29,9 +29,10 @@ impl World {
             self.change_library(node, library::Command::Share { item: item.clone(), partner, may_pass_on: false });
             let Some(managers) = self.managers(subscriber).filter(|_| !self.is_asleep(subscriber)) else { continue };
             if managers.library.subscriptions().all(|(_, known)| known.partner != publisher) {
-                let (partner, pattern) = (publisher, "*".to_owned());
+                let (partner, pattern, criteria) = (publisher, "*".to_owned(), Box::default());
+                let (every, keep) = (EVERY, KEEP);
                 let subscribe =
-                    library::Command::Subscribe { partner, pattern, every: EVERY, copies_files: false, keep: KEEP };
+                    library::Command::Subscribe { partner, pattern, criteria, every, copies_files: false, keep };
                 self.change_library(subscriber, subscribe);
             }
         }

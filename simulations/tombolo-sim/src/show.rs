@@ -82,6 +82,9 @@ pub(super) fn outcome(outcome: &Outcome) -> io::Result<()> {
     let times: Vec<String> =
         times.iter().filter_map(|(name, time)| Some(format!("{name} {}", short((*time)?)))).collect();
     row("to running", &or_dash(times.join(", ")))?;
+    if let Some((count, mean)) = measures.interruptions() {
+        row("outages", &format!("{} of running intents, {} on average", thousands(whole(count)), seconds(mean)))?;
+    }
     let each = format!("{:.1} per intent, {}", figures.messages_per_intent, bytes(figures.bytes_per_intent));
     row("messages", &format!("{each}; {:.1} LISTs", figures.lists_per_intent))?;
     row("capacity", &format!("{:.0} % used on average", figures.utilisation * 100.0))?;
