@@ -91,6 +91,11 @@ advisories:
 lab *program:
     .ci/kubernetes/lab {{ program }}
 
+# The example for the operators' Federation Manager, with a real API server and real daemons (wants Docker and root)
+federation-manager:
+    cargo build
+    .ci/federation-manager target/debug/tombolo
+
 # Kills and pauses daemons whose containers have volumes, such as `just chaos 1000 --seed 2` (wants Docker and root)
 chaos faults="100" *args:
     cargo build
@@ -100,6 +105,11 @@ chaos faults="100" *args:
 jobs part="faults":
     cargo build
     .ci/jobs target/debug/tombolo {{ part }}
+
+# Takes a real model from a partner's library with hf and transformers (wants micromamba and huggingface.co)
+hub:
+    cargo build
+    .ci/hub target/debug/tombolo
 
 # Simulates 100,000 tasks, and prints their time and their rows
 simulated-tasks:
