@@ -1,0 +1,37 @@
+"""Decides whether the provider admits a ShadowPod, with Liqo's default settings: requests count, and limits don't."""
+import collections
+import fractions
+import re
+
+from .resources import QUOTAS, SHADOW_PODS, labels_of
+
+CREATOR = "liqo.io/creator-user"
+UNITS = {"m": fractions.Fraction(1, 1000), "": 1}
+UNITS |= {unit: 1000**power for power, unit in enumerate("kMGT", 1)}
+UNITS |= {f"{unit}i": 1024**power for power, unit in enumerate("KMGT", 1)}
+
+
+def objection(peering, user, spec):
+    """Returns the reason against a further pod of this user, or None."""
+    quota = QUOTAS.find(peering.provider, peering.at_provider).get(user)
+    if quota is None:
+        return "there is no Quota"
+    if quota["spec"].get("cordoned"):
+        return "the Quota is cordoned"
+    others = [it["spec"]["pod"] for it in peering.provider.items(SHADOW_PODS.path()) if labels_of(it).get(CREATOR) == user]
+    used, limits = requests_of(others + [spec]), quota["spec"]["resources"]
+    lacking = [name for name in requests_of([spec]) if name not in limits or used[name] > amount(limits[name])]
+    return f"the Quota has too little {' and '.join(lacking)}" if lacking else None
+
+
+def requests_of(specs):
+    total = collections.Counter()
+    for spec in specs:
+        for container in spec["containers"]:
+            total.update({name: amount(it) for name, it in container.get("resources", {}).get("requests", {}).items()})
+    return total
+
+
+def amount(quantity):
+    number, unit = re.fullmatch(r"([0-9.]+)(\D*)", str(quantity)).groups()
+    return fractions.Fraction(number) * UNITS[unit]
