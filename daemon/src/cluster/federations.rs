@@ -5,7 +5,9 @@ use std::time::Duration;
 use agent::Managers;
 use daemon_schema::Federation;
 use daemon_views::federations::table_or_one;
+use federation::governance::State;
 use kernel::{Digest, DomainKey, Time};
+use rear_proto::governance::Change;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -48,6 +50,7 @@ impl Seller {
 /// Domains that share a cluster have separate objects, and may use the same name for different federations.
 fn object(domain: &DomainKey, it: Federation) -> (String, Value) {
     let id = Digest::of(format!("{domain}{}", it.id).as_bytes()).to_string();
+    let conditions = conditions(&it);
     let name = it.name.unwrap_or_else(|| "federation".to_owned());
     let members: Vec<_> = it
         .members
@@ -70,12 +73,26 @@ fn object(domain: &DomainKey, it: Federation) -> (String, Value) {
             "id": it.id, "name": name, "description": it.description.unwrap_or_default(),
             "policy": it.policy.unwrap_or_default(), "closed": it.closed.unwrap_or_default(), "members": members,
         },
-        "status": {
-            "state": it.state, "networks": networks, "proposals": proposals,
-            "conditions": [{"type": it.state, "status": "True"}],
-        },
+        "status": {"state": it.state, "networks": networks, "proposals": proposals, "conditions": conditions},
     });
     (format!("{name}-{}", id.get(..8).unwrap_or_default()), row)
+}
+
+/// Returns a condition for each state: `True` for the present one, `Unknown` for those to which an open vote can lead.
+///
+/// The true one comes first, where earlier versions had their only condition.
+fn conditions(it: &Federation) -> Vec<Value> {
+    let is_in = |state: State| it.state == state.name();
+    let votes_on_end = it.proposals.iter().any(|proposal| proposal.purpose == Change::DissolveFederation.name());
+    let status = |state| match state {
+        _ if is_in(state) => "True",
+        State::Activated | State::Failed if is_in(State::Pending) => "Unknown",
+        State::Dissolved if votes_on_end => "Unknown",
+        State::Pending | State::Activated | State::Failed | State::Dissolved => "False",
+    };
+    let mut states = [State::Pending, State::Activated, State::Failed, State::Dissolved];
+    states.sort_by_key(|state| !is_in(*state));
+    states.into_iter().map(|state| json!({"type": state.name(), "status": status(state)})).collect()
 }
 
 #[cfg(test)]
@@ -83,26 +100,56 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    #[test]
-    fn an_object_has_the_condition_that_kubectl_can_wait_for() {
-        let key = DomainKey([1; 32]);
+    const KEY: DomainKey = DomainKey([1; 32]);
+
+    /// Returns a federation in a state, with an open proposal for each purpose.
+    fn islands(state: &str, purposes: &[&str]) -> Federation {
+        let proposal = |purpose| {
+            json!({
+                "id": "0e".repeat(32), "purpose": purpose, "about": "", "initiator": KEY, "by": "alpha", "endsInS": 9,
+                "yes": 1, "no": 0, "electorate": 2, "waitsFor": ["beta"],
+            })
+        };
+        let proposals: Vec<_> = purposes.iter().map(proposal).collect();
         let known = json!({
-            "id": "0b".repeat(32), "name": "islands", "description": null, "state": "Activated", "policy": "All",
-            "closed": false, "leastTerm": null, "parted": [], "proposals": [], "epoch": null, "decisions": 1,
+            "id": "0b".repeat(32), "name": "islands", "description": null, "state": state, "policy": "All",
+            "closed": false, "leastTerm": null, "parted": [], "proposals": proposals, "epoch": null, "decisions": 1,
             "contradictions": 0,
             "networks": [{"id": "0d".repeat(32), "name": "lab", "members": ["alpha"], "createdAt": 2}],
-            "members": [{"domain": "alpha", "key": key, "initiator": true, "joinedBy": "0c".repeat(32), "joinedAt": 1}],
+            "members": [{"domain": "alpha", "key": KEY, "initiator": true, "joinedBy": "0c".repeat(32), "joinedAt": 1}],
         });
-        let federation: Federation = serde_json::from_value(known).unwrap();
-        let (name, row) = object(&key, federation.clone());
+        serde_json::from_value(known).unwrap()
+    }
+
+    #[test]
+    fn an_object_lists_members_and_networks() {
+        let federation = islands("Activated", &[]);
+        let (name, row) = object(&KEY, federation.clone());
         assert!(name.starts_with("islands-") && name.len() == 16, "{name}");
-        assert_eq!(row["status"]["conditions"], json!([{"type": "Activated", "status": "True"}]));
-        assert_eq!(row["spec"]["members"], json!([{"name": "alpha", "key": key, "initiator": true}]));
+        assert_eq!(row["spec"]["members"], json!([{"name": "alpha", "key": KEY, "initiator": true}]));
         assert_eq!(row["status"]["networks"], json!([{"name": "lab", "members": ["alpha"]}]));
         assert_ne!(
             object(&DomainKey([2; 32]), federation).0,
             name,
             "another domain in this cluster has its own object"
         );
+    }
+
+    #[test]
+    fn an_object_has_all_conditions_and_open_votes_make_some_unknown() {
+        let cases: [(&str, &[&str], &str); 6] = [
+            ("Pending", &["CreateFederation"], "Pending=True Activated=Unknown Failed=Unknown Dissolved=False"),
+            ("Activated", &[], "Activated=True Pending=False Failed=False Dissolved=False"),
+            ("Activated", &["AddMember"], "Activated=True Pending=False Failed=False Dissolved=False"),
+            ("Activated", &["DissolveFederation"], "Activated=True Pending=False Failed=False Dissolved=Unknown"),
+            ("Failed", &[], "Failed=True Pending=False Activated=False Dissolved=False"),
+            ("Dissolved", &[], "Dissolved=True Pending=False Activated=False Failed=False"),
+        ];
+        for (state, purposes, expected) in cases {
+            let (_, row) = object(&KEY, islands(state, purposes));
+            let shown = |it: &Value| format!("{}={}", it["type"].as_str().unwrap(), it["status"].as_str().unwrap());
+            let conditions: Vec<_> = row["status"]["conditions"].as_array().unwrap().iter().map(shown).collect();
+            assert_eq!(conditions.join(" "), expected);
+        }
     }
 }
