@@ -91,6 +91,10 @@ advisories:
 lab *program:
     .ci/kubernetes/lab {{ program }}
 
+# Two clusters that trade through a stand-in for Liqo's controllers (wants Debian, root and Go)
+liqo *program:
+    .ci/kubernetes/liqo {{ program }}
+
 # The example for the operators' Federation Manager, with a real API server and real daemons (wants Docker and root)
 federation-manager:
     cargo build

@@ -51,7 +51,7 @@ def keep_quotas(peering):
         if status_of(item, "Resources") != "Accepted":
             continue
         user = user_of(peering, name_of(item))
-        spec = {"user": user, "limitsEnforcement": "None", "resources": item["status"].get("resources", {})}
+        spec = {"user": user, "limitsEnforcement": "Hard", "resources": item["status"].get("resources", {})}
         cordons = [annotations_of(item).get(key, "false") for key in ("liqo.io/cordon", "liqo.io/cordon-tenant")]
         if any(value not in ("false", "False", "0") for value in cordons):
             spec["cordoned"] = True

@@ -1,4 +1,4 @@
-"""Decides whether the provider admits a ShadowPod, with Liqo's default settings: requests count, and limits don't."""
+"""Decides whether the provider admits a ShadowPod, as Liqo does with `defaultLimitsEnforcement: Hard`."""
 import collections
 import fractions
 import re
@@ -18,6 +18,10 @@ def objection(peering, user, spec):
         return "there is no Quota"
     if quota["spec"].get("cordoned"):
         return "the Quota is cordoned"
+    for container in spec["containers"]:
+        requests, limits = (container.get("resources", {}).get(it, {}) for it in ("requests", "limits"))
+        if not {"cpu", "memory"} <= requests.keys() or any(amount(it) != amount(limits.get(name, 0)) for name, it in requests.items()):
+            return f"the container {container['name']} needs requests for cpu and memory that equal its limits"
     others = [it["spec"]["pod"] for it in peering.provider.items(SHADOW_PODS.path()) if labels_of(it).get(CREATOR) == user]
     used, limits = requests_of(others + [spec]), quota["spec"]["resources"]
     lacking = [name for name in requests_of([spec]) if name not in limits or used[name] > amount(limits[name])]
