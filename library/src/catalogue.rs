@@ -5,9 +5,14 @@ use std::collections::BTreeMap;
 use kernel::{Digest, DomainKey};
 use rear_proto::{
     Signed,
-    library::{Blob, Release, RevisionName},
+    library::{Blob, Release, RevisionName, Target},
 };
 use serde::{Deserialize, Serialize};
+
+/// The name that leads to the newest revision of an item, as on the Hugging Face hub.
+pub const NEWEST: &str = "main";
+/// The first digits of a manifest's digest that lead to its revision: as many as a commit of Git has.
+pub const COMMIT_DIGITS: usize = 40;
 
 /// An item.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -79,6 +84,11 @@ impl Revision {
         self.blobs.iter().any(|blob| blob.digest == digest)
     }
 
+    /// Returns whether it is withdrawn.
+    const fn is_withdrawn(&self) -> bool {
+        matches!(self.state, State::Withdrawn { .. })
+    }
+
     /// Returns whether it exists.
     pub const fn exists(&self) -> bool {
         !matches!(self.state, State::Removed)
@@ -86,6 +96,38 @@ impl Revision {
 }
 
 impl Item {
+    /// Returns the revision to which a target leads. Unless a revision has such a name, [`NEWEST`] leads to the newest one, and the
+    /// first [`COMMIT_DIGITS`] of a digest to its revision.
+    pub fn find(&self, target: &Target) -> Option<(&RevisionName, &Revision)> {
+        let name = match target {
+            Target::Revision(name) => name,
+            Target::Manifest(wanted) => return self.with_manifest(|digest| digest == *wanted),
+        };
+        let named = self.revisions.get_key_value(name).filter(|(_, revision)| revision.exists());
+        named.or_else(|| match name.as_ref() {
+            NEWEST => self.newest(),
+            commit if commit.len() == COMMIT_DIGITS => self.with_manifest(|it| it.to_string().starts_with(commit)),
+            _ => None,
+        })
+    }
+
+    /// Returns a revision with such a manifest. Several can have the same one, and a withdrawn one must not hide the others.
+    fn with_manifest(&self, is_wanted: impl Fn(Digest) -> bool) -> Option<(&RevisionName, &Revision)> {
+        let all = self.revisions.iter().filter(|(_, it)| it.exists() && it.manifest().is_some_and(&is_wanted));
+        all.min_by_key(|(_, revision)| revision.is_withdrawn())
+    }
+
+    /// Returns the latest release that is not withdrawn. Drafts count only without any release: neither an upload nor a withdrawal
+    /// may give a draft to the users of releases.
+    fn newest(&self) -> Option<(&RevisionName, &Revision)> {
+        let all = self.revisions.iter().filter(|(name, revision)| revision.exists() && subject(name).is_none());
+        // A share renumbers the changes of releases, so their times come first.
+        all.max_by_key(|(name, it)| {
+            let released = it.release().and_then(Signed::claimed).map(|release| release.at);
+            (released.is_some(), !it.is_withdrawn(), released, name.as_ref() == "latest", it.change)
+        })
+    }
+
     /// Returns the right of a partner, unless it has ended.
     pub fn share(&self, partner: &DomainKey) -> Option<&Share> {
         self.shares.get(partner).filter(|share| share.is_active)

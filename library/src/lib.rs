@@ -14,10 +14,12 @@
 //! | `catalogue.rs` | items, revisions and shares |
 //! | `changes.rs` | the changes that a partner may see |
 //! | `subscription.rs`, `follow.rs` | subscriptions to partners, and when to ask them |
+//! | `criteria.rs` | the revisions that a subscription selects |
 //! | `manager.rs`, `messages.rs` | commands, and the rows that they change |
 
 mod catalogue;
 mod changes;
+mod criteria;
 mod follow;
 mod manager;
 pub mod messages;
@@ -26,8 +28,9 @@ mod subscription;
 #[cfg(test)]
 mod tests;
 
-pub use catalogue::{Item, Revision, Share, State, subject};
+pub use catalogue::{COMMIT_DIGITS, Item, NEWEST, Revision, Share, State, subject};
 pub use changes::selects;
+pub use criteria::{Criteria, Kind};
 pub use manager::Manager;
 pub use messages::{Command, Effect, Input};
 pub use subscription::{DEFAULT_INTERVAL, Subscription, SubscriptionId};

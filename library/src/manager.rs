@@ -173,9 +173,11 @@ impl Manager {
             }
             Command::Share { item, partner, may_pass_on } => self.share(cx, &item, partner, Some(may_pass_on))?,
             Command::Unshare { item, partner } => self.share(cx, &item, partner, None)?,
-            Command::Subscribe { partner, pattern, every, copies_files, keep } => {
-                let (position, asked, failure) = (Position::default(), None, None);
-                let new = Subscription { partner, pattern, every, copies_files, keep, position, asked, failure };
+            Command::Subscribe { partner, pattern, criteria, every, copies_files, keep } => {
+                criteria.check()?;
+                let (position, asked, failure, criteria) = (Position::default(), None, None, *criteria);
+                let new =
+                    Subscription { partner, pattern, every, copies_files, keep, position, asked, failure, criteria };
                 return self.subscriptions.add(cx, new).map(Some);
             }
             Command::Unsubscribe(id) => self.subscriptions.remove(cx, id)?,

@@ -9,7 +9,10 @@ use rear_proto::{
     membership::Credentials,
 };
 
-use crate::subscription::{Subscription, SubscriptionId};
+use crate::{
+    criteria::Criteria,
+    subscription::{Subscription, SubscriptionId},
+};
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
@@ -64,6 +67,8 @@ pub enum Command {
         partner: DomainKey,
         /// Selects items by name.
         pattern: String,
+        /// Selects among their revisions.
+        criteria: Box<Criteria>,
         /// The time between two requests.
         every: Span,
         /// Whether to copy files at once.

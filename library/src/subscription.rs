@@ -4,6 +4,8 @@ use kernel::{DomainKey, Span, Time};
 use rear_proto::library::Position;
 use serde::{Deserialize, Serialize};
 
+use crate::criteria::Criteria;
+
 /// The number of a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SubscriptionId(pub u64);
@@ -26,6 +28,8 @@ pub struct Subscription {
     pub asked: Option<Time>,
     /// Why that failed.
     pub failure: Option<String>,
+    /// Selects among the revisions of these items.
+    pub criteria: Criteria,
 }
 
 /// The time between two requests, unless the operator names another.

@@ -4,11 +4,11 @@ use kernel::{Digest, DomainKey, Manager as _, NodeId, Span, Ticket, Time};
 use rear_proto::{
     Code, Refusal, Row, Signed, Signer, Table,
     flavour::Domain,
-    library::{Blob, Change, LibraryAnswer, Position},
+    library::{Blob, Change, LibraryAnswer, Position, Target},
     membership::{Certificate, Credentials, IssuerList, Role},
 };
 
-use crate::{Command, Effect, Input, Manager, SubscriptionId};
+use crate::{Command, Criteria, Effect, Input, Manager, SubscriptionId};
 
 const NOW: Time = Time(1_000_000);
 
@@ -70,7 +70,9 @@ impl Library {
 
     fn subscribe(&mut self) -> SubscriptionId {
         let (partner, pattern, every) = (DomainKey([9; 32]), "*".to_owned(), Span::secs(3600));
-        self.run(Command::Subscribe { partner, pattern, every, copies_files: true, keep: 2 }).unwrap().unwrap()
+        let criteria = Box::default();
+        let subscribe = Command::Subscribe { partner, pattern, criteria, every, copies_files: true, keep: 2 };
+        self.run(subscribe).unwrap().unwrap()
     }
 
     /// Stores and releases a revision of `heart`.
@@ -183,7 +185,8 @@ fn subscriber_gets_copies_with_their_origin() {
     ["1", "2", "3"].into_iter().for_each(|revision| alpha.release(revision));
     alpha.share(beta.key(), false);
     let (partner, pattern) = (alpha.key(), "he*".to_owned());
-    let subscribe = Command::Subscribe { partner, pattern, every: Span::secs(3600), copies_files: true, keep: 2 };
+    let (criteria, every) = (Box::default(), Span::secs(3600));
+    let subscribe = Command::Subscribe { partner, pattern, criteria, every, copies_files: true, keep: 2 };
     let subscription = beta.run(subscribe).unwrap().unwrap();
     let LibraryAnswer::Changes { changes, next, .. } = alpha.manager.changes(&beta.key(), Position::default(), "he*")
     else {
@@ -216,7 +219,8 @@ fn subscriber_gets_copies_with_their_origin() {
 fn copies_from_a_registry_follow_its_tags_until_they_are_released_or_removed() {
     let (mut beta, gamma) = (Library::new(2), Library::new(3));
     let (partner, pattern) = (gamma.key(), "*".to_owned());
-    let subscribe = Command::Subscribe { partner, pattern, every: Span::secs(3600), copies_files: true, keep: 2 };
+    let (criteria, every) = (Box::default(), Span::secs(3600));
+    let subscribe = Command::Subscribe { partner, pattern, criteria, every, copies_files: true, keep: 2 };
     let subscription = beta.run(subscribe).unwrap().unwrap();
     let find = |revisions: &[(&str, &str)]| {
         let blobs = |content: &str| vec![Blob { digest: Digest::of(content.as_bytes()), size: 7 }];
@@ -343,4 +347,44 @@ fn a_new_subscription_gets_no_answer_for_an_ended_one() {
     assert_eq!(library.asked(NOW), [new]);
     let late = Command::Finish { subscription: ended, failure: Some("no answer".to_owned()) };
     assert_eq!(library.run(late).unwrap_err().code(), Code::NotFound);
+}
+
+#[test]
+fn a_subscription_that_was_stored_without_criteria_selects_everything() {
+    let (position, asked, failure) = (Position { run: 3, change: 7 }, Some(NOW), Some("no answer".to_owned()));
+    let fields = (DomainKey([9; 32]), "he*", Span::secs(60), true, 5_u32, position, asked, &failure);
+    let value = [&1_u16.to_le_bytes()[..], &rear_proto::wire::codec::encode(&fields)].concat();
+    let mut library = Library::new(1);
+    library.manager.restore(Table::Library, b"f\0\0\0\0\0\0\0\x04", &value).unwrap();
+    let (id, it) = library.manager.subscriptions().next().unwrap();
+    assert_eq!((id.0, it.pattern.as_str(), it.keep, it.position, &it.failure), (4, "he*", 5, position, &failure));
+    assert_eq!(it.criteria, Criteria::default());
+}
+
+#[test]
+fn main_is_the_newest_release_and_a_draft_only_without_any_release() {
+    let mut library = Library::new(1);
+    let find = |library: &Library, name: &str| {
+        let item = library.manager.item(&"heart".parse().unwrap()).unwrap();
+        item.find(&Target::Revision(name.parse().unwrap())).map(|(name, _)| name.to_string())
+    };
+    let withdraw = |library: &mut Library, revision: &str| {
+        let (item, revision) = ("heart".parse().unwrap(), revision.parse().unwrap());
+        library.run(Command::Withdraw { item, revision, reason: String::new() }).unwrap();
+    };
+    library.store("b").unwrap();
+    library.store("a").unwrap();
+    assert_eq!(find(&library, "main").unwrap(), "a");
+    library.release("1");
+    library.release("2");
+    library.store("3").unwrap();
+    assert_eq!(find(&library, "main").unwrap(), "2");
+    withdraw(&mut library, "2");
+    assert_eq!(find(&library, "main").unwrap(), "1");
+    withdraw(&mut library, "1");
+    assert_eq!(find(&library, "main").unwrap(), "1", "callers refuse it with its reason");
+    library.store("main").unwrap();
+    assert_eq!(find(&library, "main").unwrap(), "main");
+    let digest = Digest::of(b"3").to_string();
+    assert_eq!((find(&library, &digest[..40]).as_deref(), find(&library, &digest[..39])), (Some("3"), None));
 }

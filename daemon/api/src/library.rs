@@ -15,7 +15,7 @@ use daemon_library::{Login, NewRevision, PublishedFile};
 use daemon_views::page::{Page, deferred};
 use futures::TryStreamExt as _;
 use kernel::{Digest, DomainKey, Span, Time};
-use library::{Command, State as RevisionState, SubscriptionId, subject};
+use library::{Command, Criteria, State as RevisionState, SubscriptionId, subject};
 use rear_proto::{
     Refusal,
     library::{ItemName, RevisionName},
@@ -83,8 +83,9 @@ pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Revi
 /// Returns where container tools find the library, and how they log in.
 pub(crate) async fn login(Extract(state): Extract<State>) -> Answer<LibraryLogin> {
     let login = state.library()?.login().ok_or_else(|| Problem::not_found("the library has no registry yet"))?;
+    let hub_token = Some(login.hub_token());
     let Login { address, user, token } = login.clone();
-    Ok(axum::Json(LibraryLogin { registry: address.to_string(), user: user.to_owned(), token }))
+    Ok(axum::Json(LibraryLogin { registry: address.to_string(), user: user.to_owned(), token, hub_token }))
 }
 
 /// Stores the bytes of a file.
@@ -182,6 +183,10 @@ fn shown(
         id: id.0,
         partner: names.get(&it.partner).cloned().unwrap_or_else(|| it.partner.to_string()),
         pattern: it.pattern.clone(),
+        licences: it.criteria.licences.clone(),
+        kinds: it.criteria.kinds.iter().map(|kind| kind.name().to_owned()).collect(),
+        with_file: it.criteria.with_file.clone(),
+        max_bytes: it.criteria.max_bytes,
         interval: it.every.to_string(),
         files: it.copies_files,
         keep: it.keep,
@@ -205,7 +210,9 @@ pub(crate) async fn subscribe(
         return Err(Problem::malformed("the pattern is empty, and would select nothing: `*` selects all items"));
     }
     let (copies_files, keep) = (body.files, body.keep.unwrap_or(2).max(1));
-    let command = Command::Subscribe { partner, pattern, every, copies_files, keep };
+    let kinds = body.kinds.iter().map(|kind| kind.parse()).collect::<Result<_, Refusal>>()?;
+    let criteria = Criteria { licences: body.licences, kinds, with_file: body.with_file, max_bytes: body.max_bytes };
+    let command = Command::Subscribe { partner, pattern, criteria: Box::new(criteria), every, copies_files, keep };
     let id = state.library()?.change(command).await?.map_or(0, |id| id.0);
     Ok(axum::Json(SubscriptionChanged { id }))
 }

@@ -48,6 +48,12 @@ function RevisionActions({ it, partners }) {
     }`;
 }
 
+/** The criteria of a subscription, in words. */
+function criteria({ kinds, licences, withFile, maxBytes }) {
+  const size = maxBytes !== null && `up to ${bytes(maxBytes)}`;
+  return [kinds.join(" or "), licences.join(" or "), withFile && `with ${withFile}`, size].filter(Boolean).join(", ");
+}
+
 export function Library() {
   const items = useApi("/v1/library", "library");
   const subscriptions = useApi("/v1/library/subscriptions", "library");
@@ -79,7 +85,7 @@ export function Library() {
       <${Table} data=${subscriptions} label="Subscriptions" id=${(it) => it.id} empty="There are no subscriptions to libraries of partners."
         columns=${[
           ["Partner", (it) => it.partner],
-          ["Items", (it) => html`<code>${it.pattern}</code>`],
+          ["Items", (it) => html`<code>${it.pattern}</code> <small>${criteria(it)}</small>`],
           ["Every", (it) => it.interval],
           ["Last asked", (it) => html`<${Age} at=${it.askedAt} /> <small>${it.failure}</small>`],
           [

@@ -1,9 +1,11 @@
 //! Asks the partners of subscriptions for changes, and copies the files of new revisions.
 //!
-//! `follow/http.rs` does it for partners that use HTTP, and `follow/registry.rs` for their registries.
+//! `follow/http.rs` does it for partners that use HTTP, and `follow/registry.rs` for their registries. `follow/selection.rs`
+//! applies the criteria of a subscription.
 
 mod http;
 mod registry;
+mod selection;
 
 use std::sync::PoisonError;
 
@@ -26,6 +28,14 @@ struct Partner {
     reached: Reached,
 }
 
+/// A partner's revision that this library lists.
+struct KnownCopy {
+    /// The partner's name of the item.
+    item: ItemName,
+    licence: Option<String>,
+    blobs: Vec<Blob>,
+}
+
 /// The partner's side of a copy.
 enum CopySource<'a> {
     Supernodes(&'a [NodeId]),
@@ -37,7 +47,7 @@ enum Reached {
     /// By the protocol between nodes. Supernodes that are connected come first.
     By(Vec<NodeId>),
     /// By HTTP.
-    ByHttp(HttpPartner),
+    ByHttp(Box<HttpPartner>),
 }
 
 impl Library {
@@ -58,12 +68,12 @@ impl Library {
         let Partner { name, reached } = self.partner(subscription.partner).await?;
         let supernodes = match reached {
             Reached::By(supernodes) => supernodes,
-            Reached::ByHttp(web) => return self.ask_gateway(web, id, &name, &mut subscription).await,
+            Reached::ByHttp(web) => return self.ask_gateway(*web, id, &name, &mut subscription).await,
         };
         // Each of them has a library of its own.
         let mut result = Err(Refusal::new(Code::Unavailable, "no supernode of the partner is connected"));
         for node in &supernodes {
-            let asked = self.ask_node(*node, id, &name, &subscription.pattern).await;
+            let asked = self.ask_node(*node, id, &name, &subscription).await;
             result = if result.is_ok() { result } else { asked };
         }
         result?;
@@ -73,13 +83,22 @@ impl Library {
         self.copy_revisions(&subscription, &name, &CopySource::Supernodes(&supernodes)).await
     }
 
-    async fn ask_node(&self, node: NodeId, id: SubscriptionId, name: &str, pattern: &str) -> Result<(), Refusal> {
+    async fn ask_node(
+        &self,
+        node: NodeId,
+        id: SubscriptionId,
+        name: &str,
+        subscription: &Subscription,
+    ) -> Result<(), Refusal> {
+        let Subscription { pattern, criteria, .. } = subscription;
         let positions = || self.0.positions.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut stream = self.open(node).await?;
         loop {
+            // The partner may have closed the last stream while manifests were copied.
+            let mut stream = self.open(node).await?;
             let after = positions().get(&(id, node)).copied().unwrap_or_default();
-            let answer = ask(&mut stream, &LibraryRequest::Changes { after, pattern: pattern.to_owned() }).await?;
+            let answer = ask(&mut stream, &LibraryRequest::Changes { after, pattern: pattern.clone() }).await?;
             let LibraryAnswer::Changes { changes, next, more } = answer else { return Err(Code::Malformed.into()) };
+            let changes = self.selected(criteria, &CopySource::Supernodes(&[node]), changes).await?;
             positions().insert((id, node), next);
             self.change(Command::Learn { subscription: id, name: name.to_owned(), changes, next }).await?;
             if !more {
@@ -100,17 +119,14 @@ impl Library {
         source: &CopySource<'_>,
     ) -> Result<(), Refusal> {
         let mut result = Ok(());
-        for (item, blobs) in self.copies(subscription, name).await? {
-            // The manifest comes last: a node that has it has everything.
+        for KnownCopy { item, licence, blobs } in self.copies(subscription, name).await? {
+            // Another subscription may have found it.
+            if !self.is_selected(&subscription.criteria, source, &item, licence.as_deref(), &blobs).await? {
+                continue;
+            }
+            // The manifest comes last, so that container tools find no revision without its files.
             for blob in blobs.iter().rev() {
-                if self.0.store.touch(blob.digest, self.0.clock.read()).is_some() {
-                    continue;
-                }
-                let copied = match source {
-                    CopySource::Supernodes(nodes) => self.copy_from(nodes, &item, *blob).await,
-                    CopySource::Gateway(gateway) => self.copy_from_gateway(gateway, &item, *blob).await,
-                };
-                match copied {
+                match self.copy_missing(source, &item, *blob).await {
                     Err(refusal) if matches!(refusal.code(), Code::NotFound | Code::Storage) => {
                         result = result.and(Err(refusal));
                         break;
@@ -122,8 +138,19 @@ impl Library {
         result
     }
 
-    /// Returns the blobs of a subscription's revisions, each with the partner's name of the item.
-    async fn copies(&self, subscription: &Subscription, name: &str) -> Result<Vec<(ItemName, Vec<Blob>)>, Refusal> {
+    /// Copies a blob, unless it is here.
+    async fn copy_missing(&self, source: &CopySource<'_>, item: &ItemName, blob: Blob) -> Result<(), Refusal> {
+        if self.touch(blob.digest).is_some() {
+            return Ok(());
+        }
+        match source {
+            CopySource::Supernodes(nodes) => self.copy_from(nodes, item, blob).await,
+            CopySource::Gateway(gateway) => self.copy_from_gateway(gateway, item, blob).await,
+        }
+    }
+
+    /// Returns the known revisions of a subscription's items.
+    async fn copies(&self, subscription: &Subscription, name: &str) -> Result<Vec<KnownCopy>, Refusal> {
         let (partner, pattern, prefix) = (subscription.partner, subscription.pattern.clone(), format!("{name}/"));
         let query = move |managers: &Managers, _: Time| {
             let mut copies = Vec::new();
@@ -134,7 +161,10 @@ impl Library {
                 let usable =
                     known.revisions.values().filter(|it| matches!(it.state, State::Draft | State::Released(_)));
                 let from_partner = usable.filter(|it| it.from == Some(partner));
-                copies.extend(from_partner.map(|revision| (there.clone(), revision.blobs.clone())));
+                copies.extend(from_partner.map(|revision| {
+                    let licence = revision.release().and_then(|release| Some(release.claimed()?.licence.clone()));
+                    KnownCopy { item: there.clone(), licence, blobs: revision.blobs.clone() }
+                }));
             }
             copies
         };
@@ -155,7 +185,7 @@ impl Library {
         let there = name_there(&name, item)?;
         match reached {
             Reached::By(supernodes) => self.copy_from(&supernodes, &there, blob).await,
-            Reached::ByHttp(web) => self.copy_by_http(&name, web, &there, blob).await,
+            Reached::ByHttp(web) => self.copy_by_http(&name, *web, &there, blob).await,
         }
     }
 
@@ -187,7 +217,7 @@ impl Library {
                 return Some(Partner { name: partner.name, reached: Reached::By(nodes) });
             }
             let link = managers.federation.interconnect().link(&domain)?;
-            Some(Partner { name: link.name().to_owned(), reached: Reached::ByHttp(link.web()?.clone()) })
+            Some(Partner { name: link.name().to_owned(), reached: Reached::ByHttp(Box::new(link.web()?.clone())) })
         };
         let partner = self.0.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
         partner.ok_or_else(|| Refusal::new(Code::NotFound, "the domain is no partner any more"))

@@ -13,7 +13,7 @@
 //! | `publish.rs` | stores files as a revision |
 //! | `pin.rs` | finds the revisions that intents name |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
-//! | `registry.rs` | the library for container tools |
+//! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
 
 mod client;
 mod copy;
@@ -79,7 +79,7 @@ struct Inner {
     identity: GatewayIdentity,
     login: OnceLock<Login>,
     turns: Turns,
-    /// Blobs that a task copies because a workload needs them.
+    /// Blobs that a task copies because a workload or a client needs them.
     coming: Mutex<BTreeSet<Digest>>,
     /// The latest known changes of the libraries that subscriptions follow. Each supernode of a partner has one of its own.
     positions: Mutex<BTreeMap<(SubscriptionId, NodeId), Position>>,

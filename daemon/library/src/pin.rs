@@ -183,7 +183,7 @@ fn component_parts(pod: &Pod) -> Option<ComponentParts> {
 }
 
 /// Returns the component, if a revision is one: as other tools publish it, or as a single file.
-fn component(manifest: &Manifest) -> Option<Blob> {
+pub(super) fn component(manifest: &Manifest) -> Option<Blob> {
     let [layer] = &*manifest.layers else { return None };
     let is_file = || layer.file.as_ref().is_some_and(|file| file.as_str().ends_with(".wasm")) && !layer.is_archive;
     (manifest.kind == Kind::Component || is_file()).then_some(Blob { digest: layer.digest, size: layer.size })
@@ -198,11 +198,7 @@ pub(super) fn revision(managers: &Managers, reference: &Reference) -> Result<Dig
     let not_found = |text: String| Refusal::new(Code::NotFound, text);
     let known = managers.library.item(item).into_iter().flat_map(|item| &item.revisions);
     let known: Vec<_> = known.filter(|(_, revision)| revision.exists()).collect();
-    let found = known.iter().find(|(name, revision)| match target {
-        Target::Revision(wanted) => *name == wanted,
-        Target::Manifest(wanted) => revision.manifest() == Some(*wanted),
-    });
-    let Some((name, revision)) = found else {
+    let Some((name, revision)) = managers.library.item(item).and_then(|item| item.find(target)) else {
         if known.is_empty() {
             return Err(not_found(format!("the library has no item '{item}': see `tombolo library list`")));
         }

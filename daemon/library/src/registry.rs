@@ -9,7 +9,9 @@
 //! | `registry/reader.rs` | the revisions and blobs that a reader finds |
 //! | `registry/uploads.rs` | pushed blobs |
 //! | `registry/manifests.rs` | manifests, and the revisions that lead to them |
+//! | `registry/hub.rs` | the calls of the Hugging Face hub, at the same port |
 
+mod hub;
 mod manifests;
 mod path;
 mod reader;
@@ -50,6 +52,8 @@ const USER: &str = "tombolo";
 /// Files in the library's folder: the registry's port, which stays, and its token.
 const PORT: &str = "registry.port";
 const TOKEN: &str = "registry.token";
+/// Too many bytes to guess.
+const TOKEN_BYTES: usize = 16;
 /// Bytes that are read at once.
 const BLOCK: usize = 256 << 10;
 
@@ -59,6 +63,14 @@ pub struct Login {
     pub address: SocketAddr,
     pub user: &'static str,
     pub token: String,
+}
+
+impl Login {
+    /// Returns the token for clients of the Hugging Face hub. It follows from the password, but doesn't reveal it.
+    pub fn hub_token(&self) -> String {
+        let Digest(hash) = Digest::of(format!("tombolo hub token 1 {}", self.token).as_bytes());
+        hex::encode(&hash[..TOKEN_BYTES])
+    }
 }
 
 /// An answer with an error.
@@ -118,7 +130,7 @@ impl Library {
         let token = match fs::read_to_string(&file) {
             Ok(token) => token.trim().to_owned(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let token = hex::encode(rand::random::<[u8; 16]>());
+                let token = hex::encode(rand::random::<[u8; TOKEN_BYTES]>());
                 write_private_file(&file, token.as_bytes()).map_err(io::Error::other)?;
                 token
             }
@@ -137,7 +149,7 @@ impl Library {
     pub async fn serve_registry(self, listener: TcpListener, login: Login) {
         let login = self.0.login.get_or_init(|| login).clone();
         let expected = format!("Basic {}", STANDARD.encode(format!("{}:{}", login.user, login.token)));
-        let registry = Registry(Arc::new((self, expected)));
+        let registry = Registry(Arc::new((self, login, expected)));
         let router = Router::new().fallback(handle).with_state(registry);
         if let Err(error) = axum::serve(daemon_http::listener::Bounded::new(listener), router).await {
             tracing::error!(%error, "the library's registry stopped");
@@ -150,12 +162,15 @@ impl Library {
     }
 }
 
-/// The library, and the header of clients that have logged in.
+/// The library, its login, and the header of clients that have logged in.
 #[derive(Clone)]
-struct Registry(Arc<(Library, String)>);
+struct Registry(Arc<(Library, Login, String)>);
 
 async fn handle(State(Registry(registry)): State<Registry>, request: Request) -> Response {
-    let (library, expected) = &*registry;
+    let (library, login, expected) = &*registry;
+    if hub::has(request.uri().path()) {
+        return hub::respond(library, login, request).await;
+    }
     let sent = request.headers().get(header::AUTHORIZATION).map(HeaderValue::as_bytes).unwrap_or_default();
     if !daemon_http::secrets::same(sent, expected.as_bytes()) {
         let text = "run `tombolo library login` for the user and the token";
@@ -204,14 +219,21 @@ async fn answer(library: &Library, reader: Reader, request: Request) -> Answer {
     }
 }
 
-/// Returns a blob, or the part that the client lacks.
+/// Returns a blob that the reader may read.
 async fn blob(library: &Library, reader: Reader, item: ItemName, digest: Digest, headers: &HeaderMap) -> Answer {
     let missing = || Failure::new(StatusCode::NOT_FOUND, "BLOB_UNKNOWN", format!("blob {digest} is not here"));
     if !reader.may_read(library, item, digest).await {
         return Err(missing());
     }
-    let size = library.store().touch(digest, library.now()).ok_or_else(missing)?;
-    let mut file = tokio::fs::File::from_std(library.store().open_blob(digest).map_err(|_| missing())?);
+    let mut response = send_file(library, digest, headers).await.ok_or_else(missing)?;
+    set(response.headers_mut(), "docker-content-digest", &digest_text(digest));
+    Ok(response)
+}
+
+/// Returns the bytes of a blob, or the part that the client lacks; `None` if it isn't here.
+async fn send_file(library: &Library, digest: Digest, headers: &HeaderMap) -> Option<Response> {
+    let size = library.store().touch(digest, library.now())?;
+    let mut file = tokio::fs::File::from_std(library.store().open_blob(digest).ok()?);
     // A client that asks for several parts gets everything, as the protocol permits.
     let range = headers.get(header::RANGE).and_then(|range| range.to_str().ok()?.strip_prefix("bytes="));
     let range = range.filter(|range| !range.contains(',')).and_then(|range| range.split_once('-'));
@@ -223,18 +245,17 @@ async fn blob(library: &Library, reader: Reader, item: ItemName, digest: Digest,
         Some((from, last)) => (StatusCode::PARTIAL_CONTENT, from, last - from + 1),
         None => (StatusCode::OK, 0, size),
     };
-    file.seek(SeekFrom::Start(from)).await.map_err(|_| missing())?;
+    file.seek(SeekFrom::Start(from)).await.ok()?;
     let mut response = Response::new(Body::from_stream(ReaderStream::with_capacity(file.take(length), BLOCK)));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_LENGTH, length.into());
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     headers.insert(header::ACCEPT_RANGES, HeaderValue::from_static("bytes"));
-    set(headers, "docker-content-digest", &digest_text(digest));
     if let Some((from, last)) = range {
         set(headers, "content-range", &format!("bytes {from}-{last}/{size}"));
     }
-    Ok(response)
+    Some(response)
 }
 
 /// Sets a header. Digests, names and numbers are valid in one.

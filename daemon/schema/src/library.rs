@@ -117,6 +117,18 @@ pub struct LibrarySubscription {
     pub partner: String,
     /// Selects items by name; `*` stands for any letters.
     pub pattern: String,
+    /// Selects revisions with one of these licences, such as `MIT` or `BSD-*`; all if empty.
+    #[serde(default)]
+    pub licences: Vec<String>,
+    /// Selects revisions of one of these kinds: `files`, `image` or `component`; all if empty.
+    #[serde(default)]
+    pub kinds: Vec<String>,
+    /// Selects revisions with a file of this name; `*` stands for any letters.
+    #[serde(default)]
+    pub with_file: Option<String>,
+    /// Selects revisions of at most this size.
+    #[serde(default)]
+    pub max_bytes: Option<u64>,
     /// The time between two requests.
     pub interval: String,
     /// Whether files are copied at once.
@@ -135,12 +147,24 @@ pub struct LibrarySubscription {
 
 /// The body of `POST /v1/library/subscriptions`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct FollowLibraryBody {
     /// The partner's local name.
     pub partner: String,
     /// Selects items by name; all by default.
     pub pattern: Option<String>,
+    /// Selects revisions with one of these licences, such as `MIT` or `BSD-*`; all if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub licences: Vec<String>,
+    /// Selects revisions of one of these kinds: `files`, `image` or `component`; all if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kinds: Vec<String>,
+    /// Selects revisions with a file of this name; `*` stands for any letters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with_file: Option<String>,
+    /// Selects revisions of at most this size.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_bytes: Option<u64>,
     /// The time between two requests; an hour by default.
     pub interval: Option<String>,
     /// Whether to copy files at once.
@@ -152,6 +176,7 @@ pub struct FollowLibraryBody {
 
 /// Where container tools find the library, and how they log in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct LibraryLogin {
     /// The registry's address, with which the names of images begin.
     pub registry: String,
@@ -159,4 +184,7 @@ pub struct LibraryLogin {
     pub user: String,
     /// The password.
     pub token: String,
+    /// The token for clients of the Hugging Face hub, which can only read.
+    #[serde(default)]
+    pub hub_token: Option<String>,
 }

@@ -11,7 +11,7 @@ use daemon::api::schema::{
     CheckRevisionBody, Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, PublishBody, Revision,
     RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
 };
-use kernel::{Digest, Span};
+use kernel::{Digest, Quantity, Span};
 use rear_proto::library::{ItemName, MAX_BLOBS, RevisionName};
 
 use super::{
@@ -87,7 +87,11 @@ pub(crate) enum LibraryCommand {
         id: u64,
     },
     /// Print the command with which docker, podman and others log in to the library on this machine
-    Login,
+    Login {
+        /// Print the variables with which clients of the Hugging Face hub read the library, such as hf, transformers and vLLM
+        #[arg(long)]
+        hub: bool,
+    },
     /// Copy a revision to this machine, and write its files to a folder
     Fetch {
         /// The revision, such as alpha/heart:3
@@ -130,6 +134,18 @@ pub(crate) struct SubscribeArgs {
     /// The items, by the partner's names; `*` stands for any letters
     #[arg(default_value = "*")]
     pattern: String,
+    /// Only revisions with one of these licences, such as MIT,BSD-*
+    #[arg(long = "licence", alias = "license", value_name = "ID", value_delimiter = ',')]
+    licences: Vec<String>,
+    /// Only revisions of one of these kinds; a model is files
+    #[arg(long = "kind", value_name = "KIND", value_delimiter = ',', value_parser = ["files", "image", "component"])]
+    kinds: Vec<String>,
+    /// Only revisions with such a file, such as '*.safetensors'
+    #[arg(long, value_name = "PATTERN")]
+    with_file: Option<String>,
+    /// Only revisions of at most this size, such as 2Gi
+    #[arg(long, value_name = "SIZE")]
+    max_size: Option<Quantity>,
     /// How often to ask the partner
     #[arg(long, value_name = "SPAN", default_value = "1h")]
     every: Span,
@@ -200,10 +216,13 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
             let response = client.post("/v1/library/remove", &revision.body()).await?;
             print_confirmation(global, &response, &format!("removed {revision}"))
         }
-        LibraryCommand::Subscribe(SubscribeArgs { partner, pattern, every, files, keep }) => {
+        LibraryCommand::Subscribe(args) => {
+            let SubscribeArgs { partner, pattern, licences, kinds, with_file, max_size, every, files, keep } = args;
             let what = format!("to {pattern} of {partner}");
             let (pattern, interval) = (Some(pattern), Some(every.to_string()));
-            let body = FollowLibraryBody { partner, pattern, interval, files, keep: Some(keep) };
+            let (max_bytes, keep) = (max_size.map(Quantity::to_units), Some(keep));
+            let body =
+                FollowLibraryBody { partner, pattern, licences, kinds, with_file, max_bytes, interval, files, keep };
             let response = client.post("/v1/library/subscriptions", &body).await?;
             print_response(global, &response, |SubscriptionChanged { id }| {
                 terminal::escape_controls(&format!("created subscription {id} {what}"))
@@ -221,20 +240,27 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
             let response = client.delete(path).await?;
             print_response(global, &response, |SubscriptionChanged { id }| format!("ended subscription {id}"))
         }
-        LibraryCommand::Login => {
-            print_response(global, &client.get("/v1/library/login").await?, |LibraryLogin { registry, user, token }| {
-                let login = format!("docker login {registry} --username {user} --password {token}");
-                if !io::stdout().is_terminal() {
-                    return login;
-                }
-                format!(
-                    "{login}\ndocker tag NAME:TAG {registry}/NAME:TAG\ndocker push {registry}/NAME:TAG\n\
-                     tombolo submit --image library.internal/NAME:TAG"
-                )
-            })
-        }
+        LibraryCommand::Login { hub } => login(global, &client, hub).await,
         LibraryCommand::Fetch { revision, to } => fetch(global, &client, &revision, to.as_deref()).await,
     }
+}
+
+async fn login(global: &Global, client: &Client, is_for_hub: bool) -> anyhow::Result<()> {
+    let response = client.get("/v1/library/login").await?;
+    let LibraryLogin { registry, user, token, hub_token } = read(&response)?;
+    let login = format!("docker login {registry} --username {user} --password {token}");
+    let text = if is_for_hub {
+        let token = hub_token.context("the running daemon has an earlier version, without a hub: restart it")?;
+        format!("export HF_ENDPOINT=http://{registry} HF_TOKEN={token}")
+    } else if io::stdout().is_terminal() {
+        format!(
+            "{login}\ndocker tag NAME:TAG {registry}/NAME:TAG\ndocker push {registry}/NAME:TAG\n\
+             tombolo submit --image library.internal/NAME:TAG"
+        )
+    } else {
+        login
+    };
+    print_response(global, &response, |_: LibraryLogin| text)
 }
 
 fn release_body(revision: &RevisionArg, AboutArgs { licence, description }: AboutArgs) -> RevisionBody {
@@ -246,7 +272,7 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
     let (mut found, mut hidden) = (Vec::new(), Vec::new());
     for path in &paths {
         let name = path.file_name().map(Path::new).unwrap_or(Path::new(""));
-        find_files(path, name, path.is_dir(), &mut found, &mut hidden)?;
+        find_files(&snapshot(path)?, name, path.is_dir(), &mut found, &mut hidden)?;
     }
     if found.is_empty() {
         bail!("there are no files in {}", paths[0].display());
@@ -293,6 +319,22 @@ async fn store(client: &Client, path: &Path) -> anyhow::Result<Digest> {
     }
     let Uploaded { digest, .. } = read(&client.upload_file("/v1/library/blobs", path).await?)?;
     Ok(digest)
+}
+
+/// Returns the folder with the files of a model in the cache of Hugging Face's clients, which holds each file under two names. Any
+/// other path stays as it is.
+fn snapshot(path: &Path) -> anyhow::Result<PathBuf> {
+    let is_named =
+        |path: PathBuf| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"models--"));
+    let snapshots = path.join("snapshots");
+    if !snapshots.is_dir() || !path.canonicalize().is_ok_and(is_named) {
+        return Ok(path.to_owned());
+    }
+    let commit = std::fs::read_to_string(path.join("refs/main")).unwrap_or_default();
+    if commit.is_empty() || !commit.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        bail!("the cached model has no revision main: publish one of the folders in {}", snapshots.display());
+    }
+    Ok(snapshots.join(commit))
 }
 
 /// Collects the files at a path, each with its name in the revision. Hidden files in folders are for the programs that have

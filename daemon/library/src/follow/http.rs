@@ -58,7 +58,7 @@ impl Library {
         subscription: &mut Subscription,
     ) -> Result<(), Refusal> {
         let gateway = self.gateway(name, web).await?;
-        let found = self.find_revisions(&mut gateway.client()?, id, name, subscription).await;
+        let found = self.find_revisions(&gateway, id, name, subscription).await;
         if !subscription.copies_files {
             return found;
         }
@@ -85,16 +85,18 @@ impl Library {
 
     async fn find_revisions(
         &self,
-        client: &mut GatewayClient<'_>,
+        gateway: &Gateway,
         id: SubscriptionId,
         name: &str,
         subscription: &mut Subscription,
     ) -> Result<(), Refusal> {
+        let (client, source) = (&mut gateway.client()?, CopySource::Gateway(gateway));
         loop {
             let Some(list) = list_changes(client, subscription).await? else {
-                return self.ask_registry(client, id, name, subscription).await;
+                return self.ask_registry(client, &source, id, name, subscription).await;
             };
             let (changes, next, more) = list.read()?;
+            let changes = self.selected(&subscription.criteria, &source, changes).await?;
             subscription.position = next;
             self.change(Command::Learn { subscription: id, name: name.to_owned(), changes, next }).await?;
             if !more {

@@ -15,7 +15,7 @@ use rear_proto::{
 };
 use serde_json::Value;
 
-use super::http::refusal;
+use super::{CopySource, http::refusal};
 use crate::{Library, on_disk};
 
 /// The formats of manifests. Without this header, registries convert them to the oldest one.
@@ -33,9 +33,10 @@ impl Library {
     pub(super) async fn ask_registry(
         &self,
         client: &mut GatewayClient<'_>,
+        source: &CopySource<'_>,
         id: SubscriptionId,
         name: &str,
-        Subscription { pattern, keep, .. }: &Subscription,
+        Subscription { pattern, keep, criteria, .. }: &Subscription,
     ) -> Result<(), Refusal> {
         let known = if pattern.contains('*') {
             list(client, "/v2/_catalog", "repositories").await.map_err(|refusal| match refusal.code() {
@@ -51,7 +52,15 @@ impl Library {
         let (mut items, mut result) = (BTreeMap::new(), Ok(()));
         for item in known.iter().filter(|item| library::selects(pattern, item)) {
             match self.latest(client, item, *keep).await {
-                Ok((item, revisions)) => drop(items.insert(item, revisions)),
+                Ok((item, revisions)) => {
+                    let mut selected = BTreeMap::new();
+                    for (revision, blobs) in revisions {
+                        if self.is_selected(criteria, source, &item, None, &blobs).await? {
+                            selected.insert(revision, blobs);
+                        }
+                    }
+                    items.insert(item, selected);
+                }
                 Err(refusal) if matches!(refusal.code(), Code::NotFound | Code::Malformed) => {
                     result = result.and(Err(refusal));
                 }

@@ -40,7 +40,7 @@ pub(crate) const LIBRARY_SUBSCRIPTIONS: Table<LibrarySubscription> = Table {
     columns: &[
         ("SUBSCRIPTION", |it| it.id.cell()),
         ("PARTNER", |it| it.partner.cell()),
-        ("ITEMS", |it| it.pattern.cell()),
+        ("ITEMS", selection),
         ("INTERVAL", |it| it.interval.cell()),
         ("FILES", |it| it.files.cell()),
         ("ASKED", |it| ago(it.asked_s_ago)),
@@ -49,3 +49,11 @@ pub(crate) const LIBRARY_SUBSCRIPTIONS: Table<LibrarySubscription> = Table {
     narrowings: &[Shorten("SUBSCRIPTION"), Cut("FAILURE", 12), Cut("ITEMS", 12)],
     ..Table::PLAIN
 };
+
+/// Returns the pattern of a subscription, with its criteria in brackets.
+fn selection(it: &LibrarySubscription) -> String {
+    let lists = [&it.kinds, &it.licences].into_iter().filter(|list| !list.is_empty()).map(|list| list.join(" or "));
+    let file = it.with_file.iter().map(|pattern| format!("with {pattern}"));
+    let criteria: Vec<_> = lists.chain(file).chain(it.max_bytes.map(|most| format!("up to {}", size(most)))).collect();
+    if criteria.is_empty() { it.pattern.cell() } else { format!("{} ({})", it.pattern, criteria.join(", ")).cell() }
+}
