@@ -5,9 +5,11 @@
 //! | `offers.rs` | the offers of its machines |
 //! | `parts.rs`, `sources.rs` | the division of a machine among flavours; the machine and the GPUs behind each flavour |
 //! | `federations.rs` | the domain's federations as objects of the cluster |
+//! | `liqo.rs` | the contracts whose pods Liqo runs |
 //! | `placeholders.rs` | the machine of each contract; the capacity of contracts that run nothing yet |
 
 mod federations;
+mod liqo;
 mod offers;
 mod parts;
 mod placeholders;
@@ -31,6 +33,8 @@ use crate::containers;
 const NAME: &str = "cluster";
 /// Name of the file with the machines of flavours, beside that with the result of the last test.
 const SOURCES: &str = "cluster-flavours.json";
+/// Name of the file with Liqo's cluster of each contract, in the same folder.
+const LIQO: &str = "liqo-contracts.json";
 /// Pause after a change: pods often start and end in groups.
 const BATCH_PAUSE: Duration = Duration::from_secs(1);
 /// Time for the addresses of this node's Service at the start, so that the first tokens have them.
@@ -89,6 +93,8 @@ pub struct Provider {
     is_isolated: watch::Sender<Option<bool>>,
     /// A file with the id of the cluster that has passed the test. With it, partners' pods continue at once after a restart.
     tested: PathBuf,
+    /// Liqo in the cluster, if this node sells through it.
+    pub(crate) liqo: Option<Arc<runtime::liqo::Provider>>,
 }
 
 impl Provider {
@@ -96,7 +102,9 @@ impl Provider {
     pub(crate) fn new(cluster: Arc<Kubernetes>, config: &mut Config, tested: PathBuf) -> Self {
         let was_isolated = std::fs::read_to_string(&tested).is_ok_and(|known| known == cluster.cluster());
         let is_isolated = (config.runtime.isolates_pods || was_isolated).then_some(true);
+        let (namespace, file) = (config.runtime.liqo_namespace.clone(), tested.with_file_name(LIQO));
         Self {
+            liqo: config.runtime.liqo.then(|| Arc::new(runtime::liqo::Provider::new(&cluster, namespace, file))),
             cluster,
             template: offers::take_template(&mut config.offer),
             limits: Limits::of(&config.runtime),
@@ -124,7 +132,13 @@ pub(crate) struct Seller {
 impl Seller {
     /// Keeps the offers, the placeholders of contracts and the copies of federations up to date until the driver ends.
     pub(crate) async fn run(self) {
-        tokio::join!(self.offer_machines(), self.keep_placeholders(), self.test_network(), self.copy_federations());
+        tokio::join!(
+            self.offer_machines(),
+            self.keep_placeholders(),
+            self.test_network(),
+            self.copy_federations(),
+            self.serve_liqo(),
+        );
     }
 
     /// Tests whether the network isolates pods, unless the operator has said so.

@@ -48,6 +48,7 @@ impl Daemon {
             let node = RunningNode::start(platform, &config).await?;
             machine.metrics.connect(node.tunnels.clone());
             if let Some(provider) = cluster {
+                provider.liqo.iter().for_each(|liqo| node.tunnels.offer_liqo(Arc::clone(liqo)));
                 node.spawn(Seller { provider, node: node.id, agent: node.agent_handle.clone() }.run());
             }
             let gateway = start_gateway(data, &config, &node).await?;
@@ -102,6 +103,7 @@ async fn start_gateway(data: &DataDir, config: &Config, node: &RunningNode) -> a
         library: node.library.as_ref(),
         identity: &node.gateway,
         addresses: &node.addresses,
+        outer_addresses: &config.federation.outer_addresses,
         tasks: &node.tasks,
         stop: &node.stop(),
     };
@@ -113,10 +115,15 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
     let agent = || node.agent_handle.clone();
     let pinning = node.library.clone().map(|library| (library, Arc::clone(&machine.cache)));
     let (bundles, clock) = (Arc::clone(&machine.bundles), Arc::clone(&machine.clock));
+    let buyer = daemon_virtual_nodes::Buyer::new(config, agent())?;
+    let seller = daemon_fluidos::start(config, data, node.id, &node.domain.name, buyer.clone()).await?;
     let virtual_nodes =
-        daemon_virtual_nodes::start(config, node.id, agent(), node.tunnels.clone(), bundles, pinning, clock).await?;
+        daemon_virtual_nodes::start(config, node.id, buyer, node.tunnels.clone(), bundles, pinning, clock).await?;
     if let Some(virtual_nodes) = virtual_nodes {
         node.spawn(virtual_nodes);
+    }
+    if let Some(seller) = seller {
+        node.spawn(seller);
     }
     if let Some(collector) = daemon_files::config::collector(&config.traces).map_err(anyhow::Error::msg)? {
         node.spawn(traces::export(collector, agent(), node.id.to_string()));

@@ -29,7 +29,7 @@ pub use drivers::Drivers;
 pub use gpus::{Problem as GpuProblem, Survey as MachineGpus};
 pub use kubernetes::{
     ClusterAccess, ClusterError, Gpu, GpuObstacle, GpuPool, GpuSurvey, Kubernetes, KubernetesConfig, Machine,
-    Placeholder, RelayConfig, Right, UnusableGpus, receive_files, requested, serve_images, serve_network_test,
+    Placeholder, RelayConfig, Right, UnusableGpus, liqo, receive_files, requested, serve_images, serve_network_test,
     serve_relay,
 };
 pub use wasm_driver::{

@@ -23,6 +23,8 @@ pub struct Settings {
     /// The ClusterRole that this program takes in the namespaces of remote pods, to read their ConfigMaps and Secrets; `None` if
     /// its account has these rights anyway.
     pub role: Option<Role>,
+    /// The namespace of Liqo, if it makes the nodes at providers with which it has peered.
+    pub liqo: Option<String>,
     /// Tells the time.
     pub clock: Clock,
 }

@@ -7,6 +7,7 @@
 //! | `requests.rs` | the capacity that each pod needs |
 //! | `object.rs`, `allocatable.rs` | the Node object; the resources that the scheduler may give to pods |
 //! | `api.rs`, `lease.rs` | the calls to the API server; the renewal of leases |
+//! | `liqo.rs`, `liqo/` | nodes that Liqo makes |
 
 mod action;
 mod allocatable;
@@ -14,6 +15,7 @@ mod api;
 mod daemon_sets;
 mod decide;
 mod lease;
+mod liqo;
 mod object;
 mod plan;
 mod purchases;
@@ -40,6 +42,7 @@ use self::{
     object::{NodeTemplate, claim_of, name_of},
     purchases::needs_node,
 };
+pub use self::{object::name_of as node_name, purchases::capacity_intent};
 use crate::{
     Context,
     eviction::evict,
@@ -78,13 +81,19 @@ pub(crate) async fn run(context: Arc<Context>) {
         has_provider_id: take_provider_id(&context).await,
     };
     let mut manager = NodeManager::new(template, context.settings.limits.clone());
+    let mut liqo = context.settings.liqo.clone().map(|namespace| liqo::Liqo::new(&context, namespace, &changed));
     let mut runner = Runner { context, pending, nodes, changed, live: BTreeMap::new() };
     let mut claims = runner.context.pool.changes();
     loop {
         claims.mark_unchanged();
         // Without a list of claims, all nodes would seem to have lost theirs.
-        if let Some(observed) = runner.observe().await {
-            for action in manager.decide(runner.context.now(), &observed) {
+        if let Some(mut observed) = runner.observe().await
+            && let Some(for_liqo) = match &mut liqo {
+                Some(liqo) => liqo.take_claims(&mut observed, &manager).await,
+                None => Some(Vec::new()),
+            }
+        {
+            for action in for_liqo.into_iter().chain(manager.decide(runner.context.now(), &observed)) {
                 runner.act(action).await;
             }
         }
@@ -153,7 +162,7 @@ impl Runner {
             true => DaemonSetPods::list(&self.context.client).await,
             false => DaemonSetPods::default(),
         };
-        Some(Observed { claims, nodes, pods, pending, daemon_sets })
+        Some(Observed { claims, nodes, pods, pending, daemon_sets, liqo: BTreeMap::new() })
     }
 
     /// Runs the pods of a node, and renews its lease.

@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, io};
 
 use async_trait::async_trait;
 use kernel::{ContractId, IntentId, Resources};
-use kubernetes::Stream;
+use kubernetes::{
+    Stream,
+    liqo::{Answer, ClusterId},
+};
 use orchestrator::intent::{Constraints, Intent};
 use rear_proto::{
     Refusal,
@@ -66,6 +69,9 @@ pub trait Pool: Send + Sync + 'static {
     /// Returns the rows of a table, each with its id.
     async fn table(&self, table: Table) -> Vec<(String, serde_json::Value)>;
 
+    /// Asks the provider of a contract to give it to this cluster of Liqo. Repeating this changes nothing.
+    async fn ask_for_liqo(&self, contract: ContractId, cluster: &ClusterId) -> Result<Answer, Refusal>;
+
     /// Opens a connection to a port of a pod.
     async fn connect(&self, contract: ContractId, pod: &str, port: u16) -> io::Result<Box<dyn Stream>>;
 }
@@ -89,6 +95,8 @@ pub struct NodeClaim {
     pub phase: ClaimPhase,
     /// Its contract, while it has one.
     pub contract: Option<ContractId>,
+    /// Whether somebody has ordered its node, which then stays without pods.
+    pub is_ordered: bool,
     /// Whether the provider responds.
     pub is_connected: bool,
     /// The place for which it was bought.

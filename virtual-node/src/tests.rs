@@ -7,6 +7,7 @@ mod cluster;
 mod configuration;
 mod faults;
 mod kubelet;
+mod liqo;
 mod mirrors;
 mod nodes;
 mod pods;

@@ -26,6 +26,7 @@
 //! | `more_ports.rs` | UDP ports and all TCP ports in the lists of services |
 //! | `library.rs` | requests of providers to the library of their customer |
 //! | `accounts.rs` | accounts at offered services, for the workloads that use them |
+//! | `liqo.rs` | the agreement to use Liqo for a contract |
 //! | `pods.rs` | the state of a customer's pods, and calls to their containers |
 //! | `messages.rs`, `secure.rs`, `metered.rs` | the layers of a stream: first messages, encryption, metering and cutting |
 //! | `meter.rs`, `limits.rs`, `shares.rs` | traffic counters; limits for one contract and for all contracts of a relay |
@@ -45,6 +46,7 @@ mod failure;
 mod joint_end;
 mod library;
 mod limits;
+mod liqo;
 pub(crate) mod messages;
 mod meter;
 mod metered;
@@ -113,6 +115,8 @@ struct TunnelState {
     cluster_services: OnceLock<Arc<ClusterServices>>,
     /// This node's library, for the providers of its workloads.
     library: OnceLock<Library>,
+    /// Liqo in this node's cluster, for its buyers.
+    liqo: OnceLock<Arc<runtime::liqo::Provider>>,
     networks: OnceLock<Arc<networks::NetworkState>>,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -143,6 +147,7 @@ impl Tunnels {
             rotation: Rotation::default(),
             cluster_services: OnceLock::new(),
             library: OnceLock::new(),
+            liqo: OnceLock::new(),
             networks: OnceLock::new(),
             tasks,
             stop,

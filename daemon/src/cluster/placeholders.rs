@@ -57,7 +57,7 @@ impl Places {
     }
 
     /// Returns the sources of flavours, also of those that are no longer offered.
-    fn sources(&self) -> BTreeMap<FlavourId, Source> {
+    pub(super) fn sources(&self) -> BTreeMap<FlavourId, Source> {
         let (mut sources, names) = (self.sources.all(), Names { template: &self.template, node: self.node });
         names.complete(&mut sources, self.cluster.machines().borrow().as_deref().unwrap_or_default());
         sources

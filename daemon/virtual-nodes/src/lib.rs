@@ -1,5 +1,7 @@
 //! Virtual nodes of this node's cluster: lets them use the agent and the tunnels.
 
+mod buyer;
+
 use std::{collections::BTreeSet, io, sync::Arc, time::Duration};
 
 use agent::{Command, Managers};
@@ -11,7 +13,7 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use daemon_library::Library;
 use daemon_schema::{Amounts, Rate, VirtualNode};
 use daemon_views::{page, tables as view};
-use kernel::{ContractId, IntentId, NodeId, Quantity, Resources, Time};
+use kernel::{ContractId, IntentId, NodeId, Time};
 use orchestrator::{
     Phase,
     intent::{Constraints, Intent},
@@ -24,11 +26,13 @@ use rear_proto::{
     pod::{PodAnswer, PodCall, PodReport, Volume},
     workload::{Cause, Reason},
 };
-use runtime::{Cache, ClusterAccess, Stream};
+use runtime::{Cache, ClusterAccess, Stream, liqo};
 use serde_json::Value;
 use tokio::sync::{broadcast::error::RecvError, mpsc, watch};
 use vfabric::{PeeringState, messages::Target};
-use virtual_node::{ClaimPhase, Limits, NodeClaim, Pool, Progress, Role, Settings, Table, VirtualNodes, workload_of};
+use virtual_node::{ClaimPhase, NodeClaim, Pool, Progress, Role, Settings, Table, VirtualNodes, workload_of};
+
+pub use self::buyer::{Buyer, ordered_name};
 
 /// The most rows of a table in the cluster.
 const MAX_ROWS: usize = 256;
@@ -42,22 +46,21 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn start(
     config: &Config,
     owner: NodeId,
-    agent: AgentHandle,
+    buyer: Buyer,
     tunnels: Tunnels,
     bundles: Arc<Bundles>,
     library: Option<(Library, Arc<Cache>)>,
     clock: Arc<Clock>,
 ) -> anyhow::Result<Option<impl Future<Output = ()> + Send + use<>>> {
-    let config::VirtualNodes { enabled, nodes, cpu, memory, pods, delay, idle, port, .. } = &config.virtual_nodes;
+    let config::VirtualNodes { enabled, port, .. } = &config.virtual_nodes;
     if !enabled {
-        release_capacity(&agent).await;
+        release_capacity(&buyer.agent).await;
         return Ok(None);
     }
     let unusable = "virtual-nodes.enabled needs a Kubernetes cluster";
     let context = Some(config.runtime.kube_context.as_str()).filter(|context| !context.is_empty());
     let access = ClusterAccess::open(None, context).await.map_err(anyhow::Error::msg).context(unusable)?;
     let address = access.address().await.map_err(anyhow::Error::msg).context(unusable)?;
-    let size = Resources { cpu: *cpu, memory: *memory, pods: Quantity::units((*pods).into()), ..unlimited() };
     let kube_role = Some(config.virtual_nodes.kube_role.clone()).filter(|role| !role.is_empty());
     let role = match (kube_role, access.account()) {
         (Some(name), Some((namespace, account))) => Some(Role { name, namespace, account }),
@@ -71,18 +74,12 @@ pub async fn start(
         machine: access.machine(),
         port: *port,
         service_ports: config.virtual_nodes.ports().map_err(anyhow::Error::msg)?,
-        limits: Limits {
-            nodes: *nodes,
-            size,
-            max_price: config.virtual_nodes.ceiling().map_err(anyhow::Error::msg)?,
-            max_gpu_price: config.virtual_nodes.gpu_ceiling().map_err(anyhow::Error::msg)?,
-            delay: *delay,
-            idle: *idle,
-        },
+        limits: buyer.limits.clone(),
         role,
+        liqo: config.virtual_nodes.liqo.then(|| config.runtime.liqo_namespace.clone()),
         clock: Arc::new(move || clock.read()),
     };
-    let pool = Arc::new(AgentPool::new(agent, tunnels.clone(), bundles, library));
+    let pool = Arc::new(AgentPool::new(buyer, tunnels.clone(), bundles, library));
     let virtual_nodes = VirtualNodes::new(access.client, settings, pool).await?;
     tunnels.offer_cluster_services(virtual_nodes.cluster_services());
     Ok(Some(virtual_nodes.run()))
@@ -97,14 +94,9 @@ async fn release_capacity(agent: &AgentHandle) {
     }
 }
 
-/// Returns the most of each resource that no setting limits.
-const fn unlimited() -> Resources {
-    let most = Quantity::units(u64::MAX);
-    Resources { cpu: most, memory: most, pods: most, storage: most, gpu: most }
-}
-
 /// The agent and its tunnels.
 struct AgentPool {
+    buyer: Buyer,
     agent: AgentHandle,
     tunnels: Tunnels,
     bundles: Arc<Bundles>,
@@ -114,12 +106,8 @@ struct AgentPool {
 }
 
 impl AgentPool {
-    fn new(
-        agent: AgentHandle,
-        tunnels: Tunnels,
-        bundles: Arc<Bundles>,
-        library: Option<(Library, Arc<Cache>)>,
-    ) -> Self {
+    fn new(buyer: Buyer, tunnels: Tunnels, bundles: Arc<Bundles>, library: Option<(Library, Arc<Cache>)>) -> Self {
+        let agent = buyer.agent.clone();
         let changes = watch::Sender::new(0);
         let (counter, mut changed) = (changes.clone(), agent.watch());
         tokio::spawn(async move {
@@ -127,13 +115,16 @@ impl AgentPool {
                 counter.send_modify(|count: &mut u64| *count += 1);
             }
         });
-        Self { agent, tunnels, bundles, library, changes }
+        Self { buyer, agent, tunnels, bundles, library, changes }
     }
 }
 
 #[async_trait::async_trait]
 impl Pool for AgentPool {
     async fn submit(&self, id: IntentId, mut intent: Intent, bundles: Vec<Vec<u8>>) -> Result<(), Refusal> {
+        if intent.capacity.is_some() {
+            return self.buyer.buy(id, intent).await;
+        }
         if let Some((library, components)) = &self.library {
             library.pin(&mut intent, components).await?;
         }
@@ -220,6 +211,10 @@ impl Pool for AgentPool {
         rows(render(), live.as_ref())
     }
 
+    async fn ask_for_liqo(&self, contract: ContractId, cluster: &liqo::ClusterId) -> Result<liqo::Answer, Refusal> {
+        self.tunnels.ask_for_liqo(contract, cluster).await
+    }
+
     async fn connect(&self, contract: ContractId, pod: &str, port: u16) -> io::Result<Box<dyn Stream>> {
         let target = Target::There { contract, workload: pod.to_owned() };
         self.tunnels.open(&target, port, OPEN_TIMEOUT).await
@@ -270,7 +265,7 @@ pub fn table(managers: &Managers, now: Time) -> Vec<VirtualNode> {
 }
 
 /// Returns the capacity of all virtual nodes.
-fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
+pub fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
     let claim = |(id, intent, is_ending): (IntentId, &Intent, bool)| {
         let workload = managers.orchestrator.workloads(&id).into_iter().next();
         let contract = workload.and_then(|workload| workload.contract);
@@ -292,6 +287,7 @@ fn claims(managers: &Managers, now: Time) -> Vec<NodeClaim> {
             id,
             phase,
             contract,
+            is_ordered: intent.name == ordered_name(&id),
             is_connected: is_open && !is_silent,
             place: intent.place.clone(),
             resources: bought.as_ref().map_or(requested, |contract| contract.partition),

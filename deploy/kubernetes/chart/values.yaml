@@ -49,6 +49,20 @@ virtualNodes:
   port: 10250
   # The ports for connections from Services to the pods, such as 20000-20999; any if it is empty.
   servicePorts: ""
+  # Lets FLUIDOS in this cluster buy nodes, at port 3004 of the Service RELEASE-fluidos. It proves no identity, so every pod that
+  # reaches the port can buy, within `nodes` and `maxPrice`.
+  fluidos: false
+
+# Between clusters that Liqo has peered, it can make the nodes of contracts.
+liqo:
+  # Buyers may use Liqo for their contracts with this cluster.
+  sell: false
+  # This cluster uses it for the capacity that it buys, with virtualNodes.enabled.
+  buy: false
+  # Admission policies keep Liqo's consumers from getting capacity without a contract. They need Kubernetes 1.30.
+  policy: false
+  # The namespace in which Liqo is installed.
+  namespace: liqo
 
 # The Service for other nodes. Without a load balancer, they use the node port.
 service:

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::cluster::Cluster;
 use super::gpus::claims::Devices;
+use super::liqo::ORIGIN;
 use super::machine::{Machine, machine, overhead, requested, requested_gpus};
 
 /// Selects the pods that use capacity: finished ones may stay by thousands.
@@ -27,6 +28,15 @@ pub(super) struct Request {
     gpus: BTreeMap<String, u64>,
     /// Its uid, if it uses sold capacity.
     sold: Option<String>,
+    /// For a pod of Liqo: its requests if a contract covers it. That may change while the pod stays the same.
+    if_sold: Option<Box<Self>>,
+}
+
+impl Request {
+    /// Returns the requests that count, given the uids of Liqo's pods that contracts cover.
+    fn beside(&self, sold: &BTreeSet<String>) -> &Self {
+        self.if_sold.as_deref().filter(|it| it.sold.as_ref().is_some_and(|uid| sold.contains(uid))).unwrap_or(self)
+    }
 }
 
 /// The requests of pods, by namespace and name.
@@ -42,6 +52,7 @@ pub(super) async fn follow(cluster: Arc<Cluster>, mut devices: watch::Receiver<O
     let (mut requests, mut listed_requests) = (Requests::new(), Requests::new());
     let (mut known, mut listed) = (BTreeMap::new(), BTreeMap::new());
     let (mut has_pods, mut has_nodes) = (false, false);
+    let mut liqo = cluster.liqo.subscribe();
     let key = |pod: &Pod| (pod.namespace().unwrap_or_default(), pod.name_any());
     loop {
         tokio::select! {
@@ -74,9 +85,11 @@ pub(super) async fn follow(cluster: Arc<Cluster>, mut devices: watch::Receiver<O
                 Err(error) => tracing::debug!(%error, "the watch of machines was interrupted"),
             },
             Ok(()) = devices.changed() => {}
+            Ok(()) = liqo.changed() => {}
         }
         if let Some(devices) = devices.borrow().as_ref().filter(|_| has_pods && has_nodes) {
-            let free = free(&known, requests.values(), &cluster.overhead, devices);
+            let liqo = liqo.borrow();
+            let free = free(&known, requests.values().map(|it| it.beside(&liqo.sold)), &cluster.overhead, devices);
             cluster.machines.send_if_modified(|last| {
                 let is_new = last.as_ref() != Some(&free);
                 *last = Some(free);
@@ -124,8 +137,9 @@ pub(super) fn requests_of(pod: &Pod, is_sold: bool) -> Option<Request> {
     let spec = pod.spec.as_ref().filter(|_| !matches!(phase, Some("Succeeded" | "Failed")))?;
     let machine = spec.node_name.clone()?;
     Some(if is_sold {
-        Request { machine, unsold: overhead(spec), gpus: BTreeMap::new(), sold: pod.uid() }
+        Request { machine, unsold: overhead(spec), gpus: BTreeMap::new(), sold: pod.uid(), if_sold: None }
     } else {
-        Request { machine, unsold: requested(spec), gpus: requested_gpus(spec), sold: None }
+        let if_sold = pod.labels().contains_key(ORIGIN).then(|| requests_of(pod, true)).flatten().map(Box::new);
+        Request { machine, unsold: requested(spec), gpus: requested_gpus(spec), sold: None, if_sold }
     })
 }

@@ -74,6 +74,8 @@ pub(super) struct Cluster {
     pub(super) role: Option<(String, OwnPod)>,
     /// The resources that the RuntimeClass for customers adds to each pod.
     pub(super) overhead: Resources,
+    /// The capacity of contracts that Liqo's pods use.
+    pub(super) liqo: watch::Sender<super::liqo::Usage>,
 }
 
 impl Cluster {
@@ -121,6 +123,7 @@ impl Cluster {
             relay,
             role,
             overhead,
+            liqo: watch::Sender::default(),
         })
     }
 

@@ -13,6 +13,7 @@
 //! | `machine.rs`, `capacity.rs` | a machine and the requests of a pod; the free capacity of all machines |
 //! | `gpus.rs`, `gpus/` | the GPUs of a machine: from device plugins and labels, or from ResourceSlices |
 //! | `placement.rs`, `placeholders.rs` | the machine of a pod; the capacity of contracts without one |
+//! | `liqo.rs`, `liqo/` | contracts whose pods Liqo runs |
 //! | `names.rs`, `output.rs` | names of other workloads as Services; output of containers |
 //! | `name_service.rs`, `service_slots.rs` | one of these Services; their number |
 //! | `report.rs`, `calls.rs`, `usage.rs` | for customers: the state of their containers; commands, logs and ports; their usage |
@@ -38,6 +39,7 @@ mod files;
 mod gpus;
 mod images;
 mod isolation;
+pub mod liqo;
 mod machine;
 mod manifest;
 mod name_service;
@@ -306,6 +308,9 @@ impl Kubernetes {
                     };
                     placeholder.place.gpus = placeholder.place.gpus.saturating_sub(spec.place.gpus);
                     placeholder.resources = placeholder.resources.saturating_sub(&used);
+                }
+                if let Some(used) = self.cluster.liqo.borrow().requests.get(&placeholder.contract) {
+                    placeholder.resources = placeholder.resources.saturating_sub(used);
                 }
                 let Resources { cpu, memory, .. } = placeholder.resources;
                 !(cpu.is_zero() && memory.is_zero() && placeholder.place.gpus == 0)

@@ -35,6 +35,10 @@ struct DaemonPod {
     capacity: Option<CapacityRequest>,
     /// Whether it selects machines with GPUs, as their drivers and monitors do.
     follows_gpus: bool,
+    /// Whether the scheduler also binds it to nodes of Liqo.
+    reaches_liqo: bool,
+    /// Whether purchases have room for its requests, although no provider may run it.
+    needs_room: bool,
 }
 
 impl DaemonPod {
@@ -49,11 +53,13 @@ impl DaemonPod {
             return None;
         }
         let follows_gpus = GpuRequest::of(spec).needless_label().is_some();
-        Some(Self { requests: kubernetes::requested(spec), capacity: capacity_request(&pod).ok(), follows_gpus })
+        let (requests, reaches_liqo) = (kubernetes::requested(spec), reaches_liqo(spec));
+        Some(Self { requests, capacity: capacity_request(&pod).ok(), follows_gpus, reaches_liqo, needs_room: false })
     }
 
     fn size(&self) -> PodSize {
-        let limits = self.capacity.as_ref().map(|capacity| capacity.resources).unwrap_or_default();
+        let room = if self.needs_room { self.requests } else { Resources::default() };
+        let limits = self.capacity.as_ref().map_or(room, |capacity| capacity.resources);
         PodSize { requests: self.requests, limits }
     }
 }
@@ -74,6 +80,11 @@ impl DaemonSetPods {
 
     pub(crate) fn new(daemon_sets: Vec<DaemonSet>) -> Self {
         Self(daemon_sets.into_iter().filter_map(pod).filter_map(DaemonPod::of).collect())
+    }
+
+    /// Gives room to the pods that need a machine, too: a node of Liqo has no more than its contract, and the scheduler counts them.
+    pub(crate) fn count_for_liqo(&mut self) {
+        self.0.iter_mut().for_each(|pod| pod.needs_room = pod.reaches_liqo);
     }
 
     /// Returns their sizes on a node in this place.
@@ -123,6 +134,18 @@ fn tolerates(spec: &PodSpec) -> bool {
             && it.operator.as_deref() == Some("Exists")
             && it.effect.as_deref().is_none_or(|effect| effect == "NoSchedule")
     })
+}
+
+/// Returns whether the pod tolerates the taint of Liqo's nodes, and doesn't avoid them by their label.
+fn reaches_liqo(spec: &PodSpec) -> bool {
+    let mut rules = node_terms(spec).flat_map(|term| term.match_expressions.iter().flatten());
+    let avoids =
+        rules.any(|rule| rule.key == "liqo.io/type" && matches!(rule.operator.as_str(), "NotIn" | "DoesNotExist"));
+    let tolerates = spec.tolerations.iter().flatten().any(|it| {
+        it.key.as_deref().is_none_or(|key| key == kubernetes::liqo::TAINT)
+            && it.effect.as_deref().is_none_or(|effect| effect == "NoExecute")
+    });
+    tolerates && !avoids
 }
 
 /// Returns whether the pod avoids virtual nodes by their type, as those of managed clusters do.

@@ -33,9 +33,9 @@ use crate::{
 };
 
 /// How long the disruption budget of a pod may keep it on a node that ends.
-const EVICTION_TIMEOUT: Span = Span::secs(30);
+pub(super) const EVICTION_TIMEOUT: Span = Span::secs(30);
 /// How long the scheduler may take to use new capacity: its longest pause, with some time to spare.
-const SCHEDULING_TIMEOUT: Span = Span::secs(15);
+pub(super) const SCHEDULING_TIMEOUT: Span = Span::secs(15);
 
 /// How long a new node with GPUs admits no pod while pods without GPUs wait for their own node: the scheduler may bind them to
 /// either. It is shorter than [`SCHEDULING_TIMEOUT`], so that nothing is bought twice.
@@ -53,6 +53,8 @@ pub(crate) struct Observed {
     /// The pods that the scheduler has bound to no node.
     pub(crate) pending: Vec<Arc<Pod>>,
     pub(crate) daemon_sets: DaemonSetPods,
+    /// The claims whose nodes Liqo makes, and for each whether the scheduler has yet to use its capacity.
+    pub(crate) liqo: BTreeMap<IntentId, bool>,
 }
 
 /// Decides about the virtual nodes of a cluster.
@@ -84,6 +86,11 @@ impl NodeManager {
         Self { template, limits, purchases: Purchases::new(), requests, times: BTreeMap::new(), awaits_pods: false }
     }
 
+    /// Returns the ids of the pods for which a claim was bought, until a decision has seen its contract.
+    pub(crate) fn pods_of(&self, claim: &IntentId) -> Option<&[String]> {
+        self.purchases.pods_of(claim)
+    }
+
     /// Returns the next actions.
     pub(crate) fn decide(&mut self, now: Time, observed: &Observed) -> Vec<Action> {
         let Observed { claims, pending, daemon_sets, .. } = observed;
@@ -99,6 +106,7 @@ impl NodeManager {
         let requests = self.purchases.requests(&unschedulable, &self.requests, &mut out);
         for claim in claims {
             match (&claim.phase, nodes.get(&claim.id)) {
+                (_, None) if observed.liqo.contains_key(&claim.id) => self.purchases.succeeded(now, &claim.id),
                 (ClaimPhase::Pending, _) if self.purchases.is_obsolete(&claim.id) => {
                     out.push(Action::ReleaseCapacity(claim.id));
                 }
@@ -156,7 +164,7 @@ impl NodeManager {
         let is_new = created(node).is_some_and(|time| now.since(time) < YIELDING_TIMEOUT);
         let state = state(claim, NodeGpus::of(node), is_new, &self.requests.sizes(pods.iter()), requests, &daemon_pods);
         self.publish(now, node, &state, out);
-        let is_used = pods.iter().any(|pod| uses_node(pod) && !self.is_stray(pod, claim));
+        let is_used = claim.is_ordered || pods.iter().any(|pod| uses_node(pod) && !self.is_stray(pod, claim));
         let times = self.times.entry(claim.id).or_default();
         if published_pods(node).is_some_and(|before| before < state.allocatable.pods.to_units()) {
             times.grown_at = Some(now);
@@ -234,7 +242,7 @@ impl NodeManager {
         let free = |claim: &NodeClaim| {
             let is_coming = match (&claim.phase, nodes.get(&claim.id)) {
                 (ClaimPhase::Pending, _) => !self.purchases.is_obsolete(&claim.id),
-                (ClaimPhase::Open, None) => true,
+                (ClaimPhase::Open, None) => observed.liqo.get(&claim.id).copied().unwrap_or(true),
                 (ClaimPhase::Open, Some(node)) => {
                     let accepts_pods = !is_deleting(node) && (!is_cordoned(node) || is_cordoned_as_idle(node));
                     accepts_pods && self.awaits_pods(now, claim.id, node)
@@ -289,6 +297,6 @@ fn state(
 }
 
 /// Returns whether a pod keeps its node: pods of DaemonSets and pods that have ended go with it.
-fn uses_node(pod: &Pod) -> bool {
+pub(super) fn uses_node(pod: &Pod) -> bool {
     !belongs_to_daemon_set(pod) && !has_ended(pod)
 }

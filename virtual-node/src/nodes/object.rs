@@ -29,7 +29,7 @@ use crate::{
 /// Annotation with the path at which metrics servers read the usage of a node's pods.
 const METRICS_PATH: &str = "metrics.k8s.io/resource-metrics-path";
 /// Annotation with the intent of the claim.
-const CLAIM: &str = "tombolo.io/intent";
+pub(super) const CLAIM: &str = "tombolo.io/intent";
 /// Annotation of a node that only this program has cordoned, because it had no pods.
 pub(super) const IDLE: &str = "tombolo.io/idle";
 /// Keeps the node until nothing runs there any more: clusters of clouds delete nodes that they don't know.
@@ -65,7 +65,7 @@ pub(crate) struct NodeState {
 }
 
 /// Returns the name of a claim's node.
-pub(crate) fn name_of(claim: &IntentId) -> String {
+pub fn name_of(claim: &IntentId) -> String {
     format!("tombolo-{}", &claim.to_string()[..8])
 }
 

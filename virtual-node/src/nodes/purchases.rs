@@ -99,6 +99,11 @@ impl Purchases {
         requests
     }
 
+    /// Returns the pods of a pending claim.
+    pub(super) fn pods_of(&self, claim: &IntentId) -> Option<&[String]> {
+        self.pending.get(claim).map(Vec::as_slice)
+    }
+
     /// Returns the pod of a pending claim if it is the only one: then the claim waits for an offer.
     pub(super) fn only_pod(&self, claim: &IntentId) -> Option<&String> {
         self.pending.get(claim).and_then(|pods| match &pods[..] {
@@ -235,13 +240,24 @@ fn intent(id: &IntentId, purchase: Purchase, limits: &Limits) -> Intent {
         (own, limit) => limit.or(own),
     };
     Intent {
-        name: name_of(id),
-        workloads: Vec::new(),
         place,
         ceiling: lower(max_price, limits.max_price),
         gpu_ceiling: lower(max_gpu_price, limits.max_gpu_price).filter(|_| !resources.gpu.is_zero()),
-        term: DEFAULT_TERM,
         wait: Some(wait),
+        ..capacity_intent(id, resources)
+    }
+}
+
+/// Returns an intent that buys these resources for a node, at any place and price.
+pub fn capacity_intent(id: &IntentId, resources: Resources) -> Intent {
+    Intent {
+        name: name_of(id),
+        workloads: Vec::new(),
+        place: Constraints::default(),
+        ceiling: None,
+        gpu_ceiling: None,
+        term: DEFAULT_TERM,
+        wait: None,
         priority: Default::default(),
         away: None,
         services: Vec::new(),

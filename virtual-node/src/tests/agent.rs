@@ -10,7 +10,10 @@ use std::{
 
 use async_trait::async_trait;
 use kernel::{ContractId, IntentId, Quantity};
-use kubernetes::Stream;
+use kubernetes::{
+    Stream,
+    liqo::{Answer, ClusterId},
+};
 use orchestrator::intent::{Image, Intent};
 use rear_proto::{
     Code, Refusal,
@@ -65,6 +68,8 @@ pub(crate) struct State {
     pub(crate) refreshed: Vec<Vec<Volume>>,
     /// The calls to pods.
     pub(crate) calls: Vec<(String, PodCall)>,
+    /// The provider's answer about Liqo; `None` if it gives none.
+    pub(crate) liqo: Option<Answer>,
     /// The connections to ports of pods.
     pub(crate) connections: Vec<(String, u16)>,
 }
@@ -180,6 +185,7 @@ impl Pool for Agent {
             let phase = state.no_offer.clone().map_or(open, ClaimPhase::Failed);
             let contract = (phase == ClaimPhase::Open).then_some(ContractId(id.0));
             state.claims.entry(id).or_insert_with(|| NodeClaim {
+                is_ordered: false,
                 id,
                 phase,
                 contract,
@@ -191,6 +197,10 @@ impl Pool for Agent {
             });
         });
         accepted
+    }
+
+    async fn ask_for_liqo(&self, _: ContractId, _: &ClusterId) -> Result<Answer, Refusal> {
+        self.state().liqo.clone().ok_or_else(|| Code::Timeout.into())
     }
 
     async fn delete(&self, id: IntentId) -> Result<(), Refusal> {

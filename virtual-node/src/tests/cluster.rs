@@ -23,6 +23,8 @@ const DEADLINE: Duration = Duration::from_secs(3600);
 pub(crate) struct Cluster {
     pub(crate) api: Arc<ApiServer>,
     pub(crate) agent: Arc<Agent>,
+    /// The namespace of Liqo, from the next start on.
+    pub(crate) liqo: Option<String>,
     clock: Clock,
     program: Option<Program>,
     _scheduler: AbortOnDropHandle<()>,
@@ -40,8 +42,8 @@ impl Cluster {
         let clock = simulated_clock();
         let api = Arc::new(ApiServer::new(Arc::clone(&clock)));
         let scheduler = tokio::spawn(scheduler::run(Arc::clone(&api), |_, _, _| true));
-        let mut cluster =
-            Self { api, agent: Arc::default(), clock, program: None, _scheduler: AbortOnDropHandle::new(scheduler) };
+        let _scheduler = AbortOnDropHandle::new(scheduler);
+        let mut cluster = Self { api, agent: Arc::default(), liqo: None, clock, program: None, _scheduler };
         cluster.restart().await;
         cluster
     }
@@ -79,6 +81,7 @@ impl Cluster {
                 namespace: "tombolo".to_owned(),
                 account: "tombolo".to_owned(),
             }),
+            liqo: self.liqo.clone(),
             clock: Arc::clone(&self.clock),
         };
         let started = VirtualNodes::new(self.api.client(), settings, Arc::clone(&self.agent) as _).await.unwrap();

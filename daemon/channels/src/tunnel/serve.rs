@@ -25,6 +25,7 @@ use super::{
     failure::Failure,
     library,
     limits::TRANSFER_TIMEOUT,
+    liqo,
     messages::{self, MAX_MESSAGE, Opening, Purpose, RunNumber, Verdict},
     metered::MeteredStream,
     networks::NO_CONTRACT,
@@ -192,7 +193,7 @@ async fn fabric(
         Err(refusal) => Err(refusal),
         Ok(()) => tokio::select! {
             biased;
-            response = timeout(MAX_DEADLINE.to_std(), state.environment.handle_request(router.contract, message)) => {
+            response = timeout(MAX_DEADLINE.to_std(), liqo::handle_request(state, router, message)) => {
                 response.unwrap_or_else(|_| Err(Code::Timeout.into()))
             }
             // The initiator sends nothing after its request, so this means that it has closed the stream.

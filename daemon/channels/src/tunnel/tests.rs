@@ -8,6 +8,7 @@ mod connections;
 mod encryption;
 mod foreign;
 mod garbage;
+mod liqo;
 mod modules;
 mod pods;
 mod refused;
@@ -152,6 +153,10 @@ impl Environment for TestEnvironment {
         }
         match message.request {
             FabricRequest::Undeploy { workload } => Err(Refusal::new(Code::NotFound, workload)),
+            FabricRequest::ResourceRequest { .. } if !message.extensions.is_empty() => {
+                let answer = FabricResponse::ResourceOffer { resources: Default::default(), runtimes: Vec::new() };
+                Ok(FabricResponseMessage { answer, ..done() })
+            }
             _ => Ok(done()),
         }
     }

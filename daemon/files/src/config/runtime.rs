@@ -72,6 +72,11 @@ kernel::settings! {
         /// Whether partners may buy the time-sliced GPUs of the cluster. All users of such a card share its memory and
         /// its crashes, so this node otherwise offers them to its own domain only.
         pub time_sliced_for_partners: bool,
+        /// Whether Liqo runs the pods of buyers whose clusters it has peered with this one. The node then answers all
+        /// ResourceSlices of the class tombolo, so only one node of a cluster may have this setting.
+        pub liqo: bool,
+        /// The namespace in which Liqo is installed, for this setting and for virtual-nodes.liqo.
+        pub liqo_namespace: String,
     }
 }
 
@@ -113,6 +118,8 @@ impl Default for Runtime {
             kube_services: 2048,
             keep_percent: 20,
             time_sliced_for_partners: false,
+            liqo: false,
+            liqo_namespace: "liqo".to_owned(),
         }
     }
 }

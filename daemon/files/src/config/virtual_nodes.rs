@@ -1,6 +1,6 @@
 //! Settings of virtual nodes.
 
-use std::ops::RangeInclusive;
+use std::{net::SocketAddr, ops::RangeInclusive};
 
 use kernel::{Quantity, Span};
 use rear_proto::price::Rate;
@@ -37,11 +37,17 @@ kernel::settings! {
         /// The ports for connections from the cluster's Services to remote pods, such as "20000-20999"; any port if it is
         /// empty. Each port of each pod needs one.
         pub service_ports: String,
+        /// The address at which FLUIDOS buys virtual nodes, such as "[::]:3004"; none if it is empty. Every program that reaches
+        /// it can buy, within nodes and max-price.
+        pub fluidos: String,
         /// The ClusterRole that a node in the cluster takes in the namespaces of pods on virtual nodes, to read their
         /// ConfigMaps and Secrets.
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,
+        /// Whether Liqo makes the node, if it has peered this cluster with the provider's and offloads the namespaces of
+        /// the pods.
+        pub liqo: bool,
     }
 }
 
@@ -61,7 +67,9 @@ impl Default for VirtualNodes {
             // That of kubelets.
             port: 10250,
             service_ports: String::new(),
+            fluidos: String::new(),
             kube_role: String::new(),
+            liqo: false,
         }
     }
 }
@@ -81,6 +89,21 @@ impl VirtualNodes {
             .and_then(|(first, last)| Some((first.trim().parse::<u16>().ok()?, last.trim().parse::<u16>().ok()?)));
         let range = ends.filter(|(first, last)| *first > 0 && first <= last).map(|(first, last)| first..=last);
         range.map(Some).ok_or_else(|| format!("virtual-nodes.service-ports: '{text}' is no range such as 20000-20999"))
+    }
+
+    /// Returns the address for FLUIDOS.
+    ///
+    /// # Errors
+    /// If it is no address, or there are no virtual nodes.
+    pub fn fluidos(&self) -> Result<Option<SocketAddr>, String> {
+        match self.fluidos.trim() {
+            "" => Ok(None),
+            _ if !self.enabled => {
+                Err("virtual-nodes.fluidos sells virtual nodes: set virtual-nodes.enabled".to_owned())
+            }
+            text => (text.parse().map(Some))
+                .map_err(|_| format!("virtual-nodes.fluidos: '{text}' is no address such as [::]:3004")),
+        }
     }
 
     /// Returns the highest price.
@@ -121,6 +144,16 @@ mod tests {
         for wrong in ["20000", "0-5", "9-8", "1-70000"] {
             assert!(ports(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn address_for_fluidos_needs_virtual_nodes() {
+        let address =
+            |enabled, text: &str| VirtualNodes { enabled, fluidos: text.to_owned(), ..Default::default() }.fluidos();
+        assert_eq!(VirtualNodes::default().fluidos(), Ok(None));
+        assert_eq!(address(true, "127.0.0.1:3004"), Ok(Some(([127, 0, 0, 1], 3004).into())));
+        assert!(address(true, "3004").is_err_and(|why| why.contains("no address")));
+        assert!(address(false, "[::]:3004").is_err_and(|why| why.contains("virtual-nodes.enabled")));
     }
 
     #[test]

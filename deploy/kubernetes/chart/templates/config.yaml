@@ -38,6 +38,14 @@ data:
     {{- if .Values.timeSlicedForPartners }}
     time-sliced-for-partners = true
     {{- end }}
+    {{- with .Values.liqo }}
+    {{- if .sell }}
+    liqo = true
+    {{- end }}
+    {{- if or .sell .buy }}
+    liqo-namespace = {{ .namespace | default "liqo" | quote }}
+    {{- end }}
+    {{- end }}
     oci-runtime = {{ .Values.runtimeClass | quote }}
     {{- with .Values.config.runtime }}
     {{- . | nindent 4 }}
@@ -59,7 +67,13 @@ data:
     idle = {{ .idle | quote }}
     port = {{ .port | default 10250 | int }}
     service-ports = {{ .servicePorts | default "" | quote }}
+    {{- if .fluidos }}
+    fluidos = "[::]:3004"
+    {{- end }}
     kube-role = "{{ $.Release.Name }}-remote-pods"
+    {{- if and $.Values.liqo $.Values.liqo.buy }}
+    liqo = true
+    {{- end }}
     {{- end }}
     {{- end }}
     {{- if and .Values.partners (eq .Values.role "supernode") }}

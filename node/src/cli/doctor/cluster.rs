@@ -1,6 +1,7 @@
 //! Checks of a Kubernetes cluster that provides capacity or gets virtual nodes.
 
 mod gpus;
+mod liqo;
 
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     }
     let roles = [(sells, PROVIDER), (buys, VIRTUAL_NODES)].into_iter().filter(|(used, _)| *used);
     let wanted = roles.flat_map(|(_, (manifest, role))| rights(manifest, role));
-    let wanted = wanted.filter(|right| right.group != DYNAMIC_RESOURCES).collect();
+    let wanted = wanted.filter(|right| right.group != DYNAMIC_RESOURCES).chain(liqo::rights(config)).collect();
     let read = async {
         let context = Some(config.runtime.kube_context.as_str()).filter(|context| !context.is_empty());
         let access = ClusterAccess::open(None, context).await?;
@@ -49,6 +50,7 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
             if sells && missing.is_empty() {
                 checks.extend(gpus(&cluster, config).await);
             }
+            checks.extend(liqo::check(&cluster, config).await);
             checks.extend(buys.then(|| purchases(config, autoscaler.as_deref())));
             checks
         }

@@ -13,6 +13,7 @@ mod faults;
 mod gpus;
 mod library;
 mod life_cycle;
+mod liqo;
 mod logs;
 mod names;
 mod namespaces;

@@ -195,6 +195,7 @@ impl Cluster {
             pods: pods.collect(),
             pending: self.pods.values().filter(|pod| self.node_of(pod).is_none()).cloned().collect(),
             daemon_sets: DaemonSetPods::new(self.daemon_sets.clone()),
+            liqo: BTreeMap::new(),
         };
         let actions = self.manager.decide(self.now, &observed);
         actions.into_iter().map(|action| self.act(action)).collect()
@@ -316,7 +317,17 @@ impl Cluster {
 
 fn claim(id: IntentId, place: Constraints, resources: Resources) -> NodeClaim {
     let phase = ClaimPhase::Pending;
-    NodeClaim { id, phase, contract: None, is_connected: false, place, resources, gpus: None, labels: Vec::new() }
+    NodeClaim {
+        id,
+        phase,
+        contract: None,
+        is_ordered: false,
+        is_connected: false,
+        place,
+        resources,
+        gpus: None,
+        labels: Vec::new(),
+    }
 }
 
 /// Writes the amounts as the API server does.

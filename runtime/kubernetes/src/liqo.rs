@@ -1,0 +1,29 @@
+//! Liqo as the fabric of a contract: the buyer creates a ResourceSlice, and the provider accepts it if the contract says the same.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `agreement.rs` | the ids of the two clusters, as they travel in the contract's channel |
+//! | `objects.rs` | Liqo's objects and labels |
+//! | `provider.rs` | at the provider: observes Liqo's objects, and carries out the decisions |
+//! | `verdict.rs`, `usage.rs` | the decisions about slices; the pods that use sold capacity |
+//! | `bindings.rs` | the cluster that may use each contract |
+//! | `survey.rs` | the state of Liqo, for `tombolo doctor` |
+//!
+//! The buyer's part is in the crate `virtual-node`.
+
+mod agreement;
+mod bindings;
+mod objects;
+mod provider;
+mod survey;
+mod usage;
+mod verdict;
+
+pub use self::{
+    agreement::{Answer, ClusterId, Obstacle},
+    objects::{Condition, Kind, Slice, TAINT, VIRTUAL_NODE, new_slice, own_cluster, slice_name, tenant_namespace},
+    provider::{Observed, Provider},
+    survey::Survey,
+    verdict::Sale,
+};
+pub(crate) use self::{objects::ORIGIN, usage::Usage};

@@ -1,0 +1,50 @@
+//! The capacity of contracts that Liqo's pods use. It is sold already, so neither the cluster's own use nor a placeholder has it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use k8s_openapi::api::core::v1::Pod;
+use kernel::Resources;
+use kube::ResourceExt as _;
+
+use super::{objects::slice_of_pod, verdict::Bound};
+use crate::{
+    machine::{overhead, requested},
+    status::has_ended,
+};
+
+/// The capacity of contracts that Liqo's pods use.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    /// The requests under each contract, by its name in its placeholder.
+    pub(crate) requests: BTreeMap<String, Resources>,
+    /// The uids of the pods that their contracts cover, unless they run on another machine than the sold one.
+    pub(crate) sold: BTreeSet<String>,
+}
+
+/// Returns the usage, and the pods that wait for the room of their placeholder, each with its machine.
+pub(super) fn measure(pods: &[Arc<Pod>], bound: &[Bound<'_>]) -> (Usage, Vec<(Arc<Pod>, String)>) {
+    let (mut usage, mut waiting) = (Usage::default(), Vec::new());
+    let mut pods: Vec<_> = pods.iter().filter(|pod| !has_ended(pod)).collect();
+    pods.sort_by_key(|pod| (pod.creation_timestamp(), pod.uid()));
+    for pod in pods {
+        let contract = slice_of_pod(pod.labels()).and_then(|slice| bound.iter().find(|it| it.covers(slice)));
+        let (Some(Bound { sale, .. }), Some(spec)) = (contract, &pod.spec) else { continue };
+        let used = usage.requests.entry(sale.placeholder.clone()).or_default();
+        let with_pod = used.saturating_add(&requested(spec).saturating_sub(&overhead(spec)));
+        // Liqo admits such a pod only if it enforces no quotas. It takes capacity that nobody has bought.
+        if sale.resources.holds(&with_pod).is_err() {
+            continue;
+        }
+        *used = with_pod;
+        if spec.node_name.as_ref().is_none_or(|machine| *machine == sale.machine) {
+            usage.sold.extend(pod.uid());
+        }
+        if spec.node_name.is_none() {
+            waiting.push((Arc::clone(pod), sale.machine.clone()));
+        }
+    }
+    (usage, waiting)
+}

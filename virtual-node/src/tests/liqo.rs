@@ -1,0 +1,200 @@
+//! Nodes that Liqo makes. The tests answer slices and create nodes, as its controllers do.
+
+use kubernetes::liqo::{Answer, Obstacle, TAINT};
+use memory_cluster::{Fault, Kubelet, NODES};
+use serde_json::{Value, json};
+
+use super::cluster::{Cluster, PODS};
+
+const SLICES: &str = "/apis/authentication.liqo.io/v1beta1/resourceslices";
+const BETA: &str = "/apis/core.liqo.io/v1beta1/foreignclusters/beta";
+
+fn agreed() -> Option<Answer> {
+    Some(Ok("beta".to_owned().try_into().unwrap()))
+}
+
+/// Returns the cluster `alpha`, which Liqo has peered with the provider's cluster `beta`.
+async fn peered() -> Cluster {
+    let mut cluster = Cluster::start().await;
+    let labels = json!({"app.kubernetes.io/name": "clusterid-configmap"});
+    let id = json!({"metadata": {"labels": labels}, "data": {"CLUSTER_ID": "alpha"}});
+    cluster.api.create("/api/v1/namespaces/liqo/configmaps/id", id).unwrap();
+    let status = json!({"role": "Provider", "tenantNamespace": {"local": "liqo-tenant-beta"}});
+    cluster.api.create(BETA, json!({"spec": {"clusterID": "beta"}, "status": status})).unwrap();
+    cluster.agent.state().liqo = agreed();
+    cluster.liqo = Some("liqo".to_owned());
+    cluster.restart().await;
+    cluster
+}
+
+fn offload(cluster: &Cluster, pod: &str) {
+    let toleration = json!({"key": TAINT, "operator": "Exists", "effect": "NoExecute"});
+    cluster.create_with(pod, |pod| pod["spec"]["tolerations"].as_array_mut().unwrap().push(toleration));
+}
+
+/// Waits for the only slice, and returns its path.
+async fn slice(cluster: &Cluster) -> String {
+    cluster.until("there is a slice", || cluster.api.paths(SLICES).len() == 1).await;
+    cluster.api.paths(SLICES).remove(0)
+}
+
+/// Makes the node of a slice, and returns its path once the pod `web` is there.
+async fn make_node(cluster: &Cluster, slice: &str) -> String {
+    let slice = cluster.api.find(slice).unwrap();
+    let path = format!("{NODES}/{}", slice["metadata"]["name"].as_str().unwrap());
+    let status =
+        json!({"conditions": [{"type": "Ready", "status": "True"}], "allocatable": slice["spec"]["resources"]});
+    let labels = json!({"liqo.io/type": "virtual-node"});
+    cluster.api.create(&path, json!({"metadata": {"labels": labels}, "status": status})).unwrap();
+    cluster.until("the pod has a node", || cluster.pod("web").unwrap()["spec"]["nodeName"].is_string()).await;
+    path
+}
+
+/// Returns a cluster whose pod `web` runs on a node of Liqo, with the paths of the slice and the node.
+async fn running() -> (Cluster, String, String) {
+    let cluster = peered().await;
+    offload(&cluster, "web");
+    let slice = slice(&cluster).await;
+    let node = make_node(&cluster, &slice).await;
+    (cluster, slice, node)
+}
+
+async fn until_ended(cluster: &Cluster, slice: &str) {
+    cluster.until_gone(slice).await;
+    assert!(cluster.agent.state().claims.is_empty(), "the slice stays until its capacity is released");
+}
+
+fn purchases(cluster: &Cluster) -> usize {
+    let calls = cluster.api.calls();
+    let is_new = |call: &&String| call.starts_with("POST") && call.contains("/resourceslices");
+    calls.borrow().iter().filter(is_new).count()
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_becomes_a_slice_and_no_node_of_this_program() {
+    let (cluster, slice, node) = running().await;
+    let contract = cluster.agent.state().claims.values().next().unwrap().contract.unwrap();
+    assert!(slice.ends_with(&format!("/liqo-tenant-beta/resourceslices/tombolo-{}", &contract.to_string()[..12])));
+    let slice = cluster.api.find(&slice).unwrap();
+    let resources = &slice["spec"]["resources"];
+    assert_eq!((&slice["spec"]["class"], &slice["spec"]["providerClusterID"]), (&json!("tombolo"), &json!("beta")));
+    assert_eq!((&resources["cpu"], &resources["pods"]), (&json!("500m"), &json!("1")));
+    assert_eq!(slice["metadata"]["labels"]["liqo.io/remoteID"], "beta");
+    let domain = || cluster.api.find(&node).unwrap()["metadata"]["labels"]["tombolo.io/domain"].take();
+    cluster.until("pods can choose the node", || domain() == "beta").await;
+    assert_eq!(cluster.api.paths(NODES), [node]);
+    assert!(cluster.agent.state().pods.is_empty(), "Liqo runs the pod");
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_waits_for_liqo_without_a_second_purchase_until_the_node_is_overdue() {
+    let mut cluster = peered().await;
+    offload(&cluster, "web");
+    let slice = slice(&cluster).await;
+    cluster.restart().await;
+    cluster.until("the pod has the reason", || cluster.has_event("web", "no ready node")).await;
+    let first = |object: &Value| object["metadata"]["name"] == slice.rsplit('/').next().unwrap();
+    cluster.until("the contract ends", || !cluster.api.list(SLICES).iter().any(first)).await;
+    assert!(purchases(&cluster) <= 2, "one for the contract, and at most one after it");
+    assert!(cluster.api.paths(NODES).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn slice_has_room_for_the_pods_of_daemon_sets_that_reach_nodes_of_liqo() {
+    let cluster = peered().await;
+    for (name, effect) in [("proxy", Value::Null), ("elsewhere", json!("NoSchedule"))] {
+        let container = json!({"name": "main", "image": "agent:1", "resources": {"requests": {"cpu": "100m"}}});
+        let tolerations = json!([{"operator": "Exists", "effect": effect}]);
+        let pod = json!({"spec": {"containers": [container], "hostNetwork": true, "tolerations": tolerations}});
+        let path = format!("/apis/apps/v1/namespaces/kube-system/daemonsets/{name}");
+        cluster.api.create(&path, json!({"spec": {"selector": {}, "template": pod}})).unwrap();
+    }
+    offload(&cluster, "web");
+    let resources = cluster.api.find(&slice(&cluster).await).unwrap()["spec"]["resources"].take();
+    assert_eq!((&resources["cpu"], &resources["pods"]), (&json!("600m"), &json!("2")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_of_liqo_count_for_the_most_nodes() {
+    let cluster = peered().await;
+    for number in 0..5 {
+        let limits = json!({"cpu": "8", "memory": "64Mi"});
+        cluster.create_with(&format!("web-{number}"), |pod| {
+            pod["spec"]["containers"][0]["resources"] = json!({"limits": limits, "requests": limits});
+            pod["spec"]["tolerations"].as_array_mut().unwrap().push(json!({"key": TAINT, "operator": "Exists"}));
+        });
+    }
+    let is_refused = || (0..5).any(|number| cluster.has_event(&format!("web-{number}"), "there are 4 virtual nodes"));
+    cluster.until("four have a slice", || is_refused() && cluster.api.paths(SLICES).len() == 4).await;
+    assert_eq!(cluster.agent.state().claims.len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_node_loses_its_slice_also_after_a_restart() {
+    let (mut cluster, slice, node) = running().await;
+    cluster.restart().await;
+    cluster.api.delete(&format!("{PODS}/web"), &json!({"gracePeriodSeconds": 0})).unwrap();
+    until_ended(&cluster, &slice).await;
+    assert_eq!(cluster.api.find(&node).unwrap()["spec"]["unschedulable"], true);
+    assert_eq!((purchases(&cluster), cluster.api.paths(NODES)), (1, vec![node]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleted_slice_evicts_its_pods_and_releases_the_contract() {
+    let (cluster, slice, _) = running().await;
+    let _kubelet = Kubelet::start(cluster.api.clone());
+    cluster.delete(&slice);
+    until_ended(&cluster, &slice).await;
+    assert!(cluster.pod("web").is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn slice_goes_with_its_contract_although_its_pods_never_end() {
+    let (cluster, slice, _) = running().await;
+    cluster.agent.end_contracts();
+    until_ended(&cluster, &slice).await;
+    assert!(cluster.pod("web").unwrap()["metadata"]["deletionTimestamp"].is_string());
+}
+
+#[tokio::test(start_paused = true)]
+async fn slice_of_a_released_claim_is_deleted() {
+    let (cluster, slice, _) = running().await;
+    cluster.agent.change(|state| state.claims.clear());
+    until_ended(&cluster, &slice).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn denied_slice_is_given_up_with_the_reason_of_the_provider() {
+    let cluster = peered().await;
+    offload(&cluster, "web");
+    let slice = slice(&cluster).await;
+    let denial = json!([{"type": "Resources", "status": "Denied", "message": "other amounts"}]);
+    cluster.api.edit(&slice, |slice| slice["status"]["conditions"] = denial);
+    cluster.until_gone(&slice).await;
+    assert!(cluster.has_event("web", "denies the ResourceSlice of the contract: other amounts"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_gets_a_node_of_this_program_and_the_reason_if_liqo_cannot_run_it() {
+    type Change = fn(&mut Cluster);
+    let cases: [(Change, &str); 6] = [
+        (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Off)), "runtime.liqo"),
+        (|cluster| cluster.agent.state().liqo = Some(Err(Obstacle::Relay)), "a relay lies between"),
+        (|cluster| cluster.agent.state().liqo = None, "doesn't answer"),
+        (|cluster| cluster.api.edit(BETA, |it| it["status"]["role"] = json!("Consumer")), "has not peered"),
+        (|cluster| cluster.liqo = Some("elsewhere".to_owned()), "finds no Liqo"),
+        (|cluster| cluster.api.fail(|call| call.contains("liqo.io").then_some(Fault::Refused(404))), "finds no Liqo"),
+    ];
+    for (change, reason) in cases {
+        let mut cluster = peered().await;
+        change(&mut cluster);
+        cluster.restart().await;
+        offload(&cluster, "web");
+        cluster.until_running("web").await;
+        assert!(cluster.has_event("web", reason) && purchases(&cluster) == 0, "{reason}");
+    }
+    let cluster = peered().await;
+    cluster.create("web");
+    cluster.until_running("web").await;
+    assert!(cluster.has_event("web", "Liqo doesn't offload the pod shop/web"));
+}
