@@ -40,11 +40,13 @@ def has(current, fields):
 
 @contextmanager
 def logged():
-    """Logs a failed call, so that it holds up no other object. The next round repeats it."""
+    """Logs a failed call or an unreadable object, so that it holds up no other object. The next round repeats it."""
     try:
         yield
     except OSError as error:
         logging.warning("%s", error)
+    except KeyError as name:
+        logging.warning("an object lacks the field, or has the unknown value, %s: compare its definition with catalogue.py", name)
 
 
 class Orchestrator:
