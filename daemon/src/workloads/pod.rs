@@ -137,7 +137,8 @@ fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String>
     let registry = registry_of(image);
     let is_allowed = || policy.registries.iter().any(|allowed| allowed == registry);
     if abroad && !is_allowed() && !policy.shared_images.iter().any(|shared| shared == image) {
-        return Err(format!("this node gets images of other domains only from {}", policy.registries.join(", ")));
+        let sources = if policy.registries.is_empty() { "libraries".to_owned() } else { policy.registries.join(", ") };
+        return Err(format!("this node gets images of other domains only from {sources}"));
     }
     Ok(())
 }
@@ -164,6 +165,8 @@ mod tests {
         let policy = Policy { registries, shared_images, ..Policy::default() };
         assert_eq!(check_image("ghcr.io/a/web@sha256:00", true, &policy), Ok(()));
         assert!(check_image("10.0.0.5:5000/x", true, &policy).is_err_and(|why| why.contains("only from ghcr.io")));
+        let closed = Policy { registries: Vec::new(), ..Policy::default() };
+        assert!(check_image("nginx", true, &closed).is_err_and(|why| why.ends_with("only from libraries")));
         assert_eq!(
             (check_image("10.0.0.5:5000/x", false, &policy), check_image("lan:5000/y", true, &policy)),
             (Ok(()), Ok(()))
