@@ -102,7 +102,7 @@ pub(super) fn decide(now: Timestamp, objects: &Objects, bound: &[Bound<'_>]) -> 
         // The answer comes first: it requires the version of the slice on which it depends.
         let changes = answer(now, Slice(object), verdict).into_iter().chain(cordon(object, verdict.is_err()));
         out.extend(changes.map(|change| (Arc::clone(object), change)));
-        // Liqo keeps the Quota of a denied slice as it was, whatever the annotations say.
+        // Liqo doesn't copy the cordon of a denied slice to its Quota.
         let is_open = |quota: &&Arc<DynamicObject>| {
             quota.namespace() == object.namespace()
                 && slice_of_user(&quota.name_any()) == object.metadata.name.as_deref()
