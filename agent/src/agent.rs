@@ -235,6 +235,10 @@ impl Agent {
     fn announce_identity(&mut self, now: Time, addresses: Vec<String>) {
         if let Some(status) = self.managers.federation.status(now) {
             let domain = status.domain;
+            let outer = self.managers.federation.outer_addresses();
+            if !outer.is_empty() {
+                self.queue.push(ManagerInput::Discovery(discovery::Input::OuterAddresses(outer)));
+            }
             let named = discovery::Input::Named { domain: domain.clone(), addresses: addresses.clone() };
             self.queue.push(ManagerInput::Discovery(named));
             self.queue.push(ManagerInput::Rear(rear::Input::Named { domain, addresses }));

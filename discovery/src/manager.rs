@@ -432,6 +432,7 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
+            Input::OuterAddresses(addresses) => self.visibility.outer_addresses = addresses,
             Input::Named { domain, addresses } => {
                 if self.visibility.named(domain, addresses) {
                     self.rename_domains();

@@ -25,6 +25,8 @@ pub enum Input {
         /// This node's addresses.
         addresses: Vec<String>,
     },
+    /// The only addresses of this node that other domains get; sent before its other addresses.
+    OuterAddresses(Vec<String>),
     /// The operator searches for offers of other nodes.
     Discover {
         /// Ticket for the response.

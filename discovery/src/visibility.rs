@@ -51,6 +51,8 @@ pub(crate) enum Viewer {
 #[derive(Debug)]
 pub(crate) struct VisibilityState {
     own_party: Party,
+    /// The addresses that partners get instead of those in `own_party`, if there are any.
+    pub(crate) outer_addresses: Vec<String>,
     own_domain: Domain,
     role: Role,
     partners: Arc<[Partner]>,
@@ -75,6 +77,7 @@ impl VisibilityState {
     pub(crate) fn new(me: &NodeIdentity) -> Self {
         Self {
             own_party: Party { node: me.signer.id(), addresses: Vec::new() },
+            outer_addresses: Vec::new(),
             // Until an offer of this domain provides the name, the key stands in for it.
             own_domain: Domain { key: me.domain, name: me.domain.to_string() },
             role: me.role,
@@ -305,6 +308,9 @@ impl ViewerFilter<'_> {
                 }
                 let mut changed = copy();
                 changed.provider = own_party.clone();
+                if !self.state.outer_addresses.is_empty() {
+                    changed.provider.addresses.clone_from(&self.state.outer_addresses);
+                }
                 if self.is_exposed(scope, &offer.flavour) {
                     changed.id = offer.aliases.outward?;
                 } else {

@@ -89,6 +89,17 @@ fn exposed_offers_are_signed_and_published_for_each_partner() {
 }
 
 #[test]
+fn offers_for_partners_have_only_the_outer_addresses() {
+    let (mut net, outer) = (world(), vec!["/dns/edge.example/tcp/7401".to_owned()]);
+    net.handle(SP, Input::OuterAddresses(outer.clone()));
+    own(&mut net, SP, 1, 1);
+    own(&mut net, P, 2, 1);
+    settle(&mut net);
+    let addresses: Vec<_> = listed(&mut net, SC).into_iter().map(|offer| offer.flavour.provider.addresses).collect();
+    assert_eq!(addresses, [outer.clone(), outer]);
+}
+
+#[test]
 fn only_offers_exposed_by_a_rule_are_published() {
     let mut net = world_with(Config::default(), Config::default(), Config::default());
     own(&mut net, SP, 1, 1);

@@ -80,6 +80,16 @@ kernel::settings! {
         ///
         /// Off by default, since every node that can connect could send such requests.
         pub requests: bool,
+        /// Whether a partner that uses HTTP may renew its certificate without a command, if the authority or the key stays the
+        /// same.
+        pub renewals: bool,
+        /// Time for which the previous certificate of such a partner stays accepted after the new one was first seen.
+        ///
+        /// A week lets a partner with several machines install the new one on all of them.
+        pub renewal_overlap: Span,
+        /// As a supernode: the only multiaddresses that other domains get, such as "/dns/edge.example.org/tcp/7401". Members
+        /// still get all addresses. None by default: then other domains get all, too.
+        pub outer_addresses: Vec<String>,
         /// Maximum number of known partners, including recently removed ones.
         pub partners: usize,
         /// Maximum number of invitations to become a partner that have not expired.
@@ -123,6 +133,9 @@ impl Default for Config {
             accept_deadline: Span::secs(10),
             requests: false,
             introductions: false,
+            renewals: true,
+            renewal_overlap: Span::secs(7 * DAY),
+            outer_addresses: Vec::new(),
             partners: 1024,
             invitations: 256,
             visitors: 512,

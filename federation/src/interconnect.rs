@@ -13,6 +13,7 @@
 //! blocks it, in the order in which it must be removed.
 
 mod borrowing;
+mod certificates;
 mod changes;
 mod federation_zones;
 mod http_partner;
@@ -21,12 +22,13 @@ mod partner_link;
 
 use std::collections::BTreeMap;
 
-use kernel::DomainKey;
+use kernel::{DomainKey, Time};
 use rear_proto::operator::{Federator, Zone, ZoneId};
 
+pub use certificates::{CertificateFacts, Certificates, PresentedCertificate, RenewalProof};
 pub use changes::ContractLookup;
 pub(crate) use federation_zones::FederationShares;
-pub use http_partner::{GatewayReport, HttpMessage, HttpPartner, Notification};
+pub use http_partner::{GatewayReport, HttpMessage, HttpPartner, HttpRequest, Notification};
 pub use obstacle::{CommandError, Obstacle, Side};
 pub use partner_link::{PartnerContact, PartnerLink, Phase, Role, StatementOutcome};
 
@@ -90,6 +92,15 @@ impl Interconnect {
     /// Returns whether a partner uses HTTP instead of the protocol between nodes.
     pub fn uses_http(&self, partner: &DomainKey) -> bool {
         self.link(partner).is_some_and(|link| link.web().is_some())
+    }
+
+    /// Returns the partner that a certificate identifies.
+    pub fn with_certificate(&self, fingerprint: &[u8; 32], now: Time) -> Option<DomainKey> {
+        let is_it = |link: &PartnerLink| link.web().is_some_and(|web| web.accepts(fingerprint, now));
+        let found = self.links.iter().filter(|(_, link)| is_it(link));
+        // The operator may have given the former certificate of one partner to another.
+        let best = found.max_by_key(|(_, link)| link.web().is_some_and(|web| web.fingerprint == *fingerprint));
+        best.map(|(partner, _)| *partner)
     }
 
     /// Returns the zones whose flavours a partner can see: shared with it, and registered by it.

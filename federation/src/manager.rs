@@ -9,6 +9,7 @@ mod foreign_nodes;
 mod guarantees;
 mod hello;
 mod http_partners;
+mod http_requests;
 mod introductions;
 mod issuer_commands;
 mod issuing;
@@ -16,6 +17,7 @@ mod loans;
 mod members;
 mod names;
 mod networks;
+mod outer_addresses;
 mod partner_links;
 mod partner_records;
 mod partner_requests;
@@ -99,6 +101,8 @@ pub struct Manager {
     secret: Option<DomainSecret>,
     /// This node's own addresses.
     addresses: Vec<String>,
+    /// The outer addresses of the domain's other supernodes, as they have told them in this run; empty for those without any.
+    outer: BTreeMap<NodeId, Vec<String>>,
     /// Members to connect to first, as the issuer named them.
     bootstrap: Vec<Party>,
     members: MemberTable,
@@ -169,6 +173,7 @@ impl Manager {
             role: Role::Node,
             secret: None,
             addresses: Vec::new(),
+            outer: BTreeMap::new(),
             bootstrap: Vec::new(),
             members: MemberTable::default(),
             name: String::new(),

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     governance::EndedFederation,
-    interconnect::{FederationShares, PartnerLink},
+    interconnect::{Certificates, FederationShares, PartnerLink},
     quota_use::QuotaUse,
 };
 
@@ -123,16 +123,22 @@ pub(crate) struct PartnerLinkRecord {
     pub(crate) link: PartnerLink,
     /// The partner's name as it was written when it was planned, if that differs from the local name.
     pub(crate) written_name: Option<String>,
+    /// The certificates of a partner that speaks HTTP.
+    pub(crate) certificates: Option<Certificates>,
 }
 
 impl PartnerLinkRecord {
     pub(crate) fn new(link: &PartnerLink) -> Self {
-        Self { link: link.clone(), written_name: link.written_name.clone() }
+        let certificates = link.web().map(|web| web.certificates.clone());
+        Self { link: link.clone(), written_name: link.written_name.clone(), certificates }
     }
 
     pub(crate) fn into_link(self) -> PartnerLink {
         let mut link = self.link;
         link.written_name = self.written_name;
+        if let Some(web) = &mut link.web {
+            web.certificates = self.certificates.unwrap_or_default();
+        }
         link
     }
 }
@@ -150,14 +156,16 @@ impl Record for ZoneRecord {
     const VERSION: u16 = 1;
 }
 impl Record for PartnerLinkRecord {
-    const VERSION: u16 = 2;
+    const VERSION: u16 = 3;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        if version != 1 {
-            return Err(format!("unknown version {version}"));
-        }
-        let link = codec::decode(bytes).map_err(|error| error.to_string())?;
-        Ok(Self { link, written_name: None })
+        let read = match version {
+            1 => codec::decode(bytes).map(|link| (link, None)),
+            2 => codec::decode(bytes),
+            _ => return Err(format!("unknown version {version}")),
+        };
+        let (link, written_name) = read.map_err(|error| error.to_string())?;
+        Ok(Self { link, written_name, certificates: None })
     }
 }
 impl Record for QuotaUse {
@@ -396,9 +404,10 @@ mod tests {
 
     #[test]
     fn stored_rows_keep_their_encoding() {
-        let links = include_str!("record/edges.v2.hex");
+        let links = include_str!("record/edges.v3.hex");
         stay::<PartnerLinkRecord>(Table::Interconnect, links);
-        for (before, row) in include_str!("record/edges.v1.hex").lines().zip(links.lines()) {
+        let earlier = [include_str!("record/edges.v1.hex"), include_str!("record/edges.v2.hex")];
+        for (before, row) in earlier.into_iter().flat_map(|rows| rows.lines().zip(links.lines())) {
             let record: PartnerLinkRecord = decode(Table::Interconnect, &hex::decode(before).unwrap()).unwrap();
             assert_eq!(hex::encode(encode(&record)), row);
         }

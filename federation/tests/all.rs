@@ -17,6 +17,7 @@ mod interconnect;
 mod joining;
 mod loans;
 mod networks;
+mod outer_addresses;
 mod partner_links;
 mod partner_requests;
 mod partnerships;

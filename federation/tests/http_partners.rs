@@ -1,19 +1,19 @@
-//! When the gateway is told to send news to a partner that uses HTTP.
+//! Partners that use HTTP: when the gateway is told to send them news, their certificates, and their requests.
 
 use crate::common::*;
 use federation::{
-    Input,
+    Config, Input,
     commands::{CommandContext, OperatorCommand},
-    interconnect::{GatewayReport, HttpPartner},
+    interconnect::{CertificateFacts, GatewayReport, HttpPartner, HttpRequest, PresentedCertificate, RenewalProof},
 };
-use kernel::{DomainKey, Span, Ticket};
-use rear_proto::operator::Federator;
+use kernel::{DomainKey, Span, Ticket, Time};
+use rear_proto::{membership::Role, operator::Federator};
 
 const PLATFORM: DomainKey = DomainKey([7; 32]);
 
 fn plan(address: &str) -> OperatorCommand {
     let (address, id) = (address.to_owned(), "platform".to_owned());
-    let web = HttpPartner { address, fingerprint: [7; 32], id, key: String::new(), unshared: Default::default() };
+    let web = HttpPartner::new(address, [7; 32], id, String::new());
     OperatorCommand::PlanHttp { name: "platform".to_owned(), domain: PLATFORM, web }
 }
 
@@ -86,4 +86,53 @@ fn another_address_is_tried_at_once_and_after_a_restart() {
     net.restart(1);
     assert_eq!(next(&mut net), Some(250));
     assert_eq!(net.notifications[0].1.web.address, "https://192.0.2.2");
+}
+
+/// Returns a certificate whose chain has the greatest size, and so needs several extensions.
+fn certificate(number: u8) -> PresentedCertificate {
+    let facts = CertificateFacts { content: [number; 32], names: [0; 32], starts: Time(0), expires: Time(u64::MAX) };
+    PresentedCertificate { fingerprint: [number; 32], facts, chain: vec![vec![number; 12 << 10]] }
+}
+
+#[test]
+fn a_renewal_reaches_the_supernode_that_takes_over_but_the_api_key_does_not() {
+    let mut net = Net::two();
+    net.join(2, 1, Role::Supernode, Config::default());
+    net.connect(1, 2);
+    net.done(2, plan("https://192.0.2.1"));
+    net.done(2, OperatorCommand::SetKey { partner: "platform".to_owned(), key: "k3y".to_owned() });
+    let renewed =
+        GatewayReport::Renewed { replaces: [7; 32], next: Box::new(certificate(8)), proof: RenewalProof::Authority };
+    for report in [GatewayReport::Presented(Box::new(certificate(7))), renewed] {
+        net.input(2, Input::Gateway { ticket: Ticket(u64::MAX), partner: PLATFORM, report });
+        net.advance(Span::secs(5));
+    }
+    let web = |net: &Net, n| net.nodes[&n].manager.interconnect().link(&PLATFORM).unwrap().web().unwrap().clone();
+    let before = web(&net, 2);
+    net.restart(1);
+    net.remove(1, 2).unwrap();
+    net.done(1, OperatorCommand::TakeOver(id(2)));
+    net.restart(1);
+    assert_eq!(web(&net, 1), HttpPartner { key: String::new(), ..before });
+    let accepted = |net: &Net| [7, 8].map(|number| web(net, 1).accepts(&[number; 32], net.now));
+    assert_eq!(accepted(&net), [true, true]);
+    net.advance(Span::secs(7 * 86_400));
+    assert_eq!(accepted(&net), [false, true]);
+}
+
+#[test]
+fn requests_are_bounded_and_replace_only_rejected_ones() {
+    let mut net = net();
+    net.found_as(1, "alpha", Role::Supernode, Config { requests: true, ..Config::default() });
+    let ask = |net: &mut Net, number: u8| {
+        let (name, address) = (format!("p{number}"), "https://192.0.2.1".to_owned());
+        let request =
+            HttpRequest { id: name.clone(), name, message: String::new(), address, certificate: certificate(number) };
+        report(net, GatewayReport::Requested(Box::new(request)));
+        net.nodes[&1].manager.applications().any(|it| it.domain.key == DomainKey([number; 32]))
+    };
+    assert!((0..64).all(|number| ask(&mut net, number)) && !ask(&mut net, 64));
+    net.done(1, OperatorCommand::Reject("p9".to_owned()));
+    assert!(ask(&mut net, 64));
+    assert_eq!(net.nodes[&1].manager.applications().count(), 64);
 }

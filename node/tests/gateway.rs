@@ -1,6 +1,11 @@
 //! A partner that speaks HTTP, refuses requests, omits fields and closes connections: nothing that it refuses counts as
 //! done, and the operator sees the reason.
 
+mod certificates;
+mod outer_addresses;
+mod peers;
+mod renewal;
+
 use std::{
     convert::Infallible,
     sync::{Arc, Mutex},

@@ -4,15 +4,19 @@ use agent::Managers;
 use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, Path, parsed},
-    partners::address::Address,
+    partners::{
+        address::Address,
+        client::{Failure, GatewayClient},
+        tls::OtherCertificate,
+    },
     problem::Problem,
 };
 use federation::{
     commands::{CommandResult, OperatorCommand},
     interconnect::{HttpPartner, Obstacle, PartnerContact},
 };
-use kernel::{DomainKey, Time};
-use rear_proto::{Party, limits};
+use kernel::{Span, Time};
+use rear_proto::{Code, Party, Refusal, limits};
 
 use super::{
     State,
@@ -49,15 +53,17 @@ pub(super) async fn check_connection(state: &State, name: &str) -> Result<(), Pr
 
 /// Checks that this supernode can deal with partners that use HTTP.
 async fn check_gateway(state: &State) -> Result<(), Problem> {
-    if state.0.gateway.is_none() {
-        let text =
-            "this node has no gateway for partners that speak HTTP: set 'gateway' in its configuration, and restart it";
-        return Err(Problem::malformed(text));
-    }
+    state.0.gateway.as_ref().ok_or_else(no_gateway)?;
     if !state.0.agent.read(|managers, _| managers.federation.interconnect().federator().is_some()).await? {
         return Err(Problem::malformed("this domain has no description yet: run `tombolo federator set` first"));
     }
     Ok(())
+}
+
+fn no_gateway() -> Problem {
+    Problem::malformed(
+        "this node has no gateway for partners that speak HTTP: set 'gateway' in its configuration, and restart it",
+    )
 }
 
 /// Creates the command that adds a planned partner. A partner that uses HTTP is identified by its certificate, whose
@@ -72,14 +78,9 @@ pub(crate) fn planned(name: &str, id: &str, address: &str, secret: &str) -> Resu
             ))
         })?;
         parsed::<rear_proto::operator::FederatorId>(id)?;
-        let domain = id.parse().unwrap_or_else(|_| DomainKey::derive("tombolo web partner 1", &[id.as_bytes()]));
         let address = format!("https://{}{}", gateway.authority, gateway.base);
-        let (id, key) = (id.to_owned(), api_key(secret)?);
-        return Ok(OperatorCommand::PlanHttp {
-            name: name.to_owned(),
-            domain,
-            web: HttpPartner { address, fingerprint, id, key, unshared: Default::default() },
-        });
+        let web = HttpPartner::new(address, fingerprint, id.to_owned(), api_key(secret)?);
+        return Ok(OperatorCommand::PlanHttp { name: name.to_owned(), domain: web.domain(), web });
     }
     let dial = PartnerContact { at: supernode(address)?, secret: secret_of(secret)?, message: String::new() };
     Ok(OperatorCommand::Plan { name: name.to_owned(), domain: parsed(id)?, dial })
@@ -200,8 +201,12 @@ pub(crate) async fn reject(Extract(state): Extract<State>, Path(domain): Path<St
 
 /// Pings a partner, and returns its description.
 pub(crate) async fn ping(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Pong> {
-    let CommandResult::Pong(took) = operate(&state, OperatorCommand::Ping(name.clone())).await? else {
-        return Err(unexpected_result());
+    let took = match ping_by_http(&state, &name).await? {
+        Some(took) => took,
+        None => match operate(&state, OperatorCommand::Ping(name.clone())).await? {
+            CommandResult::Pong(took) => took,
+            _ => return Err(unexpected_result()),
+        },
     };
     let query = move |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
@@ -210,6 +215,27 @@ pub(crate) async fn ping(Extract(state): Extract<State>, Path(name): Path<String
     };
     let federator = state.0.agent.read(query).await?;
     Ok(axum::Json(Pong { round_trip_ms: took.0, federator }))
+}
+
+/// Pings a partner that uses HTTP, and returns its response time; `None` for any other partner.
+async fn ping_by_http(state: &State, name: &str) -> Result<Option<Span>, Problem> {
+    let wanted = name.to_owned();
+    let query = move |managers: &Managers, now: Time| {
+        let interconnect = managers.federation.interconnect();
+        Some((interconnect.link(&interconnect.named(&wanted)?)?.web()?.clone(), now))
+    };
+    let Some((web, start)) = state.0.agent.read(query).await? else { return Ok(None) };
+    let gateway = state.0.gateway.as_ref().ok_or_else(no_gateway)?;
+    let pinging = async { GatewayClient::new(name, &web, &gateway.identity)?.ping().await };
+    pinging.await.map_err(|failure| {
+        // It ends with a command, for which a refusal has no space after the path.
+        let other = match &failure {
+            Failure::Lost(error) => error.downcast_ref::<OtherCertificate>().map(ToString::to_string),
+            Failure::Refused { .. } => None,
+        };
+        Refusal::new(Code::Unavailable, other.unwrap_or_else(|| failure.to_string()))
+    })?;
+    Ok(Some(state.0.agent.read(move |_, now| now.since(start)).await?))
 }
 
 /// Lists the domains that partners have introduced.

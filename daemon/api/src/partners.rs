@@ -122,11 +122,23 @@ pub(super) fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
         ListedPartner {
             failed_notifications,
             told_in_vain: failed_notifications,
-            trouble: managers.federation.trouble(&partner.key).map(str::to_owned),
+            trouble: (managers.federation.trouble(&partner.key).map(str::to_owned))
+                .or_else(|| certificate_end(interconnect.link(&partner.key)?, now)),
             partner,
         }
     };
     known.chain(planned).map(listed).collect()
+}
+
+/// Returns the warning that the certificate of a partner that uses HTTP ends soon, or has ended.
+fn certificate_end(link: &PartnerLink, now: Time) -> Option<String> {
+    let end = link.web()?.certificates.near_end(now)?;
+    let when = match now.until(end).as_secs() / 86_400 {
+        _ if end < now => "has expired".to_owned(),
+        days @ 2.. => format!("expires in {days} days"),
+        _ => "expires within two days".to_owned(),
+    };
+    Some(format!("its certificate {when}, and stays accepted here: ask its operator to renew it"))
 }
 
 fn role(managers: &Managers, now: Time) -> Option<Role> {

@@ -16,19 +16,20 @@ pub(super) async fn test(Extract(state): Extract<State>) -> Answer<Vec<Reachabil
     if !here.net.announces() {
         return Ok(axum::Json(Vec::new()));
     }
-    let tests = state.0.agent.read(testers).await?.into_iter().map(|(node, name)| async move {
-        let (reached, missed) = here.net.test_addresses(node).await?;
+    let tests = state.0.agent.read(testers).await?.into_iter().map(|(node, name, only)| async move {
+        let (reached, missed) = here.net.test_addresses(node, only).await?;
         Some(Reachability { node, name, reached, missed })
     });
     Ok(axum::Json(join_all(tests).await.into_iter().flatten().collect()))
 }
 
-/// Returns connected nodes with their names. Partners come first: their networks are different ones.
-fn testers(managers: &Managers, now: Time) -> Vec<(NodeId, Option<String>)> {
+/// Returns connected nodes with their names, and the only addresses that they may get, if there are such. Partners come first:
+/// their networks are different ones.
+fn testers(managers: &Managers, now: Time) -> Vec<(NodeId, Option<String>, Vec<String>)> {
     let partners = managers.federation.partners(now).filter_map(|partner| {
         let (supernode, _) = partner.supernodes.into_iter().find(|(_, connected)| *connected)?;
-        Some((supernode.node, Some(partner.name)))
+        Some((supernode.node, Some(partner.name), managers.federation.outer_addresses()))
     });
     let members = managers.federation.members().filter(|member| member.connected && !member.revoked);
-    partners.take(ASKED).chain(members.map(|member| (member.node, member.name)).take(ASKED)).collect()
+    partners.take(ASKED).chain(members.map(|member| (member.node, member.name, Vec::new())).take(ASKED)).collect()
 }

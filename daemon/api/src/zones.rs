@@ -50,7 +50,7 @@ pub(crate) async fn federator(Extract(state): Extract<State>) -> Answer<OwnFeder
 
 /// Adds the address of this supernode's gateway to a description.
 fn with_gateway(state: &State, federator: &operator::Federator) -> OwnFederator {
-    let gateway = state.0.gateway.as_ref().map(|it| format!("https://{}#{}", it.address, hex::encode(it.fingerprint)));
+    let gateway = state.0.gateway.as_ref().map(daemon_http::partners::address::Gateway::pinned_url);
     OwnFederator { federator: Federator::from(&federator.into()), gateway }
 }
 

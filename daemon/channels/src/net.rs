@@ -104,9 +104,9 @@ impl Net {
     }
 
     /// Returns those of this node's addresses at which a peer can open a new connection, and the others; `None` if the peer
-    /// can't test that.
-    pub async fn test_addresses(&self, peer: NodeId) -> Option<(Vec<String>, Vec<String>)> {
-        let all = self.addresses().await;
+    /// can't test that. If there are `outer` addresses, the peer gets only these.
+    pub async fn test_addresses(&self, peer: NodeId, outer: Vec<String>) -> Option<(Vec<String>, Vec<String>)> {
+        let all = if outer.is_empty() { self.addresses().await } else { outer };
         match self.handle.test_addresses(peer, &all).await {
             Ok(reached) => Some(all.into_iter().partition(|address| reached.contains(address))),
             Err(error) => {

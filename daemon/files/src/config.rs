@@ -271,6 +271,9 @@ impl Config {
         for address in &self.external_addresses {
             transport::check_address(address).map_err(|error| format!("external-addresses: {error}"))?;
         }
+        for address in &self.federation.outer_addresses {
+            transport::check_address(address).map_err(|error| format!("federation.outer-addresses: {error}"))?;
+        }
         if !self.name.is_empty() && !federation::is_node_name(&self.name) {
             return Err(format!(
                 "name: '{}' is too long, or has others than letters, digits, '-', '_' and '.'",
@@ -280,6 +283,7 @@ impl Config {
         collector(&self.traces)?;
         self.virtual_nodes.ceiling()?;
         self.virtual_nodes.ports()?;
+        self.virtual_nodes.fluidos()?;
         if self.runtime.keep_percent > 100 {
             return Err("runtime.keep-percent must be at most 100".to_owned());
         }

@@ -115,6 +115,11 @@ impl DataDir {
         self.0.join("tokens.json")
     }
 
+    /// Returns the path of the file with the reservations and purchases of FLUIDOS.
+    pub fn fluidos(&self) -> PathBuf {
+        self.0.join("fluidos.json")
+    }
+
     /// Returns the path of the file with the running daemon's API address.
     pub fn api_address(&self) -> PathBuf {
         self.0.join("api.address")
@@ -138,6 +143,11 @@ impl DataDir {
     /// Returns the path of the file that names the cluster which was found to isolate pods.
     pub fn isolation(&self) -> PathBuf {
         self.0.join("isolates-pods")
+    }
+
+    /// Returns the path of the authorities that may renew the certificates of partners.
+    pub fn authorities(&self) -> PathBuf {
+        self.0.join("authorities.pem")
     }
 
     /// Returns the path of the gateway's certificate and key.

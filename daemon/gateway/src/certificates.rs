@@ -1,47 +1,50 @@
-//! Checks the certificates of partners after a client has presented an unknown one, which may be a partner's new one.
+//! Checks the certificates of partners, so that the node knows each one before its renewal, and notices trouble early.
 
 use std::{sync::Arc, time::Duration};
 
-use agent::{Command, Managers};
+use agent::Managers;
 use daemon_host::host::AgentHandle;
-use daemon_http::partners::tls::{self, Identity, OtherCertificate};
-use federation::interconnect::{GatewayReport, HttpPartner};
+use daemon_http::partners::tls::{self, Identity};
 use kernel::{DomainKey, Time};
 use tokio::sync::Notify;
 
-/// Shortest time between two checks: anybody can cause one.
+/// Time between two checks of a partner that has failed one, and the shortest between two that strangers cause.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Number of these intervals between two checks of all partners.
+const ROUNDS: u32 = 60;
 
-/// Checks after each signal of `unknown`, for ever.
-pub(super) async fn watch(agent: AgentHandle, identity: Arc<Identity>, unknown: Arc<Notify>) {
-    loop {
-        unknown.notified().await;
-        check(&agent, &identity).await;
+/// Checks at the start and then regularly, for ever.
+pub(super) async fn check_regularly(agent: AgentHandle, identity: Arc<Identity>) {
+    for round in (0..ROUNDS).cycle() {
+        check(&agent, &identity, round == 0).await;
         tokio::time::sleep(RECHECK_INTERVAL).await;
     }
 }
 
-/// Reports partners that present another certificate than the known one.
-async fn check(agent: &AgentHandle, identity: &Identity) {
-    let query = |managers: &Managers, _: Time| {
-        let partners = managers.federation.interconnect().links().filter(|(_, link)| link.has_begun());
-        partners.filter_map(|(partner, link)| Some((*partner, link.name().to_owned(), link.web()?.clone()))).collect()
+/// Checks after each signal of `unknown`, for ever: an unknown certificate may be a partner's new one.
+pub(super) async fn watch(agent: AgentHandle, identity: Arc<Identity>, unknown: Arc<Notify>) {
+    loop {
+        unknown.notified().await;
+        check(&agent, &identity, true).await;
+        tokio::time::sleep(RECHECK_INTERVAL).await;
+    }
+}
+
+/// Connects to `all` partners that are more than planned, or only to those that have failed.
+async fn check(agent: &AgentHandle, identity: &Identity, all: bool) {
+    let query = move |managers: &Managers, _: Time| {
+        let partners = managers.federation.interconnect().links();
+        let partners = partners
+            .filter(|(partner, link)| link.has_begun() && (all || managers.federation.has_failed_to_connect(partner)));
+        partners
+            .filter_map(|(partner, link)| Some((*partner, link.name().to_owned(), link.web()?.address.clone())))
+            .collect()
     };
-    let partners: Vec<(DomainKey, String, HttpPartner)> = agent.read(query).await.unwrap_or_default();
-    for (partner, name, web) in partners {
-        let Ok(address) = web.address.parse() else { continue };
-        let problem = match tls::connect(&name, &address, web.fingerprint, identity).await {
-            Ok(_) => None,
-            Err(error) => match error.downcast::<OtherCertificate>() {
-                Ok(other) => Some(other.to_string()),
-                // Only partners that respond present a certificate.
-                Err(_) => continue,
-            },
-        };
-        if let Some(problem) = &problem {
-            tracing::warn!(partner = name, problem, "a partner has another certificate");
+    let partners: Vec<(DomainKey, String, String)> = agent.read(query).await.unwrap_or_default();
+    for (partner, name, address) in partners {
+        let Ok(address) = address.parse() else { continue };
+        if let Err(error) = tls::connect(&name, partner, &address, identity).await {
+            tracing::debug!(%partner, "cannot connect to a partner: {error:#}");
         }
-        // Fails if the partner was removed meanwhile, which does no harm.
-        let _ = agent.command(Command::Gateway { partner, report: GatewayReport::Certificate(problem) }).await;
     }
 }

@@ -39,10 +39,8 @@ pub(super) fn routes(agent: AgentHandle, library: Library) -> Router {
 
 /// Returns the partner with the caller's certificate: a request without a body has nothing else that names it.
 async fn partner(agent: &AgentHandle, caller: Caller) -> Result<DomainKey, Problem> {
-    let find_partner = move |managers: &Managers, _: Time| {
-        let mut links = managers.federation.interconnect().links();
-        let it = links.find(|(_, link)| link.web().is_some_and(|web| web.fingerprint == caller.0));
-        it.map(|(partner, _)| *partner)
+    let find_partner = move |managers: &Managers, now: Time| {
+        managers.federation.interconnect().with_certificate(&caller.fingerprint, now)
     };
     agent.read(find_partner).await?.ok_or_else(|| Refusal::from(Code::NotAMember).into())
 }

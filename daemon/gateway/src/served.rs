@@ -5,14 +5,17 @@ use std::time::Duration;
 use agent::{Command, CommandResponse, Managers};
 use axum::{
     Router,
-    extract::{ConnectInfo, DefaultBodyLimit, State as Extract},
-    middleware,
+    extract::{ConnectInfo, DefaultBodyLimit, Request, State as Extract},
+    http::{HeaderValue, header},
+    middleware::{self, Next},
+    response::{IntoResponse as _, Response},
     routing::post,
 };
 use daemon_host::host::AgentHandle;
 use daemon_http::{
     body::AnyCase,
     partners::{
+        address::Gateway,
         calls::{Amounts, Call, GrantedZone, RegistrationResponse, ZoneDescription, ZoneRegistrationResponse, number},
         tls::{Caller, PartnerListener},
     },
@@ -36,6 +39,7 @@ type Answer = Result<axum::Json<Value>, Problem>;
 pub(super) async fn serve(
     listener: PartnerListener,
     agent: AgentHandle,
+    gateway: Gateway,
     library: Option<Library>,
     stop: CancellationToken,
 ) {
@@ -45,8 +49,10 @@ pub(super) async fn serve(
         .route("/operator/zone", post(register_zones).delete(deregister_zones))
         .route("/operator/notify/zone", post(zone_shared).delete(zone_unshared))
         .layer(DefaultBodyLimit::max(MAX_BODY))
-        .with_state(agent)
+        .with_state(agent.clone())
         .merge(of_library.unwrap_or_default())
+        .merge(super::peers::routes(agent, gateway))
+        .layer(middleware::from_fn(turn_away_strangers))
         .layer(middleware::map_response(described));
     let service = router.into_make_service_with_connect_info::<Caller>();
     let ended = stop.clone();
@@ -59,16 +65,38 @@ pub(super) async fn serve(
     }
 }
 
+/// Lets a stranger make one call, and only one of those about peers.
+async fn turn_away_strangers(ConnectInfo(caller): ConnectInfo<Caller>, request: Request, next: Next) -> Response {
+    if caller.stranger.is_none() {
+        return next.run(request).await;
+    }
+    let mut response = if super::peers::PATHS.contains(&request.uri().path()) {
+        next.run(request).await
+    } else {
+        Problem::unknown_certificate(unknown_certificate(&caller)).into_response()
+    };
+    response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+    response
+}
+
+/// Returns the message for a stranger. It is the same for all, so that nobody can probe for the names of partners.
+pub(super) fn unknown_certificate(caller: &Caller) -> String {
+    format!(
+        "this gateway does not know your certificate. If it is a renewed one, send it once with the certificate of its \
+         authority; or else give the operator its fingerprint, {}",
+        DomainKey(caller.fingerprint)
+    )
+}
+
 /// Authenticates every call: returns the partner with the caller's certificate, if the call names the right parties. A
 /// rejected caller doesn't learn the reason: an unknown certificate, or ids of other parties.
 async fn authorise(agent: &AgentHandle, caller: Caller, call: &Call) -> Result<DomainKey, Problem> {
     let (origin, destination) = (call.orig_federation_id.clone(), call.dest_federation_id.clone());
-    let find_partner = move |managers: &Managers, _: Time| {
+    let find_partner = move |managers: &Managers, now: Time| {
         let interconnect = managers.federation.interconnect();
         let is_here = interconnect.federator().is_some_and(|own| own.id.as_str() == destination);
-        let is_it = |link: &PartnerLink| link.web().is_some_and(|web| web.fingerprint == caller.0 && web.id == origin);
-        let mut partners = interconnect.links().filter(|(_, link)| is_here && is_it(link));
-        partners.next().map(|(partner, _)| *partner)
+        let partner = interconnect.with_certificate(&caller.fingerprint, now)?;
+        (is_here && interconnect.link(&partner)?.web()?.id == origin).then_some(partner)
     };
     agent.read(find_partner).await?.ok_or_else(|| Refusal::from(Code::NotAMember).into())
 }

@@ -74,6 +74,11 @@ impl Problem {
         Refusal::new(Code::Malformed, detail).into()
     }
 
+    /// The caller's certificate belongs to no partner. Unlike 403, the status tells a partner to try again.
+    pub fn unknown_certificate(detail: String) -> Self {
+        Self { title: "unknown certificate", detail, ..Self::unauthorised(false) }.without_challenge()
+    }
+
     /// The daemon itself has failed; the request may be valid.
     pub fn internal(detail: impl Into<String>) -> Self {
         let problem = Self::from(Refusal::new(Code::Unavailable, detail));

@@ -4,25 +4,28 @@ use std::collections::BTreeSet;
 
 use kernel::DomainKey;
 use rear_proto::{
-    Code, Epoch,
-    limits::MAX_ZONES,
+    Code, Epoch, Extensions,
+    limits::{MAX_EXTENSION, MAX_ZONES},
     operator::{Description, Federator, Statement, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse},
     wire::codec,
 };
 use serde::{Deserialize, Serialize};
 
-use super::CommandError;
+use super::{Certificates, CommandError, PresentedCertificate, RenewalProof};
 
 /// Extension of a stored statement: the description of a partner that leaves out its country. It is added here, and
 /// never sent.
 const DESCRIPTION: u16 = 3;
+/// Extensions of the copy of a statement that the domain's other supernodes get: the [`HttpPartner`] without its API key, in
+/// pieces. No partner gets them.
+const REPLICATED: std::ops::Range<u16> = 100..104;
 
 /// A partner that speaks HTTP instead of the protocol between nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HttpPartner {
     /// Its address, such as `https://192.0.2.1:7443`.
     pub address: String,
-    /// The SHA-256 fingerprint of its certificate, which alone identifies the partner, as a client and as a server.
+    /// The SHA-256 fingerprint of its current certificate, which identifies the partner, as a client and as a server.
     pub fingerprint: [u8; 32],
     /// Its federation id, by its own report.
     pub id: String,
@@ -30,12 +33,63 @@ pub struct HttpPartner {
     pub key: String,
     /// Zones that are no longer shared with it, until it has been told.
     pub unshared: BTreeSet<ZoneId>,
+    /// The history of its certificates. Its record stores it separately.
+    #[serde(skip)]
+    pub certificates: Certificates,
+}
+
+impl HttpPartner {
+    /// Creates a partner that has not presented its certificate yet.
+    pub fn new(address: String, fingerprint: [u8; 32], id: String, key: String) -> Self {
+        Self { address, fingerprint, id, key, unshared: BTreeSet::new(), certificates: Certificates::default() }
+    }
+
+    /// Returns the key under which this domain knows it: its federation id, or a key derived from that.
+    pub fn domain(&self) -> DomainKey {
+        self.id.parse().unwrap_or_else(|_| DomainKey::derive("tombolo web partner 1", &[self.id.as_bytes()]))
+    }
+
+    /// Adds it to the copy of a statement for another supernode, if it fits.
+    pub(super) fn replicate(&self, extensions: &mut Extensions) {
+        let bytes = codec::encode(&(&self.address, self.fingerprint, &self.id, &self.certificates));
+        if bytes.len() <= REPLICATED.len() * MAX_EXTENSION {
+            extensions.extend(REPLICATED.zip(bytes.chunks(MAX_EXTENSION).map(<[u8]>::to_vec)));
+        }
+    }
+
+    /// Reads it from the copy of another supernode's statement.
+    pub(crate) fn replicated(extensions: &Extensions) -> Option<Self> {
+        let bytes: Vec<u8> = extensions.range(REPLICATED).flat_map(|(_, piece)| piece).copied().collect();
+        let (address, fingerprint, id, certificates) = codec::decode(&bytes).ok()?;
+        Some(Self { certificates, ..Self::new(address, fingerprint, id, String::new()) })
+    }
+
+    /// Removes it from the copy of another supernode's statement.
+    pub(super) fn take_replicated(extensions: &mut Extensions) -> Option<Self> {
+        let web = Self::replicated(extensions);
+        extensions.retain(|id, _| !REPLICATED.contains(id));
+        web
+    }
+}
+
+/// The request of a platform that speaks HTTP to become a partner.
+#[derive(Debug, Clone)]
+pub struct HttpRequest {
+    /// Its name in its certificate.
+    pub name: String,
+    /// Its message to the operator.
+    pub message: String,
+    /// Its address.
+    pub address: String,
+    /// Its federation id.
+    pub id: String,
+    pub certificate: PresentedCertificate,
 }
 
 impl std::fmt::Debug for HttpPartner {
     /// Leaves out the key, which must not be logged.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { address, fingerprint: _, id, key: _, unshared: _ } = self;
+        let Self { address, fingerprint: _, id, key: _, unshared: _, certificates: _ } = self;
         f.debug_struct("Web").field("address", address).field("id", id).finish_non_exhaustive()
     }
 }
@@ -67,8 +121,23 @@ pub enum GatewayReport {
     Invalid(String),
     /// A [`Notification`] with the statement of this number has ended: the partner has all of it, or it has failed.
     Notified(Epoch, Result<(), String>),
-    /// The partner presents another certificate than the known one, or `None` if it presents the known one.
-    Certificate(Option<String>),
+    /// The reason why a connection to the partner has failed, or `None` after a successful one.
+    Connected(Option<String>),
+    /// The partner has answered a ping.
+    Answered,
+    /// The gateway has refused a caller with the partner's names, for this reason.
+    RefusedCaller(String),
+    /// The partner has presented its current certificate.
+    Presented(Box<PresentedCertificate>),
+    /// The partner has presented a new certificate.
+    Renewed {
+        /// The fingerprint of the certificate against which the gateway has checked it.
+        replaces: [u8; 32],
+        next: Box<PresentedCertificate>,
+        proof: RenewalProof,
+    },
+    /// A stranger asks to become a partner.
+    Requested(Box<HttpRequest>),
 }
 
 /// One message of an HTTP partner.

@@ -103,7 +103,7 @@ pub struct PartnerLink {
     /// How to reach the partner, until the two domains have connected.
     pub(super) dial: Option<PartnerContact>,
     /// How to reach the partner, if it speaks HTTP.
-    pub(super) web: Option<HttpPartner>,
+    pub(crate) web: Option<HttpPartner>,
     /// The partner's name as its operator's script has written it, if that differs. Its record stores it separately.
     #[serde(skip)]
     pub(crate) written_name: Option<String>,
@@ -153,7 +153,10 @@ impl PartnerLink {
 
     /// Returns the link in the form that the domain's other supernodes receive.
     pub fn replica(&self, partner: DomainKey) -> PartnerLinkState {
-        let Self { name, ours, theirs, quotas, .. } = self.clone();
+        let Self { name, mut ours, theirs, quotas, web, .. } = self.clone();
+        if let Some(web) = web {
+            web.replicate(&mut ours.extensions);
+        }
         PartnerLinkState { partner, name, ours, theirs, quotas }
     }
 
@@ -167,7 +170,8 @@ impl PartnerLink {
                 (grant.supernode, grant.epoch) = (supernode, u64::from(run));
             }
         }
-        Self { ours, theirs, quotas, ..Self::new(name, run, None) }
+        let web = HttpPartner::take_replicated(&mut ours.extensions);
+        Self { ours, theirs, quotas, web, ..Self::new(name, run, None) }
     }
 
     /// Returns this domain's statement, unless the partner has received it.

@@ -82,7 +82,7 @@ impl Manager {
     pub(super) fn keep_supernodes(&mut self, cx: &mut Context<'_>) {
         let Some(descriptor) = self.trust.as_ref().and_then(|trust| trust.described()) else { return };
         for party in descriptor.supernodes.clone() {
-            self.keep_connected(cx, Party { addresses: limit_addresses(party.addresses), ..party });
+            self.keep_connected(cx, self.with_inner_addresses(party));
         }
     }
 

@@ -84,6 +84,7 @@ impl Manager {
         if is_member {
             extensions.insert(RUN, self.run.to_vec());
             self.add_name(&mut extensions);
+            self.add_outer_addresses(&mut extensions);
         } else {
             extensions.extend(self.foreign_extensions(to));
         }
@@ -94,10 +95,17 @@ impl Manager {
         if self.peers.get(to).is_some_and(|peer| peer.unanswered > 0) {
             extensions.insert(UNANSWERED, Vec::new());
         }
+        let addresses = if is_member {
+            self.addresses.clone()
+        } else if self.may_know_addresses(to) {
+            self.addresses_for_others()
+        } else {
+            Vec::new()
+        };
         Hello {
             credentials: self.credentials(),
             descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
-            addresses: if is_member || self.may_know_addresses(to) { self.addresses.clone() } else { Vec::new() },
+            addresses,
             now,
             extensions,
         }
@@ -210,10 +218,13 @@ impl Manager {
             }
         }
         let before = self.members.get(&from).map(|member| Arc::clone(&member.addresses));
-        let mut is_certified = false;
+        let (mut is_certified, mut outer_changed) = (false, false);
         if let (Some(trust), Some(credentials)) = (&self.trust, credentials) {
             // A removed node may still know of other removals.
-            is_certified = trust.verify(&credentials.certificate, &from, now).is_ok();
+            let role = trust.verify(&credentials.certificate, &from, now).ok().map(|proven| proven.role);
+            is_certified = role.is_some();
+            // This comes first: new addresses lead to a new description.
+            outer_changed = role.is_some_and(|role| self.learn_outer_addresses(from, role, hello));
             self.admit(cx, from, &credentials.certificate, limit_addresses(addresses.clone()));
             // A node tells its addresses only to those that it knows as members, and then tells its run, too.
             if is_certified && addresses.is_empty() && extensions.contains_key(&RUN) {
@@ -232,6 +243,9 @@ impl Manager {
                 is_news = true;
                 self.handle_removal(cx, node, until);
             }
+        }
+        if outer_changed {
+            self.outer_addresses_changed(cx, &from);
         }
         if !is_certified && !self.is_live(now, &from) {
             self.handle_foreign_hello(cx, from, hello);

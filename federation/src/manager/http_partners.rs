@@ -12,7 +12,7 @@ use rear_proto::{Code, Epoch, Refusal};
 use super::Manager;
 use crate::{
     commands::CommandResult,
-    interconnect::{GatewayReport, HttpMessage, HttpPartner, Notification},
+    interconnect::{GatewayReport, HttpMessage, HttpPartner, Notification, PresentedCertificate, RenewalProof},
     messages::{CommandResponse, Context, Effect},
     timers::Timer,
 };
@@ -82,7 +82,8 @@ impl Manager {
         partner: DomainKey,
         report: GatewayReport,
     ) -> Result<CommandResponse, Refusal> {
-        if self.links.interconnect.link_mut(&partner)?.web().is_none() {
+        let is_request = matches!(report, GatewayReport::Requested(_));
+        if !is_request && self.links.interconnect.link_mut(&partner)?.web().is_none() {
             return Err(Code::NotAMember.into());
         }
         match report {
@@ -100,9 +101,71 @@ impl Manager {
                 self.answer_waiting(cx);
             }
             GatewayReport::Notified(number, result) => self.notified(cx, partner, number, result)?,
-            GatewayReport::Certificate(problem) => self.links.record_certificate(partner, problem),
+            GatewayReport::Connected(failure) => {
+                self.links.deliveries.entry(partner).or_default().connection_failure = failure;
+            }
+            GatewayReport::RefusedCaller(why) => {
+                self.links.deliveries.entry(partner).or_default().refused_caller = Some(why);
+            }
+            GatewayReport::Answered => self.try_again(cx.now, partner),
+            GatewayReport::Presented(presented) => {
+                if self.links.interconnect.link_mut(&partner)?.web.as_mut().is_some_and(|web| web.learn(*presented)) {
+                    self.link_changed(cx, partner);
+                }
+            }
+            GatewayReport::Renewed { replaces, next, proof } => {
+                self.renew_partner(cx, partner, replaces, *next, proof)?
+            }
+            GatewayReport::Requested(request) => self.handle_http_request(cx.now, *request)?,
         }
         Ok(CommandResponse::Operated(CommandResult::Done))
+    }
+
+    /// Returns whether partners may renew their certificates without a command.
+    pub const fn accepts_renewals(&self) -> bool {
+        self.config.renewals
+    }
+
+    /// Returns whether the last connection to a partner has failed.
+    pub fn has_failed_to_connect(&self, partner: &DomainKey) -> bool {
+        self.links.deliveries.get(partner).is_some_and(|delivery| delivery.connection_failure.is_some())
+    }
+
+    /// Replaces a partner's certificate by one that the gateway has checked.
+    fn renew_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        partner: DomainKey,
+        replaces: [u8; 32],
+        next: PresentedCertificate,
+        proof: RenewalProof,
+    ) -> Result<(), Refusal> {
+        self.acting_domain()?;
+        match self.interconnect().with_certificate(&next.fingerprint, cx.now) {
+            // Another connection has presented it meanwhile.
+            Some(known) if known == partner => return Ok(()),
+            Some(_) => return Err(Refusal::new(Code::Closed, "another partner has this certificate")),
+            None => {}
+        }
+        if let Some(refusal) = self.check_message_rate(cx.now, &partner) {
+            return Err(refusal);
+        }
+        let web = self.links.interconnect.link_mut(&partner)?.web.as_mut();
+        let web = web.filter(|web| web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof));
+        let Some(web) = web.filter(|_| self.config.renewals) else {
+            return Err(Refusal::new(Code::Closed, "the certificate may not replace the current one"));
+        };
+        web.renew(next, proof, cx.now + self.config.renewal_overlap);
+        self.try_again(cx.now, partner);
+        self.link_changed(cx, partner);
+        Ok(())
+    }
+
+    /// Forgets the trouble with a partner that is well again, and sends its news without the usual pause.
+    fn try_again(&mut self, now: Time, partner: DomainKey) {
+        self.links.reset_failures(&partner);
+        self.links.forget_connection_trouble(&partner);
+        self.plan_notification(now, partner);
     }
 
     fn apply_http_messages(

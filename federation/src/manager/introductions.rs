@@ -46,18 +46,24 @@ impl Manager {
         named.filter(is_new).collect()
     }
 
+    /// Returns the partners that allow this domain to name them, each with a supernode; `None` if it makes no introductions.
+    pub fn introducible(&self) -> Option<impl Iterator<Item = (Domain, Party)>> {
+        let willing =
+            self.partners.live().filter(|(domain, _)| self.interconnect().link(domain).is_some_and(may_be_named));
+        self.config.introductions.then_some(willing.filter_map(|(domain, partner)| {
+            let at = self.supernodes_of(domain, partner).into_iter().find(|party| !party.addresses.is_empty())?;
+            Some((partner.trust.domain().clone(), at))
+        }))
+    }
+
     /// Returns the extensions that name other partners to a partner.
     pub(super) fn introductions(&self, to: &DomainKey) -> Extensions {
         if !self.config.introductions {
             return Extensions::new();
         }
         let may_learn = self.interconnect().link(to).is_some_and(may_be_named);
-        let others = self.partners.live().filter(|(domain, _)| *domain != to && may_learn);
-        let others = others.filter(|(domain, _)| self.interconnect().link(domain).is_some_and(may_be_named));
-        let others = others.filter_map(|(domain, partner)| {
-            let at = self.supernodes_of(domain, partner).into_iter().find(|party| !party.addresses.is_empty())?;
-            Some((partner.trust.domain().clone(), at))
-        });
+        let others = may_learn.then(|| self.introducible()).flatten().into_iter().flatten();
+        let others = others.filter(|(domain, _)| domain.key != *to);
         let (mut named, mut bytes) = (Vec::new(), 3);
         for one in others {
             bytes += codec::size(&one);

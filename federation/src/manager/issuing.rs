@@ -195,16 +195,18 @@ impl Manager {
         });
         if self.role == Role::Supernode {
             let own = supernodes.entry(self.me).or_default();
-            if !self.addresses.is_empty() {
-                own.clone_from(&self.addresses);
+            let addresses = self.addresses_for_others();
+            if !addresses.is_empty() {
+                *own = addresses;
             }
         }
         let is_supernode = |member: &Member| member.role() == Role::Supernode && member.expires > now;
         let own = self.members.iter().filter(|(node, member)| is_supernode(member) && !self.is_revoked(node));
-        for (node, member) in own {
-            let known = supernodes.entry(*node).or_default();
-            if !member.addresses.is_empty() && (known.is_empty() || self.peers.contains_key(node)) {
-                known.clone_from(&*member.addresses);
+        for (node, _) in own {
+            let (known, told) =
+                (supernodes.entry(*node).or_default(), self.outer_addresses_of(node).unwrap_or_default());
+            if !told.is_empty() && (known.is_empty() || self.peers.contains_key(node)) {
+                *known = told;
             }
         }
         supernodes.into_iter().map(|(node, addresses)| Party { node, addresses }).take(MAX_SUPERNODES).collect()

@@ -51,8 +51,10 @@ pub(super) struct StatementDelivery {
     pub(super) failure: Option<String>,
     /// The error in an invalid message from the partner.
     pub(super) invalid_message: Option<String>,
-    /// Another certificate than the known one, which the partner presents.
-    other_certificate: Option<String>,
+    /// For an HTTP partner: why the last connection to it has failed.
+    pub(super) connection_failure: Option<String>,
+    /// For an HTTP partner: why the gateway has refused a caller with its names.
+    pub(super) refused_caller: Option<String>,
 }
 
 impl LinkState {
@@ -72,10 +74,10 @@ impl LinkState {
         }
     }
 
-    /// Records whether a partner presents another certificate.
-    pub(super) fn record_certificate(&mut self, partner: DomainKey, problem: Option<String>) {
-        if problem.is_some() || self.deliveries.contains_key(&partner) {
-            self.deliveries.entry(partner).or_default().other_certificate = problem;
+    /// Forgets the failed connections to and from an HTTP partner.
+    pub(super) fn forget_connection_trouble(&mut self, partner: &DomainKey) {
+        if let Some(delivery) = self.deliveries.get_mut(partner) {
+            (delivery.connection_failure, delivery.refused_caller) = (None, None);
         }
     }
 }
@@ -95,8 +97,8 @@ impl Manager {
     /// Returns why a partner has not received the current statement, or the error in its last message.
     pub fn trouble(&self, partner: &DomainKey) -> Option<&str> {
         let delivery = self.links.deliveries.get(partner)?;
-        let StatementDelivery { failure, other_certificate, invalid_message, .. } = delivery;
-        failure.as_deref().or(other_certificate.as_deref()).or(invalid_message.as_deref())
+        let StatementDelivery { failure, connection_failure, refused_caller, invalid_message, .. } = delivery;
+        [failure, connection_failure, refused_caller, invalid_message].into_iter().find_map(Option::as_deref)
     }
 
     /// Creates the link to a new partner, unless there is one here or at another supernode. `registers`: whether to

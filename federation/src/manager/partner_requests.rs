@@ -14,7 +14,7 @@ use rear_proto::{
     Code, Refusal, flavour::Domain, limits::MAX_TEXT, membership::Credentials, message::Accept, partner::PartnerToken,
 };
 
-use super::{Manager, partnerships::PendingAcceptance, peer::limit_addresses};
+use super::{Manager, http_requests::WaitingPlatform, partnerships::PendingAcceptance, peer::limit_addresses};
 use crate::{
     authorise::not_a_member,
     commands::CommandResult,
@@ -31,17 +31,19 @@ const MESSAGE: u16 = 1;
 const REPEAT_INTERVAL: Span = Span::secs(15);
 /// Maximum number of requests to remember. Above it, a new one replaces the oldest rejected one, or is refused if none
 /// was rejected.
-const MAX_REQUESTS: usize = 64;
+pub(super) const MAX_REQUESTS: usize = 64;
 
 /// Requests to this domain, and results of this domain's requests to others.
 #[derive(Debug, Default)]
 pub(super) struct PartnerRequests {
     waiting: BTreeMap<DomainKey, PartnerRequest>,
+    /// Requests of platforms that speak HTTP, by the fingerprint of their certificate.
+    pub(super) platforms: BTreeMap<DomainKey, WaitingPlatform>,
     /// Domains that have rejected this one, with the reason.
     rejections: BTreeMap<DomainKey, String>,
 }
 
-kernel::rebase!(PartnerRequests: waiting);
+kernel::rebase!(PartnerRequests: waiting, platforms);
 
 /// A domain that asks to become a partner.
 #[derive(Debug)]
@@ -75,13 +77,14 @@ pub struct PartnerRequestView {
 impl Manager {
     /// Returns the domains that ask to become partners.
     pub fn applications(&self) -> impl Iterator<Item = PartnerRequestView> {
-        self.partner_requests.waiting.values().map(|it| PartnerRequestView {
+        let domains = self.partner_requests.waiting.values().map(|it| PartnerRequestView {
             domain: it.trust.domain().clone(),
             message: it.message.clone(),
             from: it.from,
             since: it.since,
             is_rejected: it.is_rejected,
-        })
+        });
+        domains.chain(self.partner_requests.platforms.values().map(WaitingPlatform::view))
     }
 
     /// Returns why a domain has rejected this one, if it has.
@@ -206,13 +209,11 @@ impl Manager {
     }
 
     /// Approves a domain's request to become a partner.
-    pub(super) fn approve(
-        &mut self,
-        cx: &mut Context<'_>,
-        domain: &str,
-        name: String,
-    ) -> Result<CommandResponse, Refusal> {
+    pub(super) fn approve(&mut self, cx: &mut Context<'_>, domain: &str, name: String) -> Result<(), Refusal> {
         let domain = self.requesting_domain(domain)?;
+        if self.partner_requests.platforms.contains_key(&domain) {
+            return self.approve_platform(cx, &domain, &name);
+        }
         self.check_name(&name, Some(&domain))?;
         let Some(request) = self.partner_requests.waiting.remove(&domain) else {
             return Err(Code::NotFound.into());
@@ -221,13 +222,16 @@ impl Manager {
         self.add_partner(cx, domain, name.clone(), trust)?;
         self.create_link(cx, domain, &name, true);
         self.admit_partner_node(cx, from, &domain, &credentials, addresses);
-        self.changed(&domain)
+        self.changed(&domain).map(drop)
     }
 
     /// Rejects a domain's request to become a partner.
     pub(super) fn reject(&mut self, domain: &str) -> Result<(), Refusal> {
         let domain = self.requesting_domain(domain)?;
         if let Some(request) = self.partner_requests.waiting.get_mut(&domain) {
+            request.is_rejected = true;
+        }
+        if let Some(request) = self.partner_requests.platforms.get_mut(&domain) {
             request.is_rejected = true;
         }
         Ok(())
@@ -237,15 +241,13 @@ impl Manager {
     fn requesting_domain(&self, text: &str) -> Result<DomainKey, Refusal> {
         // A domain may choose a name that looks like another domain's key.
         if let Ok(key) = text.parse::<DomainKey>() {
-            let requests = self.partner_requests.waiting.contains_key(&key);
+            let requests = self.applications().any(|it| it.domain.key == key);
             return requests.then_some(key).ok_or_else(|| Refusal::new(Code::NotFound, "no request from that domain"));
         }
-        let is_it = |(key, it): &(&DomainKey, &PartnerRequest)| {
-            !text.is_empty() && (it.trust.domain().name == text || key.to_string().starts_with(text))
-        };
-        let mut found = self.partner_requests.waiting.iter().filter(is_it);
+        let is_it = |it: &Domain| !text.is_empty() && (it.name == text || it.key.to_string().starts_with(text));
+        let mut found = self.applications().map(|it| it.domain).filter(is_it);
         match (found.next(), found.next()) {
-            (Some((domain, _)), None) => Ok(*domain),
+            (Some(domain), None) => Ok(domain.key),
             (None, _) => Err(Refusal::new(Code::NotFound, format!("there is no request from a domain '{text}'"))),
             (Some(_), Some(_)) => {
                 let text = format!("several partnership requests match '{text}': use the domain's federation id");

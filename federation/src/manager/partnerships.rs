@@ -87,7 +87,7 @@ impl Manager {
         cx.emit(Effect::Keep(record::invitation(&digest, Some(&invitation))));
         self.timers.set(Timer::InvitationEnds(digest), expires);
         self.invitations.put(digest, invitation);
-        let inviter = Party { node: self.me, addresses: self.addresses.clone() };
+        let inviter = Party { node: self.me, addresses: self.addresses_for_others() };
         Ok(PartnerToken { domain, inviter, secret, expires })
     }
 
@@ -133,7 +133,7 @@ impl Manager {
             secret: token.secret,
             credentials,
             descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
-            addresses: self.addresses.clone(),
+            addresses: self.addresses_for_others(),
             extensions,
         };
         let Party { node, addresses } = token.inviter.clone();
@@ -223,7 +223,7 @@ impl Manager {
         Ok(Accepted {
             credentials,
             descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
-            addresses: self.addresses.clone(),
+            addresses: self.addresses_for_others(),
             extensions: Extensions::new(),
         })
     }

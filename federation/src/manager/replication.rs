@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     authorise::not_a_member,
-    interconnect::{Interconnect, PartnerLink, local_name},
+    interconnect::{HttpPartner, Interconnect, PartnerLink, local_name},
     messages::{Context, Effect},
     record::{self, FenceRecord, ReplicaRecord, ReplicatedLinkRecord, ZoneRecord},
     timers::Timer,
@@ -183,7 +183,10 @@ impl Manager {
         let mut links = known.map(|known| known.links.clone()).unwrap_or_default();
         let is_later = known.is_none_or(|known| known.state.number <= state.number);
         for link in &state.dealings {
-            let numbers = |it: &PartnerLinkState| (it.ours.number, it.theirs.as_ref().map(|theirs| theirs.number));
+            let numbers = |it: &PartnerLinkState| {
+                let certificates = HttpPartner::replicated(&it.ours.extensions).map(|web| web.certificates.changes());
+                (it.ours.number, it.theirs.as_ref().map(|theirs| theirs.number), certificates)
+            };
             if links.get(&link.partner).is_none_or(|known| numbers(known) <= numbers(link)) {
                 links.insert(link.partner, link.clone());
             }
@@ -213,7 +216,10 @@ impl Manager {
             if self.is_revoked(supernode) {
                 continue;
             }
-            let Some(addresses) = self.members.get(supernode).map(|member| member.addresses.to_vec()) else { continue };
+            if !self.members.contains(supernode) {
+                continue;
+            }
+            let addresses = self.outer_addresses_of(supernode).unwrap_or_else(|| self.described_addresses(supernode));
             let supernode = Party { node: *supernode, addresses };
             for zone in &replica.state.zones {
                 let granted = replica.links.values().filter_map(|link| {

@@ -109,13 +109,15 @@ impl Manager {
             }
             OperatorCommand::DeleteZone(zone) => self.delete_zone(cx, &zone),
             OperatorCommand::Plan { name, domain, dial } => self.plan_partner(cx, &name, domain, dial),
-            OperatorCommand::PlanHttp { name, domain, web } => self.plan_http_partner(cx, &name, domain, web),
+            OperatorCommand::PlanHttp { name, domain, web } => {
+                self.plan_http_partner(cx, &name, domain, web).map(|()| DONE)
+            }
             OperatorCommand::Add(plan) => self.plan_and_register(cx, ticket, *plan, request),
             OperatorCommand::SetKey { partner, key } => {
                 self.change_http_partner(cx, &partner, "API key", |web| HttpPartner { key, ..web })
             }
             OperatorCommand::SetCertificate { partner, fingerprint } => {
-                self.change_http_partner(cx, &partner, "certificate", |web| HttpPartner { fingerprint, ..web })
+                self.change_http_partner(cx, &partner, "certificate", |web| web.pinned(fingerprint))
             }
             OperatorCommand::SetSecret { partner, secret } => self.set_secret(cx, &partner, secret),
             OperatorCommand::Request { name, domain, at, message } => {
@@ -289,13 +291,13 @@ impl Manager {
     }
 
     /// Plans a partnership with a domain that uses HTTP.
-    fn plan_http_partner(
+    pub(super) fn plan_http_partner(
         &mut self,
         cx: &mut Context<'_>,
         name: &str,
         domain: DomainKey,
         web: HttpPartner,
-    ) -> Result<NextStep, Refusal> {
+    ) -> Result<(), Refusal> {
         self.check_name(&local_name(name), Some(&domain))?;
         let is_new = self.interconnect().link(&domain).is_none();
         self.links.interconnect.plan(domain, name, run_number(cx.now))?;
@@ -306,7 +308,7 @@ impl Manager {
             return Err(error.into());
         }
         self.link_changed(cx, domain);
-        Ok(DONE)
+        Ok(())
     }
 
     /// Plans a partnership, or changes how to reach a domain that is planned under this name already, and registers there.
@@ -323,12 +325,15 @@ impl Manager {
         };
         let (local, domain) = (local_name(name), *domain);
         let known = self.interconnect().link(&domain).filter(|link| link.name() == local);
-        let (is_planned, uses_http) =
-            known.map_or((false, false), |link| (link.dial().is_some(), link.web().is_some()));
-        match plan {
-            OperatorCommand::Plan { dial, .. } if is_planned => self.links.interconnect.dial(&domain, Some(dial))?,
-            OperatorCommand::PlanHttp { web, .. } if uses_http => self.links.interconnect.web(&domain, web)?,
-            plan => drop(self.execute(cx, ticket, plan, &CommandContext::default())?),
+        let (is_planned, known_web) = known.map_or((false, None), |link| (link.dial().is_some(), link.web().cloned()));
+        match (plan, known_web) {
+            (OperatorCommand::Plan { dial, .. }, _) if is_planned => {
+                self.links.interconnect.dial(&domain, Some(dial))?;
+            }
+            (OperatorCommand::PlanHttp { web, .. }, Some(known)) => {
+                self.links.interconnect.web(&domain, known.added_again(web))?;
+            }
+            (plan, _) => drop(self.execute(cx, ticket, plan, &CommandContext::default())?),
         }
         self.link_changed(cx, domain);
         self.register(cx, ticket, &local, request)
@@ -384,7 +389,7 @@ impl Manager {
         }
         let uses_http = self.interconnect().uses_http(&partner);
         if dial.is_none() && !is_met && !uses_http {
-            // Addresses and secrets of partners are not replicated between supernodes.
+            // Addresses and secrets of planned domains are not replicated between supernodes.
             let text = format!(
                 "this supernode has taken over partner {name} without its address: remove it with 'tombolo \
                          partner remove {name} --force-local', and plan it again"
@@ -418,7 +423,7 @@ impl Manager {
         };
         self.links.interconnect.web(&partner, change(web))?;
         self.links.reset_failures(&partner);
-        self.links.record_certificate(partner, None);
+        self.links.forget_connection_trouble(&partner);
         self.link_changed(cx, partner);
         Ok(DONE)
     }

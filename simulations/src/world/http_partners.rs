@@ -40,13 +40,7 @@ impl World {
             locator: None,
             extensions: Default::default(),
         };
-        let web = HttpPartner {
-            address: "https://192.0.2.1:7443".to_owned(),
-            fingerprint: key,
-            id: "platform".to_owned(),
-            key: String::new(),
-            unshared: Default::default(),
-        };
+        let web = HttpPartner::new("https://192.0.2.1:7443".to_owned(), key, "platform".to_owned(), String::new());
         let plan = OperatorCommand::PlanHttp { name: "platform".to_owned(), domain, web };
         for command in [OperatorCommand::Describe(description), OperatorCommand::Add(Box::new(plan))] {
             self.command(node, Command::Operate(command), None);

@@ -1,8 +1,10 @@
 //! Addresses of gateways: this domain's own, and those of partners, whose URL may have a base path.
 
-use std::{net::SocketAddr, str::FromStr};
+use std::{str::FromStr, sync::Arc};
 
 use hyper::Uri;
+
+use super::tls::Identity;
 
 /// The port of a URL without one.
 const HTTPS: u16 = 443;
@@ -10,10 +12,17 @@ const HTTPS: u16 = 443;
 /// This domain's running gateway.
 #[derive(Debug, Clone)]
 pub struct Gateway {
-    /// Its first listen address, with an IP address that others can reach.
-    pub address: SocketAddr,
-    /// The SHA-256 fingerprint of its certificate, by which partners identify it.
-    pub fingerprint: [u8; 32],
+    /// The host and port at which partners reach it.
+    pub authority: String,
+    /// Its certificate, by which partners identify it.
+    pub identity: Arc<Identity>,
+}
+
+impl Gateway {
+    /// Returns its URL with the fingerprint of its present certificate, as the operators of partners need it.
+    pub fn pinned_url(&self) -> String {
+        format!("https://{}#{}", self.authority, hex::encode(self.identity.fingerprint()))
+    }
 }
 
 /// The address of a partner's gateway.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use federation::interconnect::HttpPartner;
+use federation::interconnect::{GatewayReport, HttpPartner};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{
     Method, Request, Response, StatusCode,
@@ -13,6 +13,7 @@ use hyper::{
     header::{self, HeaderName},
 };
 use hyper_util::rt::TokioIo;
+use kernel::DomainKey;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -92,18 +93,18 @@ impl Failure {
 /// A client for a partner's gateway, with its current connection.
 pub struct GatewayClient<'a> {
     /// The partner's local name.
-    partner: &'a str,
+    name: &'a str,
+    partner: DomainKey,
     address: Address,
-    fingerprint: [u8; 32],
     key: &'a str,
     identity: &'a Identity,
     connection: Option<http1::SendRequest<Full<Bytes>>>,
 }
 
 impl<'a> GatewayClient<'a> {
-    pub fn new(partner: &'a str, web: &'a HttpPartner, identity: &'a Identity) -> anyhow::Result<Self> {
+    pub fn new(name: &'a str, web: &'a HttpPartner, identity: &'a Identity) -> anyhow::Result<Self> {
         let address = web.address.parse()?;
-        Ok(Self { partner, address, fingerprint: web.fingerprint, key: &web.key, identity, connection: None })
+        Ok(Self { name, partner: web.domain(), address, key: &web.key, identity, connection: None })
     }
 
     /// Returns a client for paths that begin at the root of the partner's host.
@@ -126,6 +127,20 @@ impl<'a> GatewayClient<'a> {
     /// If the partner can't be reached, or answers with an error.
     pub async fn get(&mut self, path: &str, header: (HeaderName, &str)) -> Result<Response<Incoming>, Failure> {
         self.send(&Method::GET, path, header, Bytes::new()).await
+    }
+
+    /// Checks that the partner responds and accepts this gateway's certificate, and tells the agent if it does.
+    ///
+    /// # Errors
+    /// If the partner can't be reached, or answers with an error. A partner need not know the path.
+    pub async fn ping(&mut self) -> Result<(), Failure> {
+        match self.get("/ping", (header::ACCEPT, "application/json")).await {
+            Ok(_) | Err(Failure::Refused { status: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED, .. }) => {
+                self.identity.partners.report(self.partner, GatewayReport::Answered).await;
+                Ok(())
+            }
+            Err(failure) => Err(failure),
+        }
     }
 
     /// Sends a request, and returns a successful response.
@@ -168,10 +183,13 @@ impl<'a> GatewayClient<'a> {
             .method(method.clone())
             .uri(format!("{}{path}", self.address.base))
             .header(header::HOST, &self.address.authority)
-            .header(name, *value)
-            .header(header::AUTHORIZATION, format!("Bearer {}", self.key))
-            .body(Full::new(body));
-        request.context("the partner's API key is invalid in an HTTP header")
+            .header(name, *value);
+        // A partner that has asked for the partnership, or that another supernode has managed, has no API key here yet.
+        let request = match self.key {
+            "" => request,
+            key => request.header(header::AUTHORIZATION, format!("Bearer {key}")),
+        };
+        request.body(Full::new(body)).context("the partner's API key is invalid in an HTTP header")
     }
 
     async fn exchange(&mut self, request: Request<Full<Bytes>>) -> anyhow::Result<Response<Incoming>> {
@@ -194,7 +212,7 @@ impl<'a> GatewayClient<'a> {
     }
 
     async fn connect(&self) -> anyhow::Result<http1::SendRequest<Full<Bytes>>> {
-        let stream = tls::connect(self.partner, &self.address, self.fingerprint, self.identity).await?;
+        let stream = tls::connect(self.name, self.partner, &self.address, self.identity).await?;
         let (connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
         // The task ends with the connection.
         tokio::spawn(async move {

@@ -1,11 +1,11 @@
-//! Mutual TLS with pinned certificates: both sides identify each other by fingerprint, without a certificate authority.
-//! The handshake proves that a peer has the key of its certificate.
+//! Mutual TLS. The handshake accepts any certificate, and proves that the peer has its key; `recognition.rs` then finds the
+//! partner, before any call passes.
 
 use std::{
     collections::BTreeMap,
     io,
     net::IpAddr,
-    sync::{Arc, Mutex, OnceLock, PoisonError},
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -15,10 +15,8 @@ use axum::{
     extract::connect_info::Connected,
     serve::{IncomingStream, Listener},
 };
-use daemon_files::data_dir::{DataDir, exists};
-use daemon_host::host::AgentHandle;
-use kernel::Time;
-use sha2::{Digest as _, Sha256};
+use federation::interconnect::{GatewayReport, PresentedCertificate};
+use kernel::{DomainKey, Time};
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::{Notify, mpsc},
@@ -30,14 +28,20 @@ use tokio_rustls::{
         DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme,
         client::danger::HandshakeSignatureValid,
         crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature},
-        pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject as _},
+        pki_types::{CertificateDer, ServerName, UnixTime},
         server::danger::{ClientCertVerified, ClientCertVerifier},
+        sign::SingleCertAndKey,
     },
     server::TlsStream,
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::address::Address;
+pub use super::identity::{GatewayIdentity, Identity};
+use super::{
+    address::Address,
+    recognition::{Recognition, Unrecognised},
+    renewal::{self, NoRenewal},
+};
 use crate::listener::{Bounded, Connection};
 
 /// Maximum number of open connections; each partner needs one.
@@ -49,75 +53,34 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection may stay open without a response from this node.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The gateway's own certificate and key.
-#[derive(Debug)]
-pub struct Identity {
-    certificate: CertificateDer<'static>,
-    key: PrivateKeyDer<'static>,
+/// A peer, by the certificate whose key it has proven to have.
+#[derive(Debug, Clone)]
+pub struct Caller {
     pub fingerprint: [u8; 32],
+    /// Set if the certificate belonged to no partner at the handshake.
+    pub stranger: Option<Arc<Stranger>>,
 }
 
-/// The identity of the node's gateway, for calls to partners; cheap to clone. It is known once the daemon has read its settings.
-#[derive(Clone, Default)]
-pub struct GatewayIdentity(Arc<tokio::sync::SetOnce<Option<Arc<Identity>>>>);
-
-impl GatewayIdentity {
-    /// Sets the identity; `None` for a node without a gateway.
-    pub fn set(&self, identity: Option<Arc<Identity>>) {
-        // The gateway starts once.
-        let _ = self.0.set(identity);
-    }
-
-    /// Waits for the identity.
-    ///
-    /// # Errors
-    /// If the node has no gateway.
-    pub async fn wait(&self) -> Result<Arc<Identity>, rear_proto::Refusal> {
-        let text =
-            "partners that speak HTTP need this node's gateway: set 'gateway' in its configuration, and restart it";
-        self.0.wait().await.clone().ok_or_else(|| rear_proto::Refusal::new(rear_proto::Code::Unavailable, text))
-    }
+/// A caller that is no partner.
+#[derive(Debug)]
+pub struct Stranger {
+    /// Its certificate, if that is readable.
+    pub certificate: Option<PresentedCertificate>,
+    /// Anybody can create a certificate, so its connection counts like a handshake until it ends.
+    _slot: HandshakeSlot,
 }
 
-impl Identity {
-    /// Reads the certificate from the data directory, or creates one for these host names and IP addresses. Partners
-    /// pin its fingerprint, so an existing certificate stays unchanged even if the addresses change.
-    pub fn open(data: &DataDir, names: Vec<String>) -> anyhow::Result<Self> {
-        let path = data.gateway();
-        if !exists(&path)? {
-            let made = rcgen::generate_simple_self_signed(names).context("cannot create a certificate")?;
-            data.write_private(&path, format!("{}{}", made.cert.pem(), made.key_pair.serialize_pem()).as_bytes())?;
-        }
-        let broken =
-            || format!("{} contains no certificate with its key: remove the file to create a new one", path.display());
-        let text = std::fs::read(&path).with_context(broken)?;
-        let certificate = CertificateDer::from_pem_slice(&text).ok().with_context(broken)?;
-        let key = PrivateKeyDer::from_pem_slice(&text).ok().with_context(broken)?;
-        let fingerprint = fingerprint(&certificate);
-        Ok(Self { certificate, key, fingerprint })
-    }
-}
-
-fn fingerprint(certificate: &CertificateDer<'_>) -> [u8; 32] {
-    Sha256::digest(certificate.as_ref()).into()
-}
-
-/// The fingerprint of a peer's certificate, proven by the handshake.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Caller(pub [u8; 32]);
-
-/// A listener that only returns connections of partners.
+/// A listener that returns connections after their handshake.
 pub struct PartnerListener {
     ready: mpsc::Receiver<(TlsStream<Connection>, Caller)>,
 }
 
-/// Accepts connections, each with its handshake in a separate task, so that none delays another. Closes connections
-/// whose certificate belongs to no partner, since anybody can create a certificate, and notifies `unknown` of them.
+/// Accepts connections, each with its handshake in a separate task, so that none delays another. Notifies `unknown` of
+/// certificates that belong to no partner.
 pub fn listen(
     listener: TcpListener,
-    identity: &Identity,
+    identity: &Arc<Identity>,
     unknown: &Arc<Notify>,
-    agent: &AgentHandle,
     tasks: &TaskTracker,
     stop: &CancellationToken,
 ) -> anyhow::Result<PartnerListener> {
@@ -125,11 +88,12 @@ pub fn listen(
     let config = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(Arc::new(AnyClientCertificate(provider)))
-        .with_single_cert(vec![identity.certificate.clone()], identity.key.clone_key())?;
+        .with_cert_resolver(Arc::clone(identity) as _);
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let mut listener = Bounded::with(listener, CONNECTIONS, IDLE_TIMEOUT);
     let (authenticated, ready) = mpsc::channel(CONNECTIONS);
-    let (ended, handshake_tasks, agent, unknown) = (stop.clone(), tasks.clone(), agent.clone(), Arc::clone(unknown));
+    let (ended, handshake_tasks, unknown) = (stop.clone(), tasks.clone(), Arc::clone(unknown));
+    let partners = identity.partners.clone();
     let handshakes = Arc::new(Handshakes::default());
     tasks.spawn(async move {
         loop {
@@ -138,29 +102,39 @@ pub fn listen(
                 accepted = listener.accept() => accepted,
             };
             let Some(slot) = Handshakes::admit(&handshakes, from.ip()) else { continue };
-            let (acceptor, authenticated, agent) = (acceptor.clone(), authenticated.clone(), agent.clone());
+            let (acceptor, authenticated, partners) = (acceptor.clone(), authenticated.clone(), partners.clone());
             let unknown = Arc::clone(&unknown);
             handshake_tasks.spawn(async move {
-                let _slot = slot;
                 let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await else {
                     return;
                 };
-                let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).map(fingerprint);
-                let Some(presented) = presented else { return };
-                let is_partner = move |managers: &Managers, _: Time| {
-                    let mut links = managers.federation.interconnect().links();
-                    links.any(|(_, link)| link.web().is_some_and(|web| web.fingerprint == presented))
-                };
-                if agent.read(is_partner).await.unwrap_or(false) {
-                    // Fails only when the gateway has ended.
-                    let _ = authenticated.send((stream, Caller(presented))).await;
-                } else {
+                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                let Some(fingerprint) = chain.first().map(|own| renewal::fingerprint(own)) else { return };
+                let mut stranger = None;
+                if let Err(refused) = partners.recognise(chain, None).await {
+                    report_caller(&partners, refused, fingerprint).await;
                     unknown.notify_one();
+                    stranger = Some(Arc::new(Stranger { certificate: renewal::presented(chain), _slot: slot }));
                 }
+                // Fails only when the gateway has ended.
+                let _ = authenticated.send((stream, Caller { fingerprint, stranger })).await;
             });
         }
     });
     Ok(PartnerListener { ready })
+}
+
+/// Tells the operator about a refused caller that has the names of a partner, which may have no address to check.
+async fn report_caller(partners: &Recognition, refused: Unrecognised, fingerprint: [u8; 32]) {
+    // Unrelated gateways can have self-signed certificates with the same names.
+    let Some(partner) = refused.namesake.filter(|_| refused.why != NoRenewal::NoAuthority) else { return };
+    let name =
+        move |managers: &Managers, _: Time| Some(managers.federation.interconnect().link(&partner)?.name().to_owned());
+    let Ok(Some(name)) = partners.agent.read(name).await else { return };
+    let other = OtherCertificate { partner: name, presented: hex::encode(fingerprint), why: refused.why };
+    partners
+        .report(partner, GatewayReport::RefusedCaller(format!("a caller with its name was refused: {other}")))
+        .await;
 }
 
 /// Number of handshakes in progress from each address.
@@ -168,6 +142,7 @@ pub fn listen(
 struct Handshakes(Mutex<BTreeMap<IpAddr, usize>>);
 
 /// One handshake in progress.
+#[derive(Debug)]
 struct HandshakeSlot {
     all: Arc<Handshakes>,
     from: IpAddr,
@@ -215,37 +190,57 @@ impl Listener for PartnerListener {
 
 impl Connected<IncomingStream<'_, PartnerListener>> for Caller {
     fn connect_info(stream: IncomingStream<'_, PartnerListener>) -> Self {
-        *stream.remote_addr()
+        stream.remote_addr().clone()
     }
 }
 
-/// A partner has presented another certificate than the known one.
+/// A partner has presented a certificate that doesn't replace the known one.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "its certificate has the fingerprint {presented}, expected {expected}: if its operator confirms a new certificate with \
-     that fingerprint, run 'tombolo partner certificate {partner} {presented}'"
+    "its certificate is not the expected one, and {why}; if its operator confirms the new fingerprint, run 'tombolo partner \
+     certificate {partner} {presented}'"
 )]
 pub struct OtherCertificate {
     /// The partner's local name.
     partner: String,
     presented: String,
-    expected: String,
+    why: NoRenewal,
 }
 
-/// Connects to a partner, by its local name, whose certificate has this fingerprint.
+/// Connects to a partner with this local name, and tells the agent about a failure, or its end.
 ///
 /// # Errors
-/// When it can't be reached; [`OtherCertificate`] when it presents another one.
+/// When it can't be reached; [`OtherCertificate`] when it presents a certificate that doesn't identify it.
 pub async fn connect(
-    partner: &str,
+    name: &str,
+    partner: DomainKey,
     address: &Address,
-    expected: [u8; 32],
     identity: &Identity,
 ) -> anyhow::Result<ClientStream<TcpStream>> {
-    let presented = Arc::new(OnceLock::new());
-    let seen = Arc::clone(&presented);
-    let config = driver::tls::accepting(move |certificate| *seen.get_or_init(|| fingerprint(certificate)) == expected)?
-        .with_client_auth_cert(vec![identity.certificate.clone()], identity.key.clone_key())?;
+    let partners = &identity.partners;
+    let had_failed =
+        partners.agent.read(move |managers, _| managers.federation.has_failed_to_connect(&partner)).await?;
+    let connecting = async {
+        let stream = handshake(address, identity).await?;
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+        if let Err(Unrecognised { why, .. }) = partners.recognise(chain, Some(partner)).await {
+            let presented = chain.first().map(|own| hex::encode(renewal::fingerprint(own))).unwrap_or_default();
+            return Err(OtherCertificate { partner: name.to_owned(), presented, why }.into());
+        }
+        anyhow::Ok(stream)
+    };
+    let result = connecting.await;
+    if had_failed || result.is_err() {
+        partners
+            .report(partner, GatewayReport::Connected(result.as_ref().err().map(|error| format!("{error:#}"))))
+            .await;
+    }
+    result
+}
+
+async fn handshake(address: &Address, identity: &Identity) -> anyhow::Result<ClientStream<TcpStream>> {
+    let own = Arc::new(SingleCertAndKey::from(identity.certified()));
+    let config = driver::tls::accepting(|_| true)?.with_client_cert_resolver(own);
     let at = &address.authority;
     let connecting = async {
         let stream = TcpStream::connect((address.host.as_str(), address.port)).await;
@@ -254,10 +249,6 @@ pub async fn connect(
         let name =
             ServerName::try_from(address.host.clone()).with_context(|| format!("invalid host '{}'", address.host))?;
         let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
-        if let Some(presented) = presented.get().copied().filter(|presented| *presented != expected) {
-            let (presented, expected) = (hex::encode(presented), hex::encode(expected));
-            return Err(OtherCertificate { partner: partner.to_owned(), presented, expected }.into());
-        }
         stream.with_context(|| format!("TLS handshake with {at} failed"))
     };
     let in_time = tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await;

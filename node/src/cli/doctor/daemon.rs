@@ -229,21 +229,16 @@ fn partner(listed: &ListedPartner) -> Check {
         let remedy = "`tombolo federation show` lists the federations, whose members can change their rules";
         return Check::warning("partner", format!("{found}, but a federation forbids new contracts: {reason}"), remedy);
     }
-    if partner.uses == Some(false) && &*partner.state == "Active" {
+    // A partner that uses HTTP has no supernodes, and this domain need not have registered with it.
+    if partner.uses == Some(false) && &*partner.state == "Active" && !partner.supernodes.is_empty() {
         let found = format!("{found}, but does not let this domain use its offers");
         return Check::warning("partner", found, "ask its operator, who can run `tombolo partner resume`");
     }
     if let Some(trouble) = &listed.trouble {
-        let remedy = if partner.supernodes.is_empty() {
-            // It uses HTTP, and has no nodes to ping.
-            format!(
-                "this node tries again by itself; if the partner has a new certificate: `tombolo partner certificate {} \
-                 FINGERPRINT`",
-                partner.name
-            )
-        } else {
-            format!("`tombolo partner ping {}` tries again", partner.name)
-        };
+        let remedy = format!("`tombolo partner ping {}` tries again", partner.name);
+        // The trouble of a partner that uses HTTP names its own remedy.
+        let remedy =
+            if partner.supernodes.is_empty() { format!("mend that, or ask its operator; {remedy}") } else { remedy };
         return Check::warning("partner", format!("{found}: {trouble}"), remedy);
     }
     match &*partner.state {

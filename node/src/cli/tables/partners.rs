@@ -1,8 +1,8 @@
 //! The tables of partners, zones, subscriptions and federations.
 
 use daemon::api::schema::{
-    Federation, FederationMember, FederationNetwork, IntroducedDomain, OwnFederator, Partner, PartnershipRequest,
-    Proposal, SignedDecision, Subscription, Zone,
+    Federation, FederationMember, FederationNetwork, IntroducedDomain, ListedPartner, OwnFederator, Partner,
+    PartnershipRequest, Proposal, SignedDecision, Subscription, Zone,
 };
 
 use super::{NOTHING, Table};
@@ -12,7 +12,7 @@ use crate::{
     terminal::Narrowing::{Cut, Hide, Shorten},
 };
 
-pub(crate) const PARTNERS: Table<Partner> = Table {
+pub(crate) const PARTNERS: Table<ListedPartner> = Table {
     path: "/v1/partners",
     empty: EmptyTable {
         text: "this domain has no partners",
@@ -20,17 +20,23 @@ pub(crate) const PARTNERS: Table<Partner> = Table {
         kept: EntriesAt::AddedBySupernodes("has no known partners, and only a supernode can invite them"),
     },
     columns: &[
-        ("PARTNER", |it| it.name.cell()),
-        ("DOMAIN", |it| it.domain.cell()),
-        ("STATE", |it| it.state.cell()),
-        ("HEARD", |it| ago(it.last_heard_s)),
-        ("MAY USE OURS", |it| it.used_by.cell()),
-        ("WE MAY USE THEIRS", their_zones),
-        ("SUPERNODES UP", |it| connected_count(it.supernodes.iter().map(|node| node.connected))),
+        ("PARTNER", |it| it.partner.name.cell()),
+        ("DOMAIN", |it| it.partner.domain.cell()),
+        ("STATE", |it| it.partner.state.cell() + if trouble(it).is_some() { " (trouble)" } else { "" }),
+        ("HEARD", |it| ago(it.partner.last_heard_s)),
+        ("MAY USE OURS", |it| it.partner.used_by.cell()),
+        ("WE MAY USE THEIRS", |it| their_zones(&it.partner)),
+        ("SUPERNODES UP", |it| connected_count(it.partner.supernodes.iter().map(|node| node.connected))),
     ],
     narrowings: &[Hide("SUPERNODES UP"), Hide("DOMAIN")],
+    note: |it| Some(format!("{}: {}", it.partner.name, crate::terminal::escape_controls(trouble(it)?))),
     ..Table::PLAIN
 };
+
+/// Returns the trouble with a partner that has no connected nodes, whose state would otherwise hide it.
+fn trouble(listed: &ListedPartner) -> Option<&str> {
+    listed.trouble.as_deref().filter(|_| listed.partner.supernodes.is_empty())
+}
 
 /// Returns the number of a partner's zones that this domain uses. Only the supernode that manages the partner knows it.
 fn their_zones(Partner { uses, dealings, .. }: &Partner) -> String {

@@ -1,0 +1,97 @@
+//! Requests of platforms that speak HTTP to become partners. An approval plans the partnership, with the certificate that the
+//! platform has presented.
+//!
+//! Requests are not stored on disk. Each is known by the fingerprint of its certificate, which a stranger can't choose.
+
+use kernel::{DomainKey, NodeId, Time};
+use rear_proto::{Code, Refusal, flavour::Domain, limits::MAX_TEXT};
+
+use super::{
+    Manager,
+    partner_requests::{MAX_REQUESTS, PartnerRequestView},
+};
+use crate::{
+    interconnect::{HttpPartner, HttpRequest},
+    messages::Context,
+};
+
+/// A request that waits for the operator, or that the operator has rejected.
+#[derive(Debug)]
+pub(super) struct WaitingPlatform {
+    request: HttpRequest,
+    since: Time,
+    pub(super) is_rejected: bool,
+}
+
+kernel::rebase!(WaitingPlatform: since);
+
+impl WaitingPlatform {
+    pub(super) fn view(&self) -> PartnerRequestView {
+        let HttpRequest { name, message, address, id, certificate } = &self.request;
+        PartnerRequestView {
+            domain: Domain { key: DomainKey(certificate.fingerprint), name: name.clone() },
+            message: format!("uses HTTP at {address}, with the id {id}. {message}").trim_end().to_owned(),
+            from: NodeId(certificate.fingerprint),
+            since: self.since,
+            is_rejected: self.is_rejected,
+        }
+    }
+}
+
+impl Manager {
+    /// Returns whether others may ask to become partners.
+    pub const fn accepts_requests(&self) -> bool {
+        self.config.requests
+    }
+
+    /// Remembers a request for the operator.
+    ///
+    /// # Errors
+    /// `NotFound` if the domain accepts no requests, `Closed` if the platform is known, `Overloaded` if too many wait.
+    pub(super) fn handle_http_request(&mut self, now: Time, mut request: HttpRequest) -> Result<(), Refusal> {
+        if !self.config.requests {
+            return Err(Refusal::new(Code::NotFound, "this domain accepts no requests to become a partner"));
+        }
+        let (key, is_known) = {
+            let fingerprint = request.certificate.fingerprint;
+            (DomainKey(fingerprint), self.interconnect().with_certificate(&fingerprint, now).is_some())
+        };
+        let waiting = &mut self.partner_requests.platforms;
+        let state = waiting.get(&key).map(|known| if known.is_rejected { "rejected" } else { "requested" });
+        if let Some(state) = is_known.then_some("active").or(state) {
+            return Err(Refusal::new(Code::Closed, format!("Already registered as {state}")));
+        }
+        if waiting.len() >= MAX_REQUESTS {
+            let rejected = waiting.iter().filter(|(_, it)| it.is_rejected).min_by_key(|(_, it)| it.since);
+            let Some(oldest) = rejected.map(|(key, _)| *key) else {
+                return Err(Refusal::new(Code::Overloaded, "too many partnership requests are waiting for approval"));
+            };
+            waiting.remove(&oldest);
+        }
+        request.message = request.message.chars().take(MAX_TEXT / 8).collect();
+        waiting.insert(key, WaitingPlatform { request, since: now, is_rejected: false });
+        Ok(())
+    }
+
+    /// Plans a partnership with a platform that has asked for one.
+    pub(super) fn approve_platform(
+        &mut self,
+        cx: &mut Context<'_>,
+        key: &DomainKey,
+        name: &str,
+    ) -> Result<(), Refusal> {
+        let waiting = self.partner_requests.platforms.get(key).ok_or(Code::NotFound)?;
+        let HttpRequest { address, id, certificate, .. } = waiting.request.clone();
+        let mut web = HttpPartner::new(address, certificate.fingerprint, id, String::new());
+        web.learn(certificate);
+        // A stranger chooses its id, and must not take the place of a domain.
+        let domain = web.domain();
+        if self.own_domain() == Some(domain) || self.partners.get(&domain).is_some() {
+            return Err(Refusal::new(Code::Closed, "the request has the federation id of a known domain: reject it"));
+        }
+        self.check_home(&domain)?;
+        self.plan_http_partner(cx, name, domain, web)?;
+        self.partner_requests.platforms.remove(key);
+        Ok(())
+    }
+}
