@@ -110,6 +110,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "transport",
             "runtime",
             "worker",
+            "memory-cluster",
             "ledger",
             "daemon",
         ],
@@ -134,6 +135,7 @@ const DAEMON_PARTS: &[(&str, &[&str])] = &[
     ("channels", &["schema", "files", "host", "views", "library"]),
     ("jobs", &["host", "channels"]),
     ("virtual-nodes", &["schema", "files", "host", "views", "library", "channels"]),
+    ("fluidos", &["files", "host", "http", "virtual-nodes"]),
     ("metrics", &["schema", "host", "views", "channels", "virtual-nodes"]),
     ("api", &["schema", "files", "host", "views", "http", "library", "channels", "jobs", "virtual-nodes", "metrics"]),
 ];

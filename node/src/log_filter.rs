@@ -12,8 +12,8 @@ const NAMES: [(&str, &[&str]); 5] = [
 ];
 
 /// The crates `daemon-…`. A filter for `daemon` matches them by the start of their names; one for its modules doesn't.
-const DAEMON_PARTS: [&str; 9] =
-    ["api", "channels", "files", "gateway", "host", "http", "library", "metrics", "virtual_nodes"];
+const DAEMON_PARTS: [&str; 10] =
+    ["api", "channels", "files", "fluidos", "gateway", "host", "http", "library", "metrics", "virtual_nodes"];
 
 /// Returns the user's filter if it is valid. Otherwise returns one that shows `level` for our own crates, and warnings
 /// of others.

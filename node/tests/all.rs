@@ -17,6 +17,7 @@ mod explain;
 mod faults;
 mod files;
 mod first_steps;
+mod fluidos;
 mod gateway;
 mod http;
 mod id_resolution;

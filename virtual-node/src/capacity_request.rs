@@ -63,8 +63,12 @@ impl CapacityRequest {
     /// Returns whether a place meets the pod's conditions, apart from those on GPUs.
     fn is_at(&self, place: &Constraints) -> bool {
         let plain = |place: &Constraints| Constraints { gpu: GpuFilters::default(), ..place.clone() };
-        let own = plain(&self.place);
-        own == Constraints::default() || own == plain(place)
+        let (own, mut place) = (plain(&self.place), plain(place));
+        // An ordered node has all three of these, and a pod may ask for some of them.
+        place.architecture.take_if(|_| own.architecture.is_none());
+        place.location.take_if(|_| own.location.is_none());
+        place.domains.retain(|_| !own.domains.is_empty());
+        own == Constraints::default() || own == place
     }
 }
 
@@ -248,6 +252,21 @@ mod tests {
         .unwrap();
         assert_eq!((request.resources.cpu, request.resources.pods), (Quantity::millis(500), Quantity::units(1)));
         assert_eq!((request.place.domains, request.place.location), (vec!["beta".to_owned()], Some("IT".to_owned())));
+    }
+
+    #[test]
+    fn pod_uses_a_node_whose_place_is_narrower_than_its_own() {
+        let place = |architecture: Option<&str>, location: Option<&str>, domains: &[&str]| Constraints {
+            architecture: architecture.map(str::to_owned),
+            location: location.map(str::to_owned),
+            domains: domains.iter().map(|&domain| domain.to_owned()).collect(),
+            ..Constraints::default()
+        };
+        let uses = |own, node: &Constraints| CapacityRequest { place: own, ..Default::default() }.may_use(node, None);
+        let ordered = place(Some("amd64"), Some("IT"), &["beta"]);
+        assert!(uses(place(None, None, &["beta"]), &ordered) && uses(place(Some("amd64"), Some("IT"), &[]), &ordered));
+        assert!(!uses(place(None, None, &["gamma"]), &ordered) && !uses(place(Some("arm64"), None, &[]), &ordered));
+        assert!(!uses(ordered, &place(None, Some("IT"), &[])), "a wider place may be elsewhere");
     }
 
     #[test]

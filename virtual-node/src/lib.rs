@@ -61,6 +61,7 @@ pub use self::pod_id::workload_of;
 pub use self::{
     cluster_services::{ClusterService, ClusterServices},
     config::{Clock, Limits, Role, Settings},
+    nodes::{capacity_intent, node_name},
     pool::{ClaimPhase, NodeClaim, Pool, Progress, Table},
 };
 use self::{

@@ -47,6 +47,8 @@ pub struct Node {
     disk: Option<PrivateDisk>,
     /// The umask of its programs, if it is not that of this process.
     umask: Option<u32>,
+    /// The kubeconfig of its programs, if it is not that of this process.
+    kubeconfig: Option<PathBuf>,
 }
 
 /// A running daemon.
@@ -93,6 +95,7 @@ impl Node {
             id: String::new(),
             disk: None,
             umask: None,
+            kubeconfig: None,
         }
     }
 
@@ -115,6 +118,11 @@ impl Node {
     /// Returns the node's own file system, if it has one.
     pub const fn disk(&self) -> Option<&PrivateDisk> {
         self.disk.as_ref()
+    }
+
+    /// Gives the node's programs a cluster, from their next start on.
+    pub fn use_kubeconfig(&mut self, file: PathBuf) {
+        self.kubeconfig = Some(file);
     }
 
     /// Returns the node's id; empty before the first start.
@@ -194,6 +202,7 @@ impl Node {
             None => Command::new(&self.exe),
         };
         command.arg("--data-dir").arg(&self.inner_dir).env_remove("TOMBOLO_DATA_DIR");
+        command.envs(self.kubeconfig.iter().map(|file| ("KUBECONFIG", file)));
         command.stdin(Stdio::null()).kill_on_drop(true);
         command
     }

@@ -79,6 +79,9 @@ spec:
             {{- end }}
             {{- if .Values.virtualNodes.enabled }}
             - { name: kubelet, containerPort: {{ .Values.virtualNodes.port | default 10250 }} }
+            {{- if .Values.virtualNodes.fluidos }}
+            - { name: fluidos, containerPort: 3004 }
+            {{- end }}
             {{- end }}
           # A large ledger takes a while to read.
           startupProbe: { exec: { command: &status [tombolo, status] }, periodSeconds: 2, failureThreshold: 300, timeoutSeconds: 5 }

@@ -21,6 +21,15 @@ fn node_without_pods_goes_after_the_idle_time() {
 }
 
 #[test]
+fn ordered_node_stays_without_pods() {
+    let mut cluster = Cluster::with_pods(&["a"]);
+    cluster.claims.values_mut().for_each(|claim| claim.is_ordered = true);
+    cluster.pods.clear();
+    cluster.settle();
+    assert_eq!((cluster.after(3600), cluster.nodes.len()), (Vec::new(), 1));
+}
+
+#[test]
 fn pods_of_daemon_sets_and_pods_that_have_ended_do_not_keep_a_node() {
     let mut cluster = Cluster::with_pods(&["a", "b"]);
     finish(&mut cluster, "a");

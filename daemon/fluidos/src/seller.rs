@@ -1,0 +1,215 @@
+//! Carries out one call after the other with the agent. So no two calls count on the same capacity, and a purchase is completed
+//! even if its caller hangs up.
+
+use std::{fs, io::ErrorKind, time::Duration};
+
+use agent::{Command, CommandResponse, Managers};
+use daemon_files::data_dir::DataDir;
+use daemon_host::host::NodeStopping;
+use daemon_virtual_nodes::{Buyer, claims};
+use kernel::{IntentId, NodeId, Time};
+use rear_proto::{
+    Selector,
+    flavour::Flavour,
+    limits::MAX_LIST,
+    selector::{self, Field, WordTest},
+};
+use tokio::{
+    sync::{mpsc, oneshot},
+    task::spawn_blocking,
+    time::timeout,
+};
+use virtual_node::{ClaimPhase, NodeClaim};
+
+use crate::{
+    book::{Book, Bought, Observed, Purchase},
+    failure::Failure,
+    filter::Filter,
+    messages::{self, Cluster, Contract, Identity, Order, Transaction},
+};
+
+/// How long a purchase waits for its contract: enough for several providers that don't respond, and well below the two minutes
+/// after which FLUIDOS gives up.
+const PURCHASE_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// A call that waits for its turn.
+pub(crate) struct Call {
+    /// The address at which the caller has reached this node.
+    pub(crate) address: String,
+    pub(crate) request: Request,
+    pub(crate) response: oneshot::Sender<Result<Response, Failure>>,
+}
+
+pub(crate) enum Request {
+    List(Filter),
+    Reserve(Box<Order>),
+    Purchase(IntentId),
+}
+
+#[derive(serde::Serialize)]
+#[serde(untagged)]
+pub(crate) enum Response {
+    Flavours(Vec<messages::Flavour>),
+    Reserved(Box<Transaction>),
+    Purchased(Box<Contract>),
+}
+
+pub(crate) struct Seller {
+    book: Book,
+    /// The book as its file has it.
+    stored: Book,
+    data: DataDir,
+    node: NodeId,
+    identity: Identity,
+    buyer: Buyer,
+}
+
+impl Seller {
+    /// Reads the book of the last run. Without it, the purchased nodes still stay.
+    pub(crate) fn open(data: &DataDir, node: NodeId, domain: &str, buyer: Buyer) -> Self {
+        let read = fs::read(data.fluidos()).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+        let book: Book = read.unwrap_or_else(|error| {
+            if error.kind() != ErrorKind::NotFound {
+                tracing::warn!(%error, "cannot read {}: its transactions are unknown", data.fluidos().display());
+            }
+            Book::default()
+        });
+        // FLUIDOS may use it in the names of objects, which have no capital letters.
+        let id = format!("tombolo-{}", node.short().to_lowercase());
+        let cluster = Cluster { id: id.clone() };
+        let identity = Identity { id, address: String::new(), domain: domain.to_owned(), cluster };
+        Self { stored: book.clone(), book, data: data.clone(), node, identity, buyer }
+    }
+
+    pub(crate) async fn run(mut self, mut calls: mpsc::Receiver<Call>) {
+        while let Some(Call { address, request, response }) = calls.recv().await {
+            if response.is_closed() {
+                continue;
+            }
+            let result = self.handle(address, request).await;
+            self.store().await;
+            if let Err(failure) = &result {
+                // FLUIDOS shows only the status.
+                tracing::info!(reason = ?failure.to_string(), "refused a call of FLUIDOS");
+            }
+            let _ = response.send(result);
+        }
+    }
+
+    async fn handle(&mut self, address: String, request: Request) -> Result<Response, Failure> {
+        let offers = match request {
+            Request::List(_) | Request::Reserve(_) => self.offers().await?,
+            Request::Purchase(_) => Vec::new(),
+        };
+        let (now, claims) = self.buyer.agent.read(|managers, now| (now, claims(managers, now))).await?;
+        let (seller, limits) = (Identity { address, ..self.identity.clone() }, self.buyer.limits.clone());
+        let seen = Observed { now, offers: &offers, claims: &claims, limits: &limits, seller: &seller };
+        Ok(match request {
+            Request::List(filter) => Response::Flavours(self.book.list(&seen, &filter, rand::random())),
+            Request::Reserve(order) => {
+                Response::Reserved(Box::new(self.book.reserve(&seen, IntentId(rand::random()), *order)?))
+            }
+            Request::Purchase(id) => Response::Purchased(match self.book.purchase(&seen, &id)? {
+                Purchase::Signed(contract) => contract,
+                Purchase::Buy(intent) => {
+                    // After a restart, the intent may exist.
+                    if !claims.iter().any(|claim| claim.id == id) {
+                        self.buyer.buy(id, *intent).await?;
+                    }
+                    Box::new(self.complete(id).await?)
+                }
+            }),
+        })
+    }
+
+    /// Asks other nodes for their offers that run containers. If that fails, it returns the known ones: FLUIDOS gives up its whole
+    /// discovery after one error.
+    async fn offers(&self) -> Result<Vec<Flavour>, Failure> {
+        let is = |field, word: &str| selector::Filter::Word(field, WordTest::Is(word.to_owned()));
+        let selector = Selector { filters: vec![is(Field::Kind, "K8Slice"), is(Field::Runtime, "oci")] };
+        let discover = Command::Discover { selector: selector.clone(), k: MAX_LIST as usize, explain: false };
+        let mut offers: Vec<_> = match self.buyer.agent.command(discover).await {
+            Ok(CommandResponse::Discovered(found)) => found.candidates.into_iter().map(|it| it.flavour).collect(),
+            Ok(_) | Err(_) => {
+                let known = move |managers: &Managers, now| {
+                    let offers = managers.discovery.candidates(now).map(|view| view.flavour);
+                    offers.filter(|it| selector.fit(it, None).is_some()).take(MAX_LIST as usize).cloned().collect()
+                };
+                self.buyer.agent.read(known).await?
+            }
+        };
+        offers.retain(|offer| offer.owner != self.node);
+        // An offer that arrives on several paths counts once, on the direct one.
+        offers.sort_by_key(|offer| (offer.id, offer.provider.node != offer.owner));
+        offers.dedup_by_key(|offer| offer.id);
+        Ok(offers)
+    }
+
+    /// Waits for the contract of an intent. After a failure it releases the intent, since FLUIDOS then expects no node.
+    async fn complete(&mut self, id: IntentId) -> Result<Contract, Failure> {
+        let bought = match timeout(PURCHASE_TIMEOUT, self.contract_of(id)).await {
+            // If the node stops, its next run completes a repeated purchase.
+            Ok(result) => result?,
+            Err(_) => Err(Failure::NoCapacity(format!("no provider has signed within {PURCHASE_TIMEOUT:?}"))),
+        };
+        let signed = bought.and_then(|bought| self.book.sign(&id, &bought));
+        match &signed {
+            Ok(contract) => tracing::info!(claim = %id, buyer = ?contract.buyer.id, "sold a virtual node to FLUIDOS"),
+            Err(_) => {
+                self.book.end(&id);
+                self.buyer.agent.report(Command::Delete(id)).await;
+            }
+        }
+        signed
+    }
+
+    /// Returns the result of an intent's purchase; the outer error if the node stops.
+    async fn contract_of(&self, id: IntentId) -> Result<Result<Bought, Failure>, NodeStopping> {
+        let mut changes = self.buyer.agent.watch();
+        loop {
+            if let Some(result) = self.buyer.agent.read(move |managers, now| result_of(managers, now, id)).await? {
+                return Ok(result);
+            }
+            // After missed changes, and at the end, the next read tells.
+            let _ = changes.recv().await;
+        }
+    }
+
+    /// Writes the book if it has changed, so that a repeated purchase gets the same contract after a restart.
+    async fn store(&mut self) {
+        if self.book == self.stored {
+            return;
+        }
+        let (data, book) = (self.data.clone(), self.book.clone());
+        let write = move || anyhow::Ok(data.replace(&data.fluidos(), &serde_json::to_vec(&book)?).map(|()| book)?);
+        match spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(book) => self.stored = book,
+            Err(error) => tracing::warn!(%error, "cannot store the transactions of FLUIDOS: a restart forgets them"),
+        }
+    }
+}
+
+/// Returns the contract of an intent, or the reason why it gets none; `None` while it searches.
+fn result_of(managers: &Managers, now: Time, id: IntentId) -> Option<Result<Bought, Failure>> {
+    let refused = |reason: &str| Some(Err(Failure::NoCapacity(format!("found no capacity: {reason}"))));
+    match claims(managers, now).into_iter().find(|claim| claim.id == id) {
+        Some(NodeClaim { phase: ClaimPhase::Pending, .. }) => None,
+        Some(NodeClaim { phase: ClaimPhase::Open, contract, .. }) => {
+            let contract = managers.contract.contracts().find(|known| Some(known.id) == contract)?;
+            let mut offers = managers.discovery.candidates(now).map(|view| view.flavour);
+            Some(Ok(Bought {
+                id: contract.id,
+                offer: contract.flavour,
+                known: offers.find(|offer| offer.id == contract.flavour).cloned(),
+                partition: contract.partition,
+                price: contract.price,
+                start: contract.start,
+            }))
+        }
+        Some(NodeClaim { phase: ClaimPhase::Failed(reason), .. }) => refused(&reason),
+        // Virtual nodes release a failed intent at once.
+        Some(NodeClaim { phase: ClaimPhase::Ending, .. }) | None => {
+            refused(managers.orchestrator.times(&id).and_then(|(_, reason)| reason).unwrap_or("its intent was deleted"))
+        }
+    }
+}
