@@ -1,3 +1,4 @@
+//! Renewals that count, and certificates that only look like one.
 #![allow(clippy::unwrap_used)]
 
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd};
