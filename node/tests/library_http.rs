@@ -2,6 +2,7 @@
 //! another one whose gateway is all that it knows.
 
 mod clients;
+mod criteria;
 mod foreign;
 
 use std::{fs, sync::Arc};

@@ -156,6 +156,21 @@ async fn a_registry_that_answers_other_paths_with_its_portal_is_followed() {
     beta.until("/v1/library", |table| table[0]["item"] == "gamma/team/app").await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn criteria_select_among_the_tags_of_a_registry() {
+    let registry = Registry::default();
+    registry.put("team/app/tags/list", json!({ "tags": ["1", "2"] }).to_string());
+    registry.tag("1", b"the first");
+    registry.tag("2", &vec![7; 20_000]);
+    let sandbox = support::sandbox();
+    let (beta, _) = domain(&sandbox, "beta").await;
+    plan(&beta, "gamma", &"f3".repeat(32), &registry.serve().await).await;
+    let subscribe = ["library", "subscribe", "gamma", "team/app", "--with-file", "*.bin", "--max-size", "10Ki"];
+    beta.expect(&subscribe).await.unwrap();
+    let library = beta.until("/v1/library", |table| !rows(table).is_empty()).await.unwrap();
+    assert_eq!(rows(&library).iter().map(|row| text(row, "revision")).collect::<Vec<_>>(), ["1"]);
+}
+
 /// Restarts a node with another limit for its library.
 async fn restart(node: &mut Node, size: &str) {
     node.kill().await.unwrap();

@@ -56,7 +56,10 @@ impl Snapshot {
 
     /// Describes the model; `card` is the beginning of its `README.md`.
     pub(super) fn info(&self, id: &str, card: &str) -> Value {
-        let sibling = |(name, blob): (&String, &Blob)| json!({"rfilename": name, "size": blob.size, "blobId": blob.digest, "lfs": pointer(*blob)});
+        let sibling = |(name, blob): (&String, &Blob)| {
+            let lfs = pointer(*blob);
+            json!({"rfilename": name, "size": blob.size, "blobId": blob.digest, "lfs": lfs})
+        };
         let siblings: Vec<_> = self.files.iter().map(sibling).collect();
         let [pipeline, library] = CARD_FIELDS.map(|field| card_field(card, field));
         json!({
