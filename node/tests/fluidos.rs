@@ -42,8 +42,10 @@ impl Market {
         let file = sandbox.path().join("kubeconfig");
         fs::write(&file, kubeconfig.to_string()).unwrap();
         seller.use_kubeconfig(file);
-        let settings = format!("[virtual-nodes]\nenabled = true\nport = 0\nfluidos = \"127.0.0.1:0\"\n{limits}");
-        seller.configure(&settings).unwrap();
+        let settings = "enabled = true\nport = 0\nfluidos = \"127.0.0.1:0\"\nmax-price = \"1EUR/h\"";
+        for lines in [settings, limits] {
+            seller.configure(&format!("[virtual-nodes]\n{lines}")).unwrap();
+        }
         let mut market = Self { provider, seller, cluster, url: String::new(), _sandbox: sandbox };
         market.start_seller().await;
         market
@@ -160,6 +162,28 @@ async fn purchases_become_nodes_that_survive_a_restart_and_end_with_their_deleti
 }
 
 #[tokio::test]
+async fn purchase_that_a_restart_has_cut_off_loses_its_node() {
+    let mut market = Market::new("").await;
+    let kept = ok(market.purchase(&ok(market.reserve("200m").await)).await);
+    let lost = ok(market.purchase(&ok(market.reserve("200m").await)).await);
+    market.has_nodes(&[&kept, &lost]).await;
+    market.seller.kill().await.unwrap();
+    // The book of a node that has stopped before its second response, and starts after both reservations have expired.
+    let file = market.seller.dir().join("fluidos.json");
+    let mut book: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    book["open"].as_object_mut().unwrap().values_mut().for_each(|entry| entry["expires"] = json!(0));
+    book["open"][text(&lost, "transactionID")]["contract"] = Value::Null;
+    fs::write(&file, book.to_string()).unwrap();
+    market.start_seller().await;
+    market.has_nodes(&[&kept]).await;
+    assert_eq!((market.purchase(&lost).await.0, ok(market.purchase(&kept).await)), (410, kept.clone()));
+
+    market.seller.expect(&["delete", text(&kept, "transactionID")]).await.unwrap();
+    market.has_nodes(&[]).await;
+    released(&market.provider).await;
+}
+
+#[tokio::test]
 async fn concurrent_buyers_get_no_more_than_the_limits_allow() {
     let market = Market::new("nodes = 2\nmax-price = \"0.02EUR/h\"").await;
     let listed = ok(market.get("flavors").await);
@@ -200,6 +224,8 @@ async fn refused_calls_buy_nothing() {
     assert_eq!(market.order(&json!({"flavorID": "unknown"}), json!({})).await.0, 404);
     assert_eq!(market.purchase(&json!({"transactionID": "unknown"})).await.0, 404);
     assert_eq!(send(market.post("reservations").body("{")).await.0, 400);
+    let log = market.seller.log();
+    assert!(log.contains("there is no filter") && log.contains("invalid order"), "{log}");
     assert_eq!(send(market.post("reservations").body(" ".repeat((64 << 10) + 1))).await.0, 413);
 
     let reserved = ok(market.reserve("1").await);

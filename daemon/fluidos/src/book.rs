@@ -130,14 +130,16 @@ impl Book {
             parts::ordered(&self.unreserved(offer, seen), &wanted, &listed.amounts, seen.limits)?;
         self.check_number(seen)?;
         let tolerated = Rate { amount: price.amount.with_tolerance(TOLERANCE_PERCENT), ..price };
+        // An offer may have empty words, but an intent may not.
+        let stated = |word: Option<&str>| word.filter(|word| !word.trim().is_empty()).map(str::to_owned);
         let entry = Entry {
             buyer,
             flavour: describe(flavour, offer, &partition, price, seen.seller, seen.now),
             offer: offer.id,
             domain: offer.domain.key,
             place: Constraints {
-                architecture: offer.kind.architecture().map(str::to_owned),
-                location: offer.location.as_ref().and_then(|location| location.country.clone()),
+                architecture: stated(offer.kind.architecture()),
+                location: stated(offer.location.as_ref().and_then(|location| location.country.as_deref())),
                 domains: vec![offer.domain.name.clone()],
                 ..Constraints::default()
             },
@@ -202,6 +204,28 @@ impl Book {
         };
         self.open.entry(*id).and_modify(|entry| entry.contract = Some(contract.clone()));
         Ok(contract)
+    }
+
+    /// Returns whether a transaction has its contract.
+    pub(crate) fn is_signed(&self, id: &IntentId) -> bool {
+        self.open.get(id).is_some_and(|entry| entry.contract.is_some())
+    }
+
+    /// Takes back a contract that its buyer has not received. A repeated purchase signs it again.
+    pub(crate) fn take_back(&mut self, id: &IntentId) {
+        self.open.entry(*id).and_modify(|entry| entry.contract = None);
+    }
+
+    /// Returns the intents of expired transactions without a contract. FLUIDOS knows nothing of their nodes, which would never end.
+    pub(crate) fn abandoned(&self, now: Time, claims: &[NodeClaim]) -> Vec<IntentId> {
+        let is_abandoned =
+            |id: &IntentId| self.open.get(id).is_some_and(|it| it.contract.is_none() && it.expires <= now);
+        claims
+            .iter()
+            .filter(|claim| claim.phase != ClaimPhase::Ending)
+            .map(|claim| claim.id)
+            .filter(is_abandoned)
+            .collect()
     }
 
     /// Ends a transaction.

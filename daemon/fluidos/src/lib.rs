@@ -56,9 +56,6 @@ pub fn start<'a>(
         let Some(address) = config.virtual_nodes.fluidos().map_err(anyhow::Error::msg)? else { return Ok(None) };
         let listener = listen(address).await.with_context(|| format!("cannot listen on {address} for FLUIDOS"))?;
         tracing::info!(address = %listener.local_addr()?, "selling to FLUIDOS");
-        if buyer.limits.max_price.is_none() {
-            tracing::warn!("FLUIDOS may buy virtual nodes at any price: set virtual-nodes.max-price");
-        }
         let seller = Seller::open(data, node, domain, buyer);
         let (calls, waiting) = mpsc::channel(WAITING_CALLS);
         let running: BoxFuture<'static, ()> = Box::pin(async move {

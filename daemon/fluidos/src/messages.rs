@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use kernel::{Quantity, Resources, Time};
 use serde::{Deserialize, Serialize};
 
+use crate::failure::Failure;
+
 /// The only kind of flavour that this seller has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Kind {
@@ -207,6 +209,19 @@ pub(crate) struct Credentials {
     #[serde(rename = "clusterID")]
     pub(crate) cluster: String,
     pub(crate) kubeconfig: String,
+}
+
+impl Order {
+    /// Reads a body. The error has only the position: the parser's own text quotes values, and one may be a kubeconfig.
+    pub(crate) fn parse(body: &[u8]) -> Result<Self, Failure> {
+        serde_json::from_slice(body).map_err(|error| {
+            Failure::Malformed(format!(
+                "invalid order at line {}, column {}: send flavorID, buyerID and a configuration of the type k8slice",
+                error.line(),
+                error.column()
+            ))
+        })
+    }
 }
 
 impl From<&Resources> for Configuration {

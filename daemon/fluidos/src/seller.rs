@@ -1,5 +1,5 @@
 //! Carries out one call after the other with the agent. So no two calls count on the same capacity, and a purchase is completed
-//! even if its caller hangs up.
+//! even if its caller hangs up. Its node then stays until the reservation expires, so that the caller can repeat the purchase.
 
 use std::{fs, io::ErrorKind, time::Duration};
 
@@ -17,7 +17,7 @@ use rear_proto::{
 use tokio::{
     sync::{mpsc, oneshot},
     task::spawn_blocking,
-    time::timeout,
+    time::{MissedTickBehavior, interval, timeout},
 };
 use virtual_node::{ClaimPhase, NodeClaim};
 
@@ -31,12 +31,18 @@ use crate::{
 /// How long a purchase waits for its contract: enough for several providers that don't respond, and well below the two minutes
 /// after which FLUIDOS gives up.
 const PURCHASE_TIMEOUT: Duration = Duration::from_secs(45);
+/// The least time from one call to the next. Each may cause a search or an order, and other nodes limit those for this whole node:
+/// by default to 6000 orders an hour.
+const PACE: Duration = Duration::from_millis(400);
+/// The longest time between two searches for abandoned purchases.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A call that waits for its turn.
 pub(crate) struct Call {
     /// The address at which the caller has reached this node.
     pub(crate) address: String,
-    pub(crate) request: Request,
+    /// An invalid request waits, too, so that the log gets its reason at the same pace.
+    pub(crate) request: Result<Request, Failure>,
     pub(crate) response: oneshot::Sender<Result<Response, Failure>>,
 }
 
@@ -82,17 +88,44 @@ impl Seller {
     }
 
     pub(crate) async fn run(mut self, mut calls: mpsc::Receiver<Call>) {
-        while let Some(Call { address, request, response }) = calls.recv().await {
-            if response.is_closed() {
-                continue;
-            }
-            let result = self.handle(address, request).await;
+        let mut pace = interval(PACE);
+        pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            self.release_abandoned().await;
             self.store().await;
-            if let Err(failure) = &result {
-                // FLUIDOS shows only the status.
-                tracing::info!(reason = ?failure.to_string(), "refused a call of FLUIDOS");
+            match timeout(SWEEP_INTERVAL, calls.recv()).await {
+                Ok(Some(call)) if !call.response.is_closed() => {
+                    pace.tick().await;
+                    self.answer(call).await;
+                }
+                Ok(Some(_)) | Err(_) => {}
+                Ok(None) => return,
             }
-            let _ = response.send(result);
+        }
+    }
+
+    async fn answer(&mut self, Call { address, request, response }: Call) {
+        let first_purchase = match request {
+            Ok(Request::Purchase(id)) if !self.book.is_signed(&id) => Some(id),
+            Ok(_) | Err(_) => None,
+        };
+        let result = async { self.handle(address, request?).await }.await;
+        self.store().await;
+        if let Err(failure) = &result {
+            // FLUIDOS shows only the status.
+            tracing::info!(reason = ?failure.to_string(), "refused a call of FLUIDOS");
+        }
+        if let (Err(_), Some(id)) = (response.send(result), first_purchase) {
+            self.book.take_back(&id);
+        }
+    }
+
+    /// Releases the capacity of purchases that have lost their caller, by a broken connection or by a restart.
+    async fn release_abandoned(&self) {
+        let read = self.buyer.agent.read(|managers, now| (now, claims(managers, now))).await;
+        for id in read.map(|(now, claims)| self.book.abandoned(now, &claims)).unwrap_or_default() {
+            tracing::info!(claim = %id, "releasing a virtual node, since FLUIDOS has not received its contract");
+            self.buyer.agent.report(Command::Delete(id)).await;
         }
     }
 
@@ -184,7 +217,9 @@ impl Seller {
         let write = move || anyhow::Ok(data.replace(&data.fluidos(), &serde_json::to_vec(&book)?).map(|()| book)?);
         match spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
             Ok(book) => self.stored = book,
-            Err(error) => tracing::warn!(%error, "cannot store the transactions of FLUIDOS: a restart forgets them"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot store the purchases of FLUIDOS: a restart may release the new ones")
+            }
         }
     }
 }

@@ -14,6 +14,7 @@ use crate::{
     book::unknown_transaction,
     failure::Failure,
     filter::{Filter, check_services},
+    messages::Order,
     seller::{Call, Request, Response},
 };
 
@@ -36,14 +37,14 @@ pub(crate) fn router(calls: mpsc::Sender<Call>) -> Router {
 }
 
 async fn all(caller: Caller) -> Result<HttpResponse, Failure> {
-    Ok(match caller.call(Request::List(Filter::default())).await? {
+    Ok(match caller.call(Ok(Request::List(Filter::default()))).await? {
         Json(Response::Flavours(flavours)) if flavours.is_empty() => StatusCode::NO_CONTENT.into_response(),
         flavours => flavours.into_response(),
     })
 }
 
 async fn slices(caller: Caller, Query(parameters): Parameters) -> Result<Json<Response>, Failure> {
-    caller.call(Request::List(Filter::parse(&parameters)?)).await
+    caller.call(Filter::parse(&parameters).map(Request::List)).await
 }
 
 /// Lists nothing: FLUIDOS uses a bought service through a peering, which this seller doesn't offer.
@@ -52,14 +53,14 @@ async fn services(_: Caller, Query(parameters): Parameters) -> Result<Json<Respo
 }
 
 async fn reserve(caller: Caller, body: Bytes) -> Result<Json<Response>, Failure> {
-    let order = serde_json::from_slice(&body).map_err(|error| Failure::Malformed(format!("invalid order: {error}")))?;
+    let order = Order::parse(&body).map(Box::new);
     drop(body);
-    caller.call(Request::Reserve(order)).await
+    caller.call(order.map(Request::Reserve)).await
 }
 
 /// The body has nothing for a slice, and may have a kubeconfig.
 async fn purchase(caller: Caller, Path(id): Path<String>, _: Bytes) -> Result<Json<Response>, Failure> {
-    caller.call(Request::Purchase(id.parse().map_err(|_| unknown_transaction())?)).await
+    caller.call(id.parse().map(Request::Purchase).map_err(|_| unknown_transaction())).await
 }
 
 /// A program that has reached the seller.
@@ -85,7 +86,7 @@ impl FromRequestParts<mpsc::Sender<Call>> for Caller {
 }
 
 impl Caller {
-    async fn call(self, request: Request) -> Result<Json<Response>, Failure> {
+    async fn call(self, request: Result<Request, Failure>) -> Result<Json<Response>, Failure> {
         let (response, result) = oneshot::channel();
         let busy = || Failure::Unavailable("too many calls wait, or the node is stopping: try again".to_owned());
         self.calls.try_send(Call { address: self.address, request, response }).map_err(|_| busy())?;

@@ -50,7 +50,7 @@ virtualNodes:
   # The ports for connections from Services to the pods, such as 20000-20999; any if it is empty.
   servicePorts: ""
   # Lets FLUIDOS in this cluster buy nodes, at port 3004 of the Service RELEASE-fluidos. It proves no identity, so every pod that
-  # reaches the port can buy, within `nodes` and `maxPrice`.
+  # reaches the port can buy, within `nodes` and `maxPrice`, which must then be set.
   fluidos: false
 
 # Between clusters that Liqo has peered, it can make the nodes of contracts.

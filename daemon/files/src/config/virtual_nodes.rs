@@ -38,7 +38,7 @@ kernel::settings! {
         /// empty. Each port of each pod needs one.
         pub service_ports: String,
         /// The address at which FLUIDOS buys virtual nodes, such as "[::]:3004"; none if it is empty. Every program that reaches
-        /// it can buy, within nodes and max-price.
+        /// it can buy, within nodes and max-price, which must then be set.
         pub fluidos: String,
         /// The ClusterRole that a node in the cluster takes in the namespaces of pods on virtual nodes, to read their
         /// ConfigMaps and Secrets.
@@ -94,12 +94,16 @@ impl VirtualNodes {
     /// Returns the address for FLUIDOS.
     ///
     /// # Errors
-    /// If it is no address, or there are no virtual nodes.
+    /// If it is no address, or there are no virtual nodes, or they have no highest price.
     pub fn fluidos(&self) -> Result<Option<SocketAddr>, String> {
         match self.fluidos.trim() {
             "" => Ok(None),
             _ if !self.enabled => {
                 Err("virtual-nodes.fluidos sells virtual nodes: set virtual-nodes.enabled".to_owned())
+            }
+            _ if self.max_price.trim().is_empty() => {
+                Err("virtual-nodes.fluidos lets every caller buy: set virtual-nodes.max-price, such as 0.5EUR/h"
+                    .to_owned())
             }
             text => (text.parse().map(Some))
                 .map_err(|_| format!("virtual-nodes.fluidos: '{text}' is no address such as [::]:3004")),
@@ -147,9 +151,11 @@ mod tests {
     }
 
     #[test]
-    fn address_for_fluidos_needs_virtual_nodes() {
+    fn address_for_fluidos_needs_virtual_nodes_with_a_highest_price() {
+        let unpriced = |enabled, text: &str| VirtualNodes { enabled, fluidos: text.to_owned(), ..Default::default() };
         let address =
-            |enabled, text: &str| VirtualNodes { enabled, fluidos: text.to_owned(), ..Default::default() }.fluidos();
+            |enabled, text| VirtualNodes { max_price: "0EUR/h".to_owned(), ..unpriced(enabled, text) }.fluidos();
+        assert!(unpriced(true, "[::]:3004").fluidos().is_err_and(|why| why.contains("set virtual-nodes.max-price")));
         assert_eq!(VirtualNodes::default().fluidos(), Ok(None));
         assert_eq!(address(true, "127.0.0.1:3004"), Ok(Some(([127, 0, 0, 1], 3004).into())));
         assert!(address(true, "3004").is_err_and(|why| why.contains("no address")));

@@ -6,7 +6,10 @@ use serde_json::{Value, json};
 use virtual_node::ClaimPhase;
 
 use super::{Shop, amounts, claim, offer, order, status};
-use crate::book::{MAX_ENDED, MAX_RESERVED, RESERVED_FOR};
+use crate::{
+    book::{MAX_ENDED, MAX_RESERVED, RESERVED_FOR},
+    messages::Order,
+};
 
 fn core() -> Value {
     json!({"cpu": "1", "memory": "1Gi", "pods": "10"})
@@ -177,4 +180,36 @@ fn another_offer_must_have_the_standards_of_the_reserved_one() {
         let stated = shop.purchase(&reserved).map(|it| it["flavor"]["type"]["data"]["properties"].clone());
         assert_eq!(stated.ok().map(|it| it["securityStandards"].clone()), is_sold.then(|| json!(standards)));
     }
+}
+
+#[test]
+fn refusal_of_an_order_quotes_no_kubeconfig() {
+    let body = json!({"flavorID": "a", "buyerID": {"ID": "n1", "additionalInformation": "c2VjcmV0"}});
+    let failure = Order::parse(body.to_string().as_bytes()).unwrap_err();
+    assert!(failure.status() == 400 && !failure.to_string().contains("c2VjcmV0"), "{failure}");
+}
+
+#[test]
+fn purchase_that_its_buyer_has_not_received_is_abandoned_with_its_reservation() {
+    let mut shop = Shop::new();
+    let reserved: Vec<_> = (0..4).map(|_| shop.reserve_first(core()).unwrap()).collect();
+    reserved[..3].iter().for_each(|transaction| drop(shop.purchase(transaction).unwrap()));
+    let [_received, repeated, lost] = [0, 1, 2].map(|index| shop.claims[index].id);
+    shop.book.take_back(&repeated);
+    shop.book.take_back(&lost);
+    shop.purchase(&reserved[1]).unwrap();
+    shop.claims.push(claim(IntentId([7; 16])));
+    assert_eq!(shop.book.abandoned(shop.now, &shop.claims), []);
+    assert_eq!(shop.book.abandoned(shop.now + RESERVED_FOR, &shop.claims), [lost]);
+    shop.claims[2].phase = ClaimPhase::Ending;
+    assert_eq!(shop.book.abandoned(shop.now + RESERVED_FOR, &shop.claims), []);
+}
+
+#[test]
+fn offer_with_an_empty_country_can_be_purchased() {
+    let mut shop = Shop::new();
+    shop.offers[0].location.as_mut().unwrap().country = Some(String::new());
+    let reserved = shop.reserve_first(core()).unwrap();
+    shop.purchase(&reserved).unwrap();
+    assert_eq!(shop.intents[0].place.location, None);
 }

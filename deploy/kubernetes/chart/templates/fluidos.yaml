@@ -2,6 +2,9 @@
 {{- if not .Values.virtualNodes.enabled }}
 {{- fail "virtualNodes.fluidos sells virtual nodes: set virtualNodes.enabled" }}
 {{- end }}
+{{- if not .Values.virtualNodes.maxPrice }}
+{{- fail "virtualNodes.fluidos lets every caller buy: set virtualNodes.maxPrice, such as 0.5EUR/h" }}
+{{- end }}
 # FLUIDOS proves no identity, so its port is not one of the Service for other nodes, which has a load balancer.
 apiVersion: v1
 kind: Service
