@@ -76,6 +76,7 @@ pub(super) struct Cluster {
     pub(super) overhead: Resources,
     /// The capacity of contracts that Liqo's pods use.
     pub(super) liqo: watch::Sender<super::liqo::Usage>,
+    pub(super) holding: tokio::sync::Mutex<super::placeholders::Holding>,
 }
 
 impl Cluster {
@@ -124,6 +125,7 @@ impl Cluster {
             role,
             overhead,
             liqo: watch::Sender::default(),
+            holding: tokio::sync::Mutex::default(),
         })
     }
 

@@ -97,7 +97,6 @@ use self::images::Images;
 pub use self::images::serve_images;
 pub use self::isolation::serve_network_test;
 pub use self::machine::{Gpu, Machine, requested};
-use self::placeholders::MayExist;
 pub use self::placeholders::Placeholder;
 pub use self::relay::serve_relay;
 pub use self::rights::Right;
@@ -162,8 +161,6 @@ pub struct Kubernetes {
     workloads: Arc<Registry<Workload>>,
     reports: Reports,
     tasks: TaskTracker,
-    /// Whether contracts may have placeholders.
-    placeholders: MayExist,
     /// The contracts that have not ended, as the caller has listed them. Their namespaces stay, also without a workload.
     contracts: Arc<Mutex<BTreeSet<String>>>,
     /// Counts the workloads that have started or ended.
@@ -220,7 +217,6 @@ impl Kubernetes {
                 workloads: Arc::default(),
                 reports,
                 tasks: TaskTracker::new(),
-                placeholders: MayExist::new(true),
                 contracts: Arc::default(),
                 changes: watch::Sender::new(0),
                 _watching: watching.into_iter().map(AbortOnDropHandle::new).collect(),
@@ -292,6 +288,7 @@ impl Kubernetes {
                 let pod = self.cluster.pods.follow(&workload.key).borrow().clone();
                 pod.is_some_and(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()))
             });
+            let liqo = self.cluster.liqo.borrow().clone();
             placeholders.retain_mut(|placeholder| {
                 let workloads = workloads_of(&placeholder.contract);
                 if !workloads.iter().all(|workload| has_machine(workload)) {
@@ -309,13 +306,13 @@ impl Kubernetes {
                     placeholder.place.gpus = placeholder.place.gpus.saturating_sub(spec.place.gpus);
                     placeholder.resources = placeholder.resources.saturating_sub(&used);
                 }
-                if let Some(used) = self.cluster.liqo.borrow().requests.get(&placeholder.contract) {
+                if let Some(used) = liqo.requests.get(&placeholder.contract) {
                     placeholder.resources = placeholder.resources.saturating_sub(used);
                 }
                 let Resources { cpu, memory, .. } = placeholder.resources;
                 !(cpu.is_zero() && memory.is_zero() && placeholder.place.gpus == 0)
             });
-            let held = self.cluster.hold(&placeholders, &starting, &self.placeholders).await;
+            let held = self.cluster.hold(&placeholders, &starting, &liqo.waiting).await;
             failure.map_or(held, Err).map_err(|error| ClusterError(message(&error)))
         })
     }

@@ -1,34 +1,43 @@
-//! Reserves the capacity of contracts that no pod uses yet, by a placeholder pod for each.
+//! Reserves the capacity of contracts that no pod uses yet, by placeholder pods.
 //!
-//! A pod that needs the capacity of its contract is nominated for the placeholder's machine before that is removed. So the
-//! scheduler gives the capacity to no other pod of the same priority meanwhile.
+//! A pod that needs the capacity of its contract is nominated for the placeholder's machine before that is removed, and so is a
+//! smaller placeholder for the rest. So the scheduler gives the capacity to no other pod of the same priority meanwhile. If a pod
+//! ends, the placeholders stay, and a further one asks for its room.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `plan.rs` | the decision which placeholders change |
+//! | `pod.rs` | the pod of a placeholder |
 
-use std::collections::BTreeMap;
+mod plan;
+mod pod;
 
-use driver::pod::Place;
-use k8s_openapi::api::core::v1::{ConfigMap, Container, Pod, ResourceRequirements};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
-use kernel::Resources;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use driver::pod::{Place, PodSpec};
+use futures::future::try_join_all;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use kernel::{Quantity, Resources};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Error, ResourceExt as _};
 use serde_json::json;
-use sha2::{Digest as _, Sha256};
 
+use self::plan::{Part, Plan, plan, total};
+use self::pod::{REPLACES, room_of, room_of_pod};
 use super::cluster::{Cluster, contract_of};
-use super::errors::unless_missing;
-use super::namespaces::{Security, helper_spec};
+use super::errors::{code, unless_missing};
+use super::machine::requested;
+use super::namespaces::Security;
 use super::placement::Placement;
 use super::status;
 use super::watching::Key;
 
 /// Purpose of the namespace for placeholders.
 const PURPOSE: &str = "rooms";
-/// An image that does nothing. Placeholders reserve their capacity even if the cluster can't get it.
-const IMAGE: &str = "registry.k8s.io/pause:3.10";
-
-/// Annotation of a placeholder with its size.
-const SIZE: &str = "tombolo.io/size";
+/// How long the scheduler may take for its first attempt at a placeholder.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Capacity of the cluster that a contract has bought.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,52 +50,179 @@ pub struct Placeholder {
     pub place: Place,
 }
 
-/// Whether the cluster may have placeholders. The lock keeps two calls of [`Cluster::hold`] apart.
-pub(super) type MayExist = tokio::sync::Mutex<bool>;
+/// The facts that stay between two changes of placeholders. Its lock keeps the changes apart.
+#[derive(Default)]
+pub(super) struct Holding {
+    /// Whether the cluster is known to have no placeholders.
+    is_empty: bool,
+    /// The uids of the placeholders for which the log has a warning.
+    without_room: BTreeSet<String>,
+}
 
 impl Cluster {
-    /// Creates and removes placeholders, so that these contracts have one. Contracts that are `starting` keep theirs.
+    /// Creates and removes placeholders, so that these contracts have theirs. Contracts that are `starting` keep theirs. `waiting`
+    /// has the pods of Liqo that wait for the room of each contract.
     pub(super) async fn hold(
         &self,
         placeholders: &[Placeholder],
         starting: &[String],
-        may_exist: &MayExist,
+        waiting: &BTreeMap<String, Vec<Key>>,
     ) -> Result<(), Error> {
-        let mut may_exist = may_exist.lock().await;
-        if placeholders.is_empty() && !*may_exist {
+        let mut holding = self.holding.lock().await;
+        if placeholders.is_empty() && holding.is_empty {
             return Ok(());
         }
-        *may_exist = true;
-        let namespace = self.namespace_of(PURPOSE);
-        let existing = self.api::<Pod>(&namespace).list(&ListParams::default()).await?;
-        let mut missing: BTreeMap<_, _> =
-            placeholders.iter().map(|placeholder| (name_of(&placeholder.contract), placeholder)).collect();
-        let starting: Vec<_> = starting.iter().map(|contract| name_of(contract)).collect();
-        let mut has_others = false;
-        for pod in &existing {
-            let name = pod.name_any();
-            if !status::has_ended(pod) && starting.contains(&name) {
-                has_others = true;
-            } else if status::has_ended(pod)
-                || !missing.get(&name).is_some_and(|it| has_size(pod, it) || has_size(pod, &self.possible(it)))
-            {
-                self.remove_placeholder(&name).await?;
-            } else {
-                missing.remove(&name);
-            }
-        }
-        if placeholders.is_empty() && !has_others {
-            self.remove_namespace(&namespace).await?;
-            *may_exist = false;
-        } else if !missing.is_empty() {
+        holding.is_empty = false;
+        let mut rooms = self.rooms().await?;
+        let starting: Vec<_> = starting.iter().filter_map(|contract| rooms.remove(&room_of(contract))).collect();
+        if placeholders.iter().any(|it| !rooms.contains_key(&room_of(&it.contract))) {
             self.create_own(PURPOSE, Security::Baseline).await?;
         }
-        for (name, placeholder) in missing {
-            let key = (namespace.clone(), name);
-            let owner = self.create_owner(&key).await?;
-            self.create(&namespace, self.placeholder(key.1, &self.possible(placeholder), owner)).await?;
+        let waiting: BTreeMap<_, _> = waiting.iter().map(|(contract, pods)| (room_of(contract), &pods[..])).collect();
+        let waiting = |room: &str| waiting.get(room).copied().unwrap_or_default();
+        let (warned, mut result) = (std::mem::take(&mut holding.without_room), Ok(()));
+        for Placeholder { contract, resources, place } in placeholders {
+            let room = room_of(contract);
+            let pods = rooms.remove(&room).unwrap_or_default();
+            let (parts, wanted) =
+                (self.parts(&pods, place), Resources { gpu: Quantity::units(place.gpus), ..*resources });
+            if total(&parts) != pod::size(wanted) && total(&parts) != self.possible(wanted, place) {
+                result = result.and(self.resize(&room, &parts, wanted, place, waiting(&room)).await);
+                continue;
+            }
+            let lacking =
+                parts.iter().zip(&pods).filter(|(it, pod)| it.machine.is_none() && status::is_unschedulable(pod));
+            for (Part { uid, amounts, name, .. }, _) in lacking {
+                if !warned.contains(uid) {
+                    tracing::warn!(name, %amounts, "the cluster has no room for sold capacity: end other pods on its machine");
+                }
+                holding.without_room.insert(uid.clone());
+            }
+        }
+        let anywhere = Place::default();
+        for (room, pods) in rooms {
+            let parts = self.parts(&pods, &anywhere);
+            result = result.and(self.resize(&room, &parts, Resources::default(), &anywhere, waiting(&room)).await);
+        }
+        if placeholders.is_empty() && starting.is_empty() && result.is_ok() {
+            self.remove_namespace(&self.namespace_of(PURPOSE)).await?;
+            holding.is_empty = true;
+        }
+        result
+    }
+
+    /// Gives the capacity of a contract to one of its pods, if placeholders reserve it.
+    pub(super) async fn make_way(&self, spec: &PodSpec, key: &Key, pod: &Pod) -> Result<(), Error> {
+        let _holding = self.holding.lock().await;
+        let room = room_of(contract_of(&spec.id));
+        let parts = self.parts(&self.rooms().await?.remove(&room).unwrap_or_default(), &spec.place);
+        let needed = pod.spec.as_ref().map(requested).unwrap_or_default();
+        let rest = total(&parts).saturating_sub(&Resources { gpu: Quantity::units(spec.place.gpus), ..needed });
+        self.resize(&room, &parts, rest, &spec.place, std::slice::from_ref(key)).await
+    }
+
+    /// Returns the placeholders by their contract's room. Removes those that have ended, and those of an interrupted change.
+    async fn rooms(&self) -> Result<BTreeMap<String, Vec<Pod>>, Error> {
+        let existing = self.api::<Pod>(&self.namespace_of(PURPOSE)).list(&ListParams::default()).await?;
+        let uids: BTreeSet<_> = existing.iter().filter_map(Pod::uid).collect();
+        let mut rooms = BTreeMap::<_, Vec<_>>::new();
+        for pod in existing {
+            if status::has_ended(&pod) || pod.annotations().get(REPLACES).is_some_and(|uid| uids.contains(uid)) {
+                self.remove_placeholder(&pod.name_any()).await?;
+            } else {
+                rooms.entry(room_of_pod(&pod)).or_default().push(pod);
+            }
+        }
+        Ok(rooms)
+    }
+
+    fn parts(&self, pods: &[Pod], place: &Place) -> Vec<Part> {
+        let is_there = |name: &&String| self.machines.borrow().iter().flatten().any(|it| it.name == **name);
+        let sold = place.machine.as_ref().filter(is_there);
+        pods.iter().map(|pod| pod::part(pod, sold)).collect()
+    }
+
+    /// Leaves out GPUs that no machine has now, and storage alone.
+    fn possible(&self, wanted: Resources, place: &Place) -> Resources {
+        let place = Place { gpus: wanted.gpu.to_units(), ..place.clone() };
+        let has_gpus = Placement::find(&place, self.machines.borrow().as_deref().unwrap_or_default()).is_some();
+        let possible = pod::size(Resources { gpu: if has_gpus { wanted.gpu } else { Quantity::ZERO }, ..wanted });
+        if (Resources { storage: Quantity::ZERO, ..possible }).is_zero() { Resources::default() } else { possible }
+    }
+
+    /// Lets the placeholders of a contract add up to `wanted`, and gives their other room to the `waiting` pods.
+    async fn resize(
+        &self,
+        room: &str,
+        parts: &[Part],
+        wanted: Resources,
+        place: &Place,
+        waiting: &[Key],
+    ) -> Result<(), Error> {
+        let Plan { dropped, replaced, successor, added } =
+            plan(parts, &self.possible(wanted, place), !waiting.is_empty());
+        let mut taken: BTreeSet<_> = parts.iter().map(|part| part.name.clone()).collect();
+        for part in dropped {
+            self.remove_placeholder(&part.name).await?;
+            taken.remove(&part.name);
+        }
+        if let Some(Part { uid, machine: Some(machine), .. }) = replaced.first() {
+            let mut heirs = waiting.to_vec();
+            if !successor.is_zero() {
+                let created = self.create_placeholder(room, &mut taken, &successor, place, Some(uid)).await?;
+                heirs.extend(self.unless_bound(&created).await);
+            }
+            try_join_all(heirs.iter().map(|key| self.nominate(key, machine))).await?;
+            try_join_all(replaced.iter().map(|part| self.remove_placeholder(&part.name))).await?;
+        }
+        if !added.is_zero() {
+            self.create_placeholder(room, &mut taken, &added, place, None).await?;
         }
         Ok(())
+    }
+
+    /// Creates a placeholder under the first name that is not `taken`.
+    async fn create_placeholder(
+        &self,
+        room: &str,
+        taken: &mut BTreeSet<String>,
+        amounts: &Resources,
+        place: &Place,
+        replaces: Option<&String>,
+    ) -> Result<Pod, Error> {
+        let (mut name, mut number) = (room.to_owned(), 1);
+        while !taken.insert(name.clone()) {
+            number += 1;
+            name = format!("{room}-{number}");
+        }
+        let key = (self.namespace_of(PURPOSE), name);
+        let mut pod = pod::new(amounts, place, self.machines.borrow().as_deref().unwrap_or_default());
+        pod.annotations_mut().extend(replaces.map(|uid| (REPLACES.to_owned(), uid.clone())));
+        pod.owner_references_mut().push(self.create_owner(&key).await?);
+        pod.metadata.name = Some(key.1);
+        self.create(&key.0, pod).await
+    }
+
+    /// Returns the key of a new pod that has found no machine. The scheduler's first attempt would end an earlier nomination.
+    async fn unless_bound(&self, created: &Pod) -> Option<Key> {
+        let key = (self.namespace_of(PURPOSE), created.name_any());
+        let is_bound = |pod: &Pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
+        let was_tried = |seen: &Option<Arc<Pod>>| {
+            seen.as_ref().is_some_and(|it| it.uid() == created.uid() && (is_bound(it) || status::is_unschedulable(it)))
+        };
+        let mut states = self.pods.follow(&key);
+        let tried = tokio::time::timeout(ATTEMPT_TIMEOUT, states.wait_for(was_tried)).await;
+        let has_machine = matches!(tried, Ok(Ok(seen)) if seen.as_deref().is_some_and(is_bound));
+        (!has_machine).then_some(key)
+    }
+
+    async fn nominate(&self, (namespace, name): &Key, machine: &str) -> Result<(), Error> {
+        let nomination = Patch::Merge(json!({"status": {"nominatedNodeName": machine}}));
+        match self.api::<Pod>(namespace).patch_status(name, &PatchParams::default(), &nomination).await {
+            // The pod is gone, or the scheduler has bound it meanwhile.
+            Err(error) if matches!(code(&error), 404 | 422) => Ok(()),
+            result => result.map(drop),
+        }
     }
 
     async fn remove_placeholder(&self, name: &str) -> Result<(), Error> {
@@ -97,64 +233,4 @@ impl Cluster {
         self.pods.forget(&(namespace, name.to_owned()));
         Ok(())
     }
-
-    /// Gives the capacity of a contract to one of its pods, if a placeholder reserves it.
-    pub(super) async fn make_way(&self, id: &str, key: &Key) -> Result<(), Error> {
-        let (pods, name) = (self.api::<Pod>(&self.namespace_of(PURPOSE)), name_of(contract_of(id)));
-        let placeholder = pods.get_opt(&name).await?;
-        let Some(machine) = placeholder.and_then(|pod| pod.spec?.node_name) else { return Ok(()) };
-        let nomination = Patch::Merge(json!({"status": {"nominatedNodeName": machine}}));
-        self.api::<Pod>(&key.0).patch_status(&key.1, &PatchParams::default(), &nomination).await?;
-        self.remove_placeholder(&name).await
-    }
-
-    /// Leaves out GPUs that no machine has now. The pod then has another size, and is replaced when they return.
-    fn possible(&self, placeholder: &Placeholder) -> Placeholder {
-        let mut possible = placeholder.clone();
-        if Placement::find(&placeholder.place, self.machines.borrow().as_deref().unwrap_or_default()).is_none() {
-            (possible.place.gpus, possible.resources.gpu) = (0, kernel::Quantity::ZERO);
-        }
-        possible
-    }
-
-    fn placeholder(&self, name: String, placeholder: &Placeholder, owner: OwnerReference) -> Pod {
-        let amounts = [
-            ("cpu".to_owned(), format!("{}m", placeholder.resources.cpu.to_millis())),
-            ("memory".to_owned(), placeholder.resources.memory.to_units().to_string()),
-            ("ephemeral-storage".to_owned(), placeholder.resources.storage.to_units().to_string()),
-        ];
-        let requests = Some(amounts.into_iter().map(|(name, amount)| (name, Quantity(amount))).collect());
-        let size = (SIZE.to_owned(), size_of(placeholder));
-        let container = Container {
-            name: "room".to_owned(),
-            image: Some(IMAGE.to_owned()),
-            resources: Some(ResourceRequirements { requests, ..ResourceRequirements::default() }),
-            ..Container::default()
-        };
-        let mut spec = helper_spec(container);
-        let place = &placeholder.place;
-        if let Some(placement) = Placement::find(place, self.machines.borrow().as_deref().unwrap_or_default()) {
-            placement.restrict(&mut spec);
-            spec.containers.iter_mut().for_each(|container| placement.request(container, place.gpus));
-        }
-        let metadata = ObjectMeta {
-            name: Some(name),
-            annotations: Some(Self::sold_by(&placeholder.place).into_iter().chain([size]).collect()),
-            owner_references: Some(vec![owner]),
-            ..ObjectMeta::default()
-        };
-        Pod { metadata, spec: Some(spec), status: None }
-    }
-}
-
-fn size_of(placeholder: &Placeholder) -> String {
-    format!("{}", placeholder.resources)
-}
-
-fn has_size(pod: &Pod, placeholder: &Placeholder) -> bool {
-    pod.annotations().get(SIZE) == Some(&size_of(placeholder))
-}
-
-fn name_of(contract: &str) -> String {
-    format!("room-{}", &hex::encode(Sha256::digest(contract))[..16])
 }

@@ -277,8 +277,8 @@ impl PodTask {
                 Meaning::Status(_) => {}
             }
             let has_no_room = now.as_ref().is_some_and(|pod| status::is_unschedulable(pod));
-            if has_no_room && !has_way {
-                match cluster.make_way(&spec.id, key).await {
+            if let Some(waiting) = now.as_ref().filter(|_| has_no_room && !has_way) {
+                match cluster.make_way(spec, key, waiting).await {
                     Ok(()) => has_way = true,
                     Err(error) => {
                         tracing::warn!(id = spec.id, error = message(&error), "cannot free the room of a contract yet");

@@ -24,7 +24,11 @@ pub(super) struct Bindings {
 impl Bindings {
     /// Reads the file, if there is one.
     pub(super) fn open(file: PathBuf) -> Self {
-        let stored = fs::read(&file).ok().and_then(|text| serde_json::from_slice::<Vec<_>>(&text).ok());
+        let stored = fs::read(&file).and_then(|text| Ok(serde_json::from_slice::<Vec<_>>(&text)?));
+        if let Some(error) = stored.as_ref().err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
+            let file = file.display();
+            tracing::warn!(%error, %file, "cannot read the contracts that use Liqo: their pods end, and the buyers buy again");
+        }
         Self { file, known: Mutex::new(stored.into_iter().flatten().collect()) }
     }
 

@@ -145,12 +145,8 @@ impl Provider {
             for (object, change) in decide(now, &objects, &bound) {
                 results.push(self.carry_out(&object, change).await);
             }
-            let (usage, waiting) = measure(&pods, &bound);
+            let usage = measure(&pods, &bound);
             if *self.cluster.liqo.borrow() != usage {
-                // Otherwise the scheduler may give the room of a placeholder to another pod.
-                for (pod, machine) in waiting {
-                    results.push(self.nominate(&pod, &machine).await);
-                }
                 self.cluster.liqo.send_replace(usage);
                 self.workloads.send_modify(|count| *count += 1);
             }
@@ -193,16 +189,6 @@ impl Provider {
                 let parameters = DeleteParams { preconditions: Some(this), ..DeleteParams::default() };
                 api(Kind::ShadowPod).delete(&name, &parameters).await.map(drop)
             }
-        }
-    }
-
-    async fn nominate(&self, pod: &Pod, machine: &str) -> Result<(), Error> {
-        let nomination = Patch::Merge(json!({"status": {"nominatedNodeName": machine}}));
-        let pods = self.cluster.api::<Pod>(&pod.namespace().unwrap_or_default());
-        match pods.patch_status(&pod.name_any(), &PatchParams::default(), &nomination).await {
-            // The scheduler has bound it meanwhile.
-            Err(error) if code(&error) == 422 => Ok(()),
-            result => result.map(drop),
         }
     }
 }

@@ -12,22 +12,27 @@ use kube::ResourceExt as _;
 use super::{objects::slice_of_pod, verdict::Bound};
 use crate::{
     machine::{overhead, requested},
-    status::has_ended,
+    status::{has_ended, is_unschedulable},
+    watching::Key,
 };
 
 /// The capacity of contracts that Liqo's pods use.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Usage {
     /// The requests under each contract, by its name in its placeholder.
     pub(crate) requests: BTreeMap<String, Resources>,
     /// The uids of the pods that their contracts cover, unless they run on another machine than the sold one.
     pub(crate) sold: BTreeSet<String>,
+    /// The pods that wait for the room of each contract's placeholder.
+    pub(crate) waiting: BTreeMap<String, Vec<Key>>,
 }
 
-/// Returns the usage, and the pods that wait for the room of their placeholder, each with its machine.
-pub(super) fn measure(pods: &[Arc<Pod>], bound: &[Bound<'_>]) -> (Usage, Vec<(Arc<Pod>, String)>) {
-    let (mut usage, mut waiting) = (Usage::default(), Vec::new());
-    let mut pods: Vec<_> = pods.iter().filter(|pod| !has_ended(pod)).collect();
+/// Returns the usage of these contracts.
+pub(super) fn measure(pods: &[Arc<Pod>], bound: &[Bound<'_>]) -> Usage {
+    let mut usage = Usage::default();
+    // The placeholder stays until the scheduler has tried a pod: that attempt would end the pod's nomination.
+    let was_tried = |pod: &Pod| is_unschedulable(pod) || pod.spec.as_ref().is_some_and(|it| it.node_name.is_some());
+    let mut pods: Vec<_> = pods.iter().filter(|pod| !has_ended(pod) && was_tried(pod)).collect();
     pods.sort_by_key(|pod| (pod.creation_timestamp(), pod.uid()));
     for pod in pods {
         let contract = slice_of_pod(pod.labels()).and_then(|slice| bound.iter().find(|it| it.covers(slice)));
@@ -43,8 +48,9 @@ pub(super) fn measure(pods: &[Arc<Pod>], bound: &[Bound<'_>]) -> (Usage, Vec<(Ar
             usage.sold.extend(pod.uid());
         }
         if spec.node_name.is_none() {
-            waiting.push((Arc::clone(pod), sale.machine.clone()));
+            let key = (pod.namespace().unwrap_or_default(), pod.name_any());
+            usage.waiting.entry(sale.placeholder.clone()).or_default().push(key);
         }
     }
-    (usage, waiting)
+    usage
 }

@@ -6,10 +6,11 @@ use std::time::Duration;
 use kernel::{ContractId, Quantity, Resources, Time};
 use kubernetes::liqo::{self, ClusterId, Obstacle, Sale};
 use kubernetes::{Machine, Placeholder};
-use memory_cluster::{NODES, PODS};
+use memory_cluster::NODES;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
+use crate::placeholders::{add_rival, until_held};
 use crate::provider::{Provider, add_foreign_pod, room, soon};
 
 const CONTRACT: ContractId = ContractId([0xab; 16]);
@@ -116,6 +117,18 @@ async fn contract_belongs_to_the_first_peered_cluster_that_asks_also_after_a_res
 }
 
 #[tokio::test(start_paused = true)]
+async fn provider_with_a_damaged_file_denies_its_slices_and_stores_new_agreements() {
+    let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
+    std::fs::write(folder.path().join("contracts"), "[[").unwrap();
+    let (liqo, slice) = (start(&provider, folder.path()), add_slice(&provider));
+    settle(&liqo, &[sale()]).await;
+    assert_eq!(reason(&provider, &slice), "NoContract");
+    liqo.agree(CONTRACT, &id("alpha")).await.unwrap();
+    settle(&start(&provider, folder.path()), &[sale()]).await;
+    assert_eq!(reason(&provider, &slice), "ContractFound");
+}
+
+#[tokio::test(start_paused = true)]
 async fn provider_that_cannot_store_the_agreement_declines() {
     let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
     let liqo = start(&provider, &folder.path().join("missing"));
@@ -153,20 +166,16 @@ async fn pod_of_liqo_takes_the_room_of_its_placeholder_and_no_other_capacity() {
     liqo.agree(CONTRACT, &id("alpha")).await.unwrap();
     let database = add_foreign_pod(&provider.api, "database", "a", "2");
     provider.hold(&[&placeholder()]).await;
-    let room = provider.api.paths(PODS).into_iter().find(|path| path.contains("/room-")).unwrap();
     let has_machine = |pod: &str| provider.object(pod)["spec"]["nodeName"] == "a";
-    provider.until("the machine is full", || has_machine(&room)).await;
-    // The scheduler tries this pod of the cluster first.
-    let rival = "/api/v1/namespaces/default/pods/a-rival";
-    let container = json!({"name": "main", "image": "other", "resources": {"requests": {"cpu": "1500m"}}});
-    provider.api.create(rival, json!({"spec": {"containers": [container]}})).unwrap();
+    until_held(&provider, &["2000m"]).await;
+    let rival = add_rival(&provider, "500m");
     let web = add_pod(&provider, "web", "alpha", "1500m");
     settle(&liqo, &[sale()]).await;
     provider.hold(&[&placeholder()]).await;
-    provider.until("the pod and the rest have their room", || has_machine(&web) && has_machine(&room)).await;
-    assert_eq!(provider.object(&room)["spec"]["containers"][0]["resources"]["requests"]["cpu"], "500m");
-    assert!(!has_machine(rival));
-    [rival, &database].into_iter().for_each(|pod| provider.remove(pod));
+    until_held(&provider, &["500m"]).await;
+    provider.until("the pod has its room", || has_machine(&web)).await;
+    assert!(!has_machine(&rival));
+    [&rival, &database].into_iter().for_each(|pod| provider.remove(pod));
     settle(&liqo, &[sale()]).await;
     until_free(&provider, 4000).await;
 

@@ -8,7 +8,7 @@ use memory_cluster::{Fault, PODS};
 use serde_json::{Value, json};
 
 use crate::provider::{
-    Provider, Setup, WEB, add_foreign_pod, add_machine, beside, namespace, on, room, web, with_gpus, workload,
+    Provider, Setup, WEB, add_foreign_pod, add_machine, beside, namespace, on, pass, room, web, with_gpus, workload,
 };
 
 fn placeholders(provider: &Provider) -> Vec<String> {
@@ -24,6 +24,23 @@ async fn placeholder(provider: &Provider) -> String {
 
 fn resources(provider: &Provider, pod: &str) -> Value {
     provider.object(pod)["spec"]["containers"][0]["resources"].take()
+}
+
+/// Waits until exactly these placeholders have a machine, by their requests of CPU.
+pub(crate) async fn until_held(provider: &Provider, sizes: &[&str]) {
+    let held = || {
+        let bound = placeholders(provider).into_iter().filter(|it| provider.object(it)["spec"]["nodeName"].is_string());
+        bound.map(|path| resources(provider, &path)["requests"]["cpu"].take()).collect::<Vec<_>>()
+    };
+    provider.until("the placeholders have their room", || held() == sizes).await;
+}
+
+/// Adds a pod of the cluster that waits for room, and that the scheduler tries first. Returns its path.
+pub(crate) fn add_rival(provider: &Provider, cpu: &str) -> String {
+    let path = "/api/v1/namespaces/default/pods/a-rival";
+    let container = json!({"name": "main", "image": "other", "resources": {"requests": {"cpu": cpu}}});
+    provider.api.create(path, json!({"spec": {"containers": [container]}})).unwrap();
+    path.to_owned()
 }
 
 /// Returns a provider whose only machine is full, with the path of the placeholder for the contract `shop`.
@@ -57,7 +74,49 @@ async fn placeholder_is_replaced_only_if_its_size_changes() {
     provider.hold(&[&room("shop", 1000)]).await;
     assert_eq!(provider.uid(&path), first);
     provider.hold(&[&room("shop", 700)]).await;
-    assert_eq!(resources(&provider, &path)["requests"]["cpu"], "700m");
+    assert_eq!(resources(&provider, &placeholder(&provider).await)["requests"]["cpu"], "700m");
+}
+
+#[tokio::test(start_paused = true)]
+async fn smaller_placeholder_gets_its_room_before_a_waiting_pod_also_after_a_failure() {
+    let (provider, path) = full().await;
+    let rival = add_rival(&provider, "500m");
+    let _ = provider.fail(1, "PATCH", "/status", Fault::Refused(500));
+    provider.driver.hold(vec![room("shop", 700)]).await.unwrap_err();
+    assert!(provider.stays(&path));
+    provider.hold(&[&room("shop", 700)]).await;
+    until_held(&provider, &["700m"]).await;
+    assert!(provider.object(&rival)["spec"]["nodeName"].is_null());
+}
+
+#[tokio::test(start_paused = true)]
+async fn placeholder_keeps_its_room_if_it_cannot_grow_and_gets_the_rest_later() {
+    let (provider, _) = full().await;
+    let rival = add_rival(&provider, "500m");
+    provider.hold(&[&room("shop", 1200)]).await;
+    pass(1).await;
+    until_held(&provider, &["1000m"]).await;
+    provider.remove(&rival);
+    provider.remove("/api/v1/namespaces/default/pods/database");
+    until_held(&provider, &["1000m", "200m"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn rest_of_a_contract_stays_reserved_while_its_pod_takes_a_part() {
+    let (provider, _) = full().await;
+    let rival = add_rival(&provider, "500m");
+    provider.run(web()).await;
+    until_held(&provider, &["500m"]).await;
+    assert!(provider.object(&rival)["spec"]["nodeName"].is_null());
+}
+
+#[tokio::test(start_paused = true)]
+async fn placeholder_of_an_earlier_version_stays() {
+    let (provider, path) = full().await;
+    let first = provider.uid(&path);
+    provider.api.edit(&path, |it| it["metadata"]["annotations"] = json!({"tombolo.io/machine": "a"}));
+    provider.hold(&[&room("shop", 1000)]).await;
+    assert_eq!((placeholders(&provider), provider.uid(&path)), (vec![path], first));
 }
 
 #[tokio::test(start_paused = true)]
