@@ -20,7 +20,7 @@ use kube::{
 };
 use kubernetes::{
     Watched,
-    liqo::{Kind, VIRTUAL_NODE},
+    liqo::{Kind, VIRTUAL_NODE, slice_name},
     with_timeout,
 };
 use serde_json::json;
@@ -112,6 +112,7 @@ impl Liqo {
     /// Returns the slices of this program; `None` if the API server doesn't tell.
     async fn slices(&mut self) -> Option<Vec<Arc<DynamicObject>>> {
         let (client, own) = (&self.context.client, format!("{OWNER}={}", self.context.settings.owner));
+        self.nodes.ready().await;
         if self.slices.is_none() {
             // A watch would wait for ever in a cluster without Liqo.
             match with_timeout(Kind::ResourceSlice.all(client).list(&ListParams::default().limit(1))).await {
@@ -124,7 +125,7 @@ impl Liqo {
             }
         }
         let slices = self.slices.get_or_insert_with(|| Kind::ResourceSlice.watch(client, &own, &self.changed));
-        tokio::join!(slices.ready(), self.nodes.ready());
+        slices.ready().await;
         Some(slices.all())
     }
 
@@ -145,6 +146,11 @@ impl Liqo {
             let Choice::Open(since, uids) = self.choices.entry(claim.id).or_insert_with(first).clone() else {
                 continue;
             };
+            // Its slice exists, although this program may not list it now. A second node would end the pods of the first.
+            let name = claim.contract.as_ref().map(slice_name);
+            if self.slices.is_none() && self.nodes.all().iter().any(|node| node.metadata.name == name) {
+                continue;
+            }
             // After a restart, the claim may be for any pod that waits.
             let is_its =
                 |pod: &&Arc<Pod>| uids.as_ref().is_none_or(|uids| pod.uid().is_some_and(|it| uids.contains(&it)));
@@ -153,7 +159,8 @@ impl Liqo {
             open.push(async move { (claim, since, choose(context, namespace, has_slices, claim, &pods).await, pods) });
         }
         for (claim, since, chosen, pods) in join_all(open).await {
-            match chosen {
+            let works = |slice| if self.manager.has_failed(&slice) { Err(Reason::HasFailed) } else { Ok(slice) };
+            match chosen.and_then(works) {
                 Ok(slice) => {
                     tracing::info!(claim = %claim.id, slice = slice.name_any(), "asking Liqo for a node");
                     self.choices.remove(&claim.id);

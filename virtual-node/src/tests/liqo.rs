@@ -5,6 +5,7 @@ use memory_cluster::{Fault, Kubelet, NODES};
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, PODS};
+use crate::pool::ClaimPhase;
 
 const SLICES: &str = "/apis/authentication.liqo.io/v1beta1/resourceslices";
 const BETA: &str = "/apis/core.liqo.io/v1beta1/foreignclusters/beta";
@@ -93,10 +94,10 @@ async fn pod_waits_for_liqo_without_a_second_purchase_until_the_node_is_overdue(
     let slice = slice(&cluster).await;
     cluster.restart().await;
     cluster.until("the pod has the reason", || cluster.has_event("web", "no ready node")).await;
+    assert!(cluster.api.paths(NODES).is_empty());
     let first = |object: &Value| object["metadata"]["name"] == slice.rsplit('/').next().unwrap();
     cluster.until("the contract ends", || !cluster.api.list(SLICES).iter().any(first)).await;
-    assert!(purchases(&cluster) <= 2, "one for the contract, and at most one after it");
-    assert!(cluster.api.paths(NODES).is_empty());
+    assert_eq!(purchases(&cluster), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -140,6 +141,23 @@ async fn idle_node_loses_its_slice_also_after_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn claim_that_is_pending_after_a_restart_keeps_its_pods() {
+    let (mut cluster, slice, node) = running().await;
+    cluster.agent.change(|state| {
+        for claim in state.claims.values_mut() {
+            claim.phase = ClaimPhase::Pending;
+            claim.labels.push(("seen".to_owned(), "pending".to_owned()));
+        }
+    });
+    cluster.restart().await;
+    let is_seen = || cluster.api.find(&node).unwrap()["metadata"]["labels"]["seen"] == "pending";
+    cluster.until("the node has the label of the pending claim", is_seen).await;
+    assert!(cluster.api.find(&node).unwrap()["spec"]["unschedulable"].is_null());
+    assert!(cluster.api.find(&slice).unwrap()["metadata"]["deletionTimestamp"].is_null());
+    assert!(cluster.pod("web").unwrap()["metadata"]["deletionTimestamp"].is_null());
+}
+
+#[tokio::test(start_paused = true)]
 async fn deleted_slice_evicts_its_pods_and_releases_the_contract() {
     let (cluster, slice, _) = running().await;
     let _kubelet = Kubelet::start(cluster.api.clone());
@@ -164,7 +182,7 @@ async fn slice_of_a_released_claim_is_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn denied_slice_is_given_up_with_the_reason_of_the_provider() {
+async fn denied_slice_is_given_up_with_its_reason_and_the_next_contract_does_without_liqo() {
     let cluster = peered().await;
     offload(&cluster, "web");
     let slice = slice(&cluster).await;
@@ -172,6 +190,21 @@ async fn denied_slice_is_given_up_with_the_reason_of_the_provider() {
     cluster.api.edit(&slice, |slice| slice["status"]["conditions"] = denial);
     cluster.until_gone(&slice).await;
     assert!(cluster.has_event("web", "denies the ResourceSlice of the contract: other amounts"));
+    cluster.until_running("web").await;
+    assert!(cluster.has_event("web", "no node for the last contract") && purchases(&cluster) == 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn contract_keeps_its_node_of_liqo_while_slices_are_forbidden() {
+    let (mut cluster, _, node) = running().await;
+    cluster.api.fail(|call| call.contains("/resourceslices").then_some(Fault::Refused(403)));
+    cluster.restart().await;
+    // Each decision begins with such a call.
+    let lists = |calls: &[String]| calls.iter().filter(|call| call.contains("/resourceslices")).count();
+    let mut calls = cluster.api.calls();
+    let before = lists(&calls.borrow());
+    calls.wait_for(|calls| lists(calls) > before + 10).await.unwrap();
+    assert_eq!((cluster.api.paths(NODES), cluster.agent.state().claims.len()), (vec![node], 1));
 }
 
 #[tokio::test(start_paused = true)]

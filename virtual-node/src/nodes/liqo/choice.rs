@@ -24,6 +24,8 @@ pub(super) enum Reason {
     NoLiqo,
     #[error("Liqo has not peered this cluster with the provider's cluster {0}: run `liqoctl peer`")]
     NotPeered(ClusterId),
+    #[error("Liqo has made no node for the last contract with this provider: run `liqoctl info peer`")]
+    HasFailed,
     #[error(transparent)]
     Provider(#[from] Obstacle),
     /// Another attempt may succeed.

@@ -29,6 +29,8 @@ use crate::{
 const DENIAL_TIMEOUT: Span = Span::secs(20);
 /// How long a slice may lack a node that is ready. Liqo starts a pod for each node, whose image it may have to pull.
 const NODE_TIMEOUT: Span = Span::secs(300);
+/// How long new contracts don't use Liqo with a provider for which it has made no node: the buyer pays for each attempt.
+const FAILURE_PAUSE: Span = Span::secs(600);
 /// How long the pods of a node may take to end: those of a lost provider never do.
 const DRAIN_GRACE: Span = Span::secs(90);
 
@@ -66,6 +68,8 @@ pub(super) struct LiqoManager {
     /// How long a node without pods stays.
     idle: Span,
     claims: BTreeMap<IntentId, State>,
+    /// When a slice was last given up before it had a node, by the tenant namespace of its provider.
+    failures: BTreeMap<Option<String>, Time>,
 }
 
 /// The facts about a claim that the cluster doesn't store. After a restart, its times begin again.
@@ -98,11 +102,16 @@ pub(super) fn claim_of_slice(slice: &DynamicObject) -> Option<IntentId> {
 
 impl LiqoManager {
     pub(super) const fn new(owner: String, idle: Span) -> Self {
-        Self { owner, idle, claims: BTreeMap::new() }
+        Self { owner, idle, claims: BTreeMap::new(), failures: BTreeMap::new() }
     }
 
     pub(super) fn has(&self, claim: &IntentId) -> bool {
         self.claims.contains_key(claim)
+    }
+
+    /// Returns whether Liqo has lately made no node for the provider of this slice.
+    pub(super) fn has_failed(&self, slice: &DynamicObject) -> bool {
+        self.failures.contains_key(&slice.namespace())
     }
 
     /// Lets a claim use Liqo, with this slice.
@@ -129,6 +138,7 @@ impl LiqoManager {
         let mut out = Vec::new();
         let exists = |id: &IntentId| claims.iter().any(|claim| claim.id == *id);
         self.claims.retain(|id, _| exists(id));
+        self.failures.retain(|_, time| now.since(*time) < FAILURE_PAUSE);
         for slice in &objects.slices {
             match claim_of_slice(slice).filter(exists) {
                 Some(id) => self.claims.entry(id).or_default().wanted = None,
@@ -146,9 +156,16 @@ impl LiqoManager {
             let pods = objects.pods.get(&claim.id).map(Vec::as_slice).unwrap_or_default();
             let parts = Parts { claim, slice, node: node.map(|node| &**node), pods };
             let is_deleted = slice.map_or(state.wanted.is_none(), |slice| is_deleting(slice));
-            if is_deleted || claim.phase != ClaimPhase::Open || state.ends_since.is_some() {
+            let has_ended = match claim.phase {
+                // After a restart, a claim is pending until its provider has answered.
+                ClaimPhase::Pending | ClaimPhase::Open => false,
+                ClaimPhase::Failed(_) | ClaimPhase::Ending => true,
+            };
+            if is_deleted || has_ended || state.ends_since.is_some() {
                 state.end(now, parts, &mut out);
             } else if let Some(reason) = state.failure(now, parts) {
+                let in_vain = slice.or(state.wanted.as_ref()).filter(|_| state.ready_at.is_none());
+                self.failures.extend(in_vain.map(|slice| (slice.namespace(), now)));
                 let waiting = pending.iter().filter(|pod| needs_node(pod) && is_offloaded(pod)).chain(pods);
                 out.extend(waiting.map(|pod| Step::Act(Action::Warn { pod: Arc::clone(pod), reason: reason.clone() })));
                 state.end(now, parts, &mut out);
