@@ -6,12 +6,16 @@ use futures::future::join_all;
 use memory_cluster::{ApiServer, NODES, is_ready, simulated_clock};
 use reqwest::{Client, RequestBuilder};
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, time::timeout};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream},
+    time::timeout,
+};
 use tombolo::sandbox::{Node, Sandbox};
 
 use crate::{
     containers::container_offer,
-    support::{FAST, available, live_contracts, released, restored, sandbox, text},
+    support::{FAST, available, live_contracts, released, restored, rows, sandbox, text},
 };
 
 const SECRET: &str = "a2V5LW9mLXRoZS1idXllcg";
@@ -181,6 +185,28 @@ async fn purchase_that_a_restart_has_cut_off_loses_its_node() {
     market.seller.expect(&["delete", text(&kept, "transactionID")]).await.unwrap();
     market.has_nodes(&[]).await;
     released(&market.provider).await;
+}
+
+#[tokio::test]
+async fn purchase_whose_caller_hangs_up_counts_only_after_a_repetition() {
+    let market = Market::new("").await;
+    let reserved = ok(market.reserve("200m").await);
+    let id = text(&reserved, "transactionID");
+    market.provider.suspend().await.unwrap();
+    let mut caller = TcpStream::connect(market.url.split('/').nth(2).unwrap()).await.unwrap();
+    let request = format!("POST /api/v2/transactions/{id}/purchase HTTP/1.1\r\nHost: seller\r\n\r\n");
+    caller.write_all(request.as_bytes()).await.unwrap();
+    market.seller.until("/v1/virtual-nodes", |nodes| !rows(nodes).is_empty()).await.unwrap();
+    caller.shutdown().await.unwrap();
+    assert_eq!(caller.read(&mut [0]).await.unwrap(), 0, "the seller closes the connection");
+    market.provider.resume();
+
+    // Calls take turns, so the purchase is over after this one.
+    ok(market.get("flavors").await);
+    let book: Value = serde_json::from_slice(&fs::read(market.seller.dir().join("fluidos.json")).unwrap()).unwrap();
+    assert_eq!(book["open"][id].get("contract"), Some(&Value::Null));
+    market.has_nodes(&[&ok(market.purchase(&reserved).await)]).await;
+    assert_eq!(live_contracts(&market.provider).await.len(), 1);
 }
 
 #[tokio::test]
