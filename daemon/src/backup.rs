@@ -136,7 +136,7 @@ impl CopyReport {
 
     /// Copies the files that a node can start without.
     fn settings(&mut self, from: &DataDir, to: &DataDir) -> anyhow::Result<()> {
-        let files = [DataDir::config, DataDir::api_token, DataDir::api_tokens, DataDir::gateway];
+        let files = [DataDir::config, DataDir::api_token, DataDir::api_tokens, DataDir::gateway, DataDir::authorities];
         files.into_iter().try_for_each(|file| self.file(&file(from), &file(to)))?;
         let folders = [DataDir::bundles, DataDir::accounts];
         folders.into_iter().try_for_each(|folder| self.folder(&folder(from), &folder(to)).map(drop))
@@ -245,6 +245,16 @@ mod tests {
         for folder in [to.bundles(), to.accounts()] {
             assert_eq!(fs::read(folder.join("one")).unwrap(), b"secret");
         }
+    }
+
+    #[test]
+    fn a_copy_has_the_certificate_of_the_gateway_and_the_authorities_of_partners() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let names = ["gateway.pem", "authorities.pem"];
+        names.iter().for_each(|name| fs::write(from.path().join(name), name).unwrap());
+        let mut copied = CopyReport::of(NodeId([1; 32]), to.path());
+        copied.settings(&DataDir::new(from.path()), &DataDir::new(to.path())).unwrap();
+        assert_eq!(names.map(|name| fs::read_to_string(to.path().join(name)).unwrap()), names);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use rear_proto::{
     Flavour,
     flavour::Party,
     governance::Change,
-    operator::{Federator, Quota, Zone, ZoneId},
+    operator::{Description, Federator, Quota, Zone, ZoneId},
 };
 
 use crate::interconnect::{HttpPartner, Obstacle, PartnerContact};
@@ -53,6 +53,12 @@ pub enum OperatorCommand {
         /// Local name of the partner.
         partner: String,
         key: String,
+    },
+    /// Store the operator's own description of a planned partner, which is shown until the partner describes itself.
+    SetPlannedDescription {
+        /// Local name of the partner.
+        partner: String,
+        description: Box<Description>,
     },
     /// Accept another certificate of an HTTP partner, by its SHA-256 fingerprint.
     SetCertificate {

@@ -27,6 +27,7 @@ mod peer;
 mod peer_exchange;
 mod quotas;
 mod renewal;
+mod renewals;
 mod replication;
 mod requests;
 mod restore;

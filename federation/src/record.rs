@@ -8,7 +8,7 @@ use rear_proto::{
     governance::GovernanceMessage,
     local::DomainSecret,
     membership::{Certificate, Credentials, Descriptor, Role},
-    operator::{Federator, ManagedState, PartnerLinkState, Zone, ZoneId},
+    operator::{Description, Federator, ManagedState, PartnerLinkState, Zone, ZoneId},
     partner::PartnerRecord,
     record::{decode, encode},
     wire::codec,
@@ -125,17 +125,20 @@ pub(crate) struct PartnerLinkRecord {
     pub(crate) written_name: Option<String>,
     /// The certificates of a partner that speaks HTTP.
     pub(crate) certificates: Option<Certificates>,
+    /// The description with which the operator has planned the partner.
+    pub(crate) planned_description: Option<Box<Description>>,
 }
 
 impl PartnerLinkRecord {
     pub(crate) fn new(link: &PartnerLink) -> Self {
         let certificates = link.web().map(|web| web.certificates.clone());
-        Self { link: link.clone(), written_name: link.written_name.clone(), certificates }
+        let (written_name, planned_description) = (link.written_name.clone(), link.planned_description.clone());
+        Self { link: link.clone(), written_name, certificates, planned_description }
     }
 
     pub(crate) fn into_link(self) -> PartnerLink {
         let mut link = self.link;
-        link.written_name = self.written_name;
+        (link.written_name, link.planned_description) = (self.written_name, self.planned_description);
         if let Some(web) = &mut link.web {
             web.certificates = self.certificates.unwrap_or_default();
         }
@@ -165,7 +168,7 @@ impl Record for PartnerLinkRecord {
             _ => return Err(format!("unknown version {version}")),
         };
         let (link, written_name) = read.map_err(|error| error.to_string())?;
-        Ok(Self { link, written_name, certificates: None })
+        Ok(Self { link, written_name, certificates: None, planned_description: None })
     }
 }
 impl Record for QuotaUse {

@@ -7,7 +7,11 @@ use federation::{
     interconnect::{CertificateFacts, GatewayReport, HttpPartner, HttpRequest, PresentedCertificate, RenewalProof},
 };
 use kernel::{DomainKey, Span, Ticket, Time};
-use rear_proto::{membership::Role, operator::Federator};
+use rear_proto::{
+    governance::Policy,
+    membership::Role,
+    operator::{Description, Federator},
+};
 
 const PLATFORM: DomainKey = DomainKey([7; 32]);
 
@@ -90,7 +94,8 @@ fn another_address_is_tried_at_once_and_after_a_restart() {
 
 /// Returns a certificate whose chain has the greatest size, and so needs several extensions.
 fn certificate(number: u8) -> PresentedCertificate {
-    let facts = CertificateFacts { content: [number; 32], names: [0; 32], starts: Time(0), expires: Time(u64::MAX) };
+    let (content, key) = ([number; 32], [number; 32]);
+    let facts = CertificateFacts { content, names: [0; 32], key, starts: Time(0), expires: Time(u64::MAX) };
     PresentedCertificate { fingerprint: [number; 32], facts, chain: vec![vec![number; 12 << 10]] }
 }
 
@@ -135,4 +140,83 @@ fn requests_are_bounded_and_replace_only_rejected_ones() {
     net.done(1, OperatorCommand::Reject("p9".to_owned()));
     assert!(ask(&mut net, 64));
     assert_eq!(net.nodes[&1].manager.applications().count(), 64);
+}
+
+/// Plans another partner at a supernode, and lets it present certificate 9, which has the same names as all others.
+fn add_namesake(net: &mut Net, at: u8) {
+    let web = HttpPartner::new("https://192.0.2.9".to_owned(), [9; 32], "namesake".to_owned(), String::new());
+    let partner = web.domain();
+    net.done(at, OperatorCommand::PlanHttp { name: "namesake".to_owned(), domain: partner, web });
+    let report = GatewayReport::Presented(Box::new(certificate(9)));
+    net.input(at, Input::Gateway { ticket: Ticket(u64::MAX), partner, report });
+    net.advance(Span::secs(5));
+}
+
+/// Returns whether a certificate from the partner's authority replaces its first one.
+fn renews(net: &mut Net, next: PresentedCertificate) -> bool {
+    let fingerprint = next.fingerprint;
+    report(net, GatewayReport::Renewed { replaces: [7; 32], next: Box::new(next), proof: RenewalProof::Authority });
+    net.nodes[&1].manager.interconnect().with_certificate(&fingerprint, net.now) == Some(PLATFORM)
+}
+
+#[test]
+fn a_removed_namesake_cannot_become_the_partner_that_stays() {
+    let mut net = planned();
+    report(&mut net, GatewayReport::Presented(Box::new(certificate(7))));
+    add_namesake(&mut net, 1);
+    net.done(1, OperatorCommand::Delete("namesake".to_owned()));
+    net.restart(1);
+    assert!(!renews(&mut net, certificate(9)));
+    let mut same_key = certificate(8);
+    same_key.facts.key = certificate(7).facts.key;
+    assert!(renews(&mut net, same_key));
+}
+
+#[test]
+fn the_namesake_at_another_supernode_cannot_become_a_partner_here() {
+    let mut net = planned();
+    net.join(3, 1, Role::Supernode, Config::default());
+    net.connect(1, 3);
+    report(&mut net, GatewayReport::Presented(Box::new(certificate(7))));
+    add_namesake(&mut net, 3);
+    assert!(!renews(&mut net, certificate(9)));
+}
+
+#[test]
+fn a_refused_caller_hides_no_trouble_and_is_shown_for_a_day() {
+    let mut net = planned();
+    report(&mut net, GatewayReport::Invalid("invalid".to_owned()));
+    report(&mut net, GatewayReport::RefusedCaller("refused".to_owned()));
+    let manager = &net.nodes[&1].manager;
+    assert_eq!(manager.trouble(&PLATFORM), Some("invalid"));
+    assert_eq!([net.now, net.now + DAY].map(|at| manager.refused_caller(at, &PLATFORM)), [Some("refused"), None]);
+}
+
+#[test]
+fn the_planned_description_survives_a_restart() {
+    let mut net = planned();
+    let description = Box::new(Description { operator: Some("Gamma".to_owned()), ..Description::default() });
+    let (partner, expected) = ("platform".to_owned(), description.clone());
+    net.done(1, OperatorCommand::SetPlannedDescription { partner, description });
+    net.restart(1);
+    assert_eq!(net.nodes[&1].manager.interconnect().link(&PLATFORM).unwrap().planned_description(), Some(&*expected));
+}
+
+#[test]
+fn a_request_cannot_claim_the_id_of_a_fellow_member_of_a_federation() {
+    use crate::federations::{at, founded, partners, statute};
+    let mut net = net();
+    for (number, name) in ["alpha", "beta", "gamma"].into_iter().enumerate() {
+        net.found_as(at(number), name, Role::Supernode, Config { requests: true, ..Config::default() });
+    }
+    partners(&mut net, 0, 1);
+    partners(&mut net, 1, 2);
+    net.advance(Span::secs(2));
+    founded(&mut net, 3, statute(Policy::All));
+    assert!(net.nodes[&1].manager.interconnect().link(&key("gamma")).is_none());
+    let (name, address, id) = ("stranger".to_owned(), "https://192.0.2.1".to_owned(), key("gamma").to_string());
+    let request = HttpRequest { id, name: name.clone(), message: String::new(), address, certificate: certificate(7) };
+    report(&mut net, GatewayReport::Requested(Box::new(request)));
+    let refusal = net.refused(1, OperatorCommand::Approve { domain: name.clone(), name });
+    assert!(refusal.text().contains("a known domain"), "{refusal}");
 }

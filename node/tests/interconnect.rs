@@ -86,6 +86,8 @@ async fn a_script_of_the_interconnect_works_from_planning_to_tear_down() {
     // Plan the partnership, which contacts nobody.
     op1.done("/auth/federation/create", planned(&op1, &op2, "fed2")).await;
     op1.refused("/auth/federation/create", planned(&op1, &op2, "fed3"), &["already a partner", "fed2"]).await;
+    let shown = op1.fetch("/auth/federation/show").await;
+    assert_eq!(["operatorid", "countrycode"].map(|field| text(&shown[0], field)), ["op2", "FR"], "as planned");
     assert_eq!(op1.roles().await, (false, false));
     op1.done("/auth/federator/self/update", json!({ "OperatorId": "op1", "MCC": "333" })).await;
     assert_eq!(op1.fetch("/auth/federator/self/show").await[0]["mcc"], "333");

@@ -7,7 +7,7 @@ use daemon_http::{
     partners::{
         address::Address,
         client::{Failure, GatewayClient},
-        tls::OtherCertificate,
+        connect::OtherCertificate,
     },
     problem::Problem,
 };

@@ -123,7 +123,9 @@ pub(super) fn table(managers: &Managers, now: Time) -> Vec<ListedPartner> {
             failed_notifications,
             told_in_vain: failed_notifications,
             trouble: (managers.federation.trouble(&partner.key).map(str::to_owned))
-                .or_else(|| certificate_end(interconnect.link(&partner.key)?, now)),
+                .or_else(|| certificate_end(interconnect.link(&partner.key)?, now))
+                // Anybody can cause this one, so it hides no other.
+                .or_else(|| managers.federation.refused_caller(now, &partner.key).map(str::to_owned)),
             partner,
         }
     };

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use agent::Managers;
 use daemon_host::host::AgentHandle;
-use daemon_http::partners::tls::{self, Identity};
+use daemon_http::partners::{connect::connect, tls::Identity};
 use kernel::{DomainKey, Time};
 use tokio::sync::Notify;
 
@@ -43,7 +43,7 @@ async fn check(agent: &AgentHandle, identity: &Identity, all: bool) {
     let partners: Vec<(DomainKey, String, String)> = agent.read(query).await.unwrap_or_default();
     for (partner, name, address) in partners {
         let Ok(address) = address.parse() else { continue };
-        if let Err(error) = tls::connect(&name, partner, &address, identity).await {
+        if let Err(error) = connect(&name, partner, &address, identity).await {
             tracing::debug!(%partner, "cannot connect to a partner: {error:#}");
         }
     }

@@ -56,7 +56,17 @@ impl Listener for Bounded {
         };
         let (stream, peer) = Listener::accept(&mut self.listener).await;
         let idle = Box::pin(tokio::time::sleep(self.idle_timeout));
-        (Connection { stream, idle, idle_timeout: self.idle_timeout, received: 0, _permit: permit }, peer)
+        (
+            Connection {
+                stream,
+                idle,
+                idle_timeout: self.idle_timeout,
+                received: 0,
+                is_ending: false,
+                _permit: permit,
+            },
+            peer,
+        )
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -71,10 +81,18 @@ pub struct Connection {
     idle_timeout: Duration,
     /// The number of bytes since the timer has started.
     received: usize,
+    /// Whether nothing restarts the timer any more.
+    is_ending: bool,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Connection {
+    /// Ends the connection after this time, even if it is in use.
+    pub(crate) fn end_after(&mut self, time: Duration) {
+        self.idle.as_mut().set(tokio::time::sleep(time));
+        self.is_ending = true;
+    }
+
     /// Turns a pending operation into an error once the connection has timed out.
     fn or_timed_out<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if polled.is_pending() && self.idle.as_mut().poll(cx).is_ready() {
@@ -84,7 +102,7 @@ impl Connection {
     }
 
     fn restart_timer(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if matches!(polled, Poll::Ready(Ok(1..))) {
+        if !self.is_ending && matches!(polled, Poll::Ready(Ok(1..))) {
             let idle_timeout = self.idle_timeout;
             self.idle.as_mut().set(tokio::time::sleep(idle_timeout));
             self.received = 0;
@@ -95,6 +113,9 @@ impl Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.is_ending && self.idle.as_mut().poll(cx).is_ready() {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
         let before = buf.filled().len();
         let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
         self.received += buf.filled().len() - before;
@@ -189,6 +210,18 @@ mod tests {
         };
         tokio::join!(sending, reading);
         assert!(connection.idle.deadline() > first);
+    }
+
+    #[tokio::test]
+    async fn responses_do_not_prolong_a_connection_that_must_end() {
+        let (mut listener, address) = bounded(1, IDLE_TIMEOUT).await;
+        let mut client = TcpStream::connect(address).await.unwrap();
+        let (mut connection, _) = soon(listener.accept()).await;
+        client.write_all(b"request").await.unwrap();
+        connection.stream.writable().await.unwrap();
+        connection.end_after(Duration::ZERO);
+        connection.write_all(b"response").await.unwrap();
+        assert_eq!(soon(connection.read_to_end(&mut Vec::new())).await.unwrap_err().kind(), io::ErrorKind::TimedOut);
     }
 
     #[tokio::test]

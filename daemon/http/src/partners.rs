@@ -2,7 +2,7 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `tls.rs` | mutual TLS for incoming and outgoing calls |
+//! | `tls.rs`, `connect.rs` | mutual TLS for incoming calls; for outgoing ones |
 //! | `identity.rs` | the gateway's own certificate |
 //! | `recognition.rs`, `renewal.rs` | the partner of a certificate; the proof that a new certificate renews a known one |
 //! | `client.rs` | the connection to a partner's gateway |
@@ -13,6 +13,7 @@ pub mod address;
 pub mod calls;
 pub mod changes;
 pub mod client;
+pub mod connect;
 mod identity;
 mod recognition;
 pub mod renewal;

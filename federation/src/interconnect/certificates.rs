@@ -21,6 +21,8 @@ pub struct CertificateFacts {
     pub content: [u8; 32],
     /// The digest of its subject and its alternative names.
     pub names: [u8; 32],
+    /// The digest of its public key.
+    pub key: [u8; 32],
     pub starts: Time,
     pub expires: Time,
 }
@@ -48,9 +50,11 @@ pub enum RenewalProof {
 pub struct Certificates {
     /// The current certificate, once the partner has presented it.
     current: Option<CertificateFacts>,
-    /// The start and the chain of the latest certificate that the operator or its authority has vouched for. A key alone
-    /// never changes it, so a stolen key can't lead to another authority.
-    vouched: Option<(Time, Vec<Vec<u8>>)>,
+    /// The latest certificate that the operator or its authority has vouched for, with its chain. A key alone never changes
+    /// it, so a stolen key can't lead to another authority.
+    vouched: Option<(CertificateFacts, Vec<Vec<u8>>)>,
+    /// The partner's names, if another partner has had them, too. The certificates of that one stay valid after its removal.
+    shared_names: Option<[u8; 32]>,
     /// The fingerprints of replaced certificates, each with the end of its acceptance.
     previous: Vec<([u8; 32], Time)>,
     /// The contents of replaced certificates, oldest first.
@@ -72,15 +76,21 @@ impl Certificates {
         self.vouched.as_ref().map_or(&[], |(_, chain)| chain)
     }
 
-    /// Returns whether a certificate may follow the current one: it has never been in use, and is not older.
+    /// Returns whether a certificate may be another partner's: their names are the same, and its key is not this partner's.
+    pub fn is_ambiguous(&self, next: &CertificateFacts) -> bool {
+        self.shared_names == Some(next.names) && self.current.is_none_or(|current| current.key != next.key)
+    }
+
+    /// Returns whether a certificate may follow the current one: it has never been in use, and is neither older nor ambiguous.
     pub fn may_follow(&self, next: &CertificateFacts, proof: RenewalProof) -> bool {
         let (Some(current), Some((vouched, _))) = (&self.current, &self.vouched) else { return false };
         let earliest = match proof {
             // The holder of a key chooses the start of its own certificates, and must not exclude the authority's next one.
-            RenewalProof::Authority => *vouched,
+            RenewalProof::Authority => vouched.starts,
             RenewalProof::Key => current.starts,
         };
-        next.starts >= earliest && next.content != current.content && !self.retired.contains(&next.content)
+        let is_new = ![current.content, vouched.content].iter().chain(&self.retired).any(|it| *it == next.content);
+        is_new && next.starts >= earliest && !self.is_ambiguous(next)
     }
 
     /// Returns the end of the current certificate, if its renewal is overdue. Clients of public authorities renew with a
@@ -94,9 +104,32 @@ impl Certificates {
         self.changes
     }
 
-    fn retire_current(&mut self) {
-        self.retired.extend(self.current.take().map(|current| current.content));
+    /// Records that another partner has the names of the current certificate; returns whether that is new.
+    pub(crate) fn share_names(&mut self) -> bool {
+        let names = self.current.map(|current| current.names);
+        let is_new = names.is_some() && self.shared_names != names;
+        if is_new {
+            (self.shared_names, self.changes) = (names, self.changes + 1);
+        }
+        is_new
+    }
+
+    fn retire(&mut self, replaced: Option<CertificateFacts>) {
+        let Some(CertificateFacts { content, .. }) = replaced else { return };
+        self.retired.retain(|it| *it != content);
+        self.retired.push(content);
         self.retired.drain(..self.retired.len().saturating_sub(MAX_RETIRED));
+    }
+
+    fn retire_current(&mut self) {
+        let current = self.current.take();
+        self.retire(current);
+    }
+
+    /// Retires the vouched certificate again: the holder of its key may have pushed it out of the list by many renewals.
+    fn retire_vouched(&mut self) {
+        let vouched = self.vouched.take();
+        self.retire(vouched.map(|(facts, _)| facts));
     }
 }
 
@@ -112,7 +145,7 @@ impl HttpPartner {
         let known = &mut self.certificates;
         let is_new = presented.fingerprint == self.fingerprint && known.current.is_none();
         if is_new {
-            (known.current, known.vouched) = (Some(presented.facts), Some((presented.facts.starts, presented.chain)));
+            (known.current, known.vouched) = (Some(presented.facts), Some((presented.facts, presented.chain)));
             known.changes += 1;
         }
         is_new
@@ -127,7 +160,8 @@ impl HttpPartner {
         known.previous.drain(..known.previous.len().saturating_sub(MAX_PREVIOUS));
         (self.fingerprint, known.current) = (next.fingerprint, Some(next.facts));
         if proof == RenewalProof::Authority {
-            known.vouched = Some((next.facts.starts, next.chain));
+            known.retire_vouched();
+            known.vouched = Some((next.facts, next.chain));
         }
         known.changes += 1;
     }
@@ -137,7 +171,7 @@ impl HttpPartner {
         let known = &mut self.certificates;
         if fingerprint != self.fingerprint {
             known.retire_current();
-            known.vouched = None;
+            known.retire_vouched();
         }
         (known.previous, known.given) = (Vec::new(), None);
         known.changes += 1;
@@ -161,7 +195,7 @@ mod tests {
 
     fn certificate(number: u8, starts: u64) -> PresentedCertificate {
         let (starts, expires) = (Time(starts * DAY), Time((starts + 90) * DAY));
-        let facts = CertificateFacts { content: [number; 32], names: [0; 32], starts, expires };
+        let facts = CertificateFacts { content: [number; 32], names: [0; 32], key: [number; 32], starts, expires };
         PresentedCertificate { fingerprint: [number; 32], facts, chain: vec![vec![number]] }
     }
 
@@ -195,6 +229,19 @@ mod tests {
         let next = certificate(4, 40).facts;
         assert!(web.certificates.may_follow(&next, RenewalProof::Authority));
         assert!(!web.certificates.may_follow(&next, RenewalProof::Key));
+    }
+
+    #[test]
+    fn many_renewals_with_a_stolen_key_do_not_let_its_certificate_return() {
+        let mut web = renewed(RenewalProof::Key);
+        (100..200).for_each(|number| web.renew(certificate(number, 10), RenewalProof::Key, Time(0)));
+        let mut pinned = web.clone().pinned([3; 32]);
+        assert!(pinned.learn(certificate(3, 10)));
+        let mut reissued = web.clone();
+        reissued.renew(certificate(3, 10), RenewalProof::Authority, Time(0));
+        for web in [web, pinned, reissued] {
+            assert!(!web.certificates.may_follow(&certificate(1, 10).facts, RenewalProof::Authority));
+        }
     }
 
     #[test]

@@ -107,6 +107,9 @@ pub struct PartnerLink {
     /// The partner's name as its operator's script has written it, if that differs. Its record stores it separately.
     #[serde(skip)]
     pub(crate) written_name: Option<String>,
+    /// The partner's description in that script. Its record stores it separately.
+    #[serde(skip)]
+    pub(crate) planned_description: Option<Box<Description>>,
 }
 
 /// Extension of this domain's statement: it shares all of its zones, also later ones, each with this quota.
@@ -138,6 +141,7 @@ impl PartnerLink {
             dial: None,
             web: None,
             written_name: None,
+            planned_description: None,
         }
     }
 
@@ -320,6 +324,11 @@ impl PartnerLink {
     /// Returns the partner's description, which may be incomplete.
     pub fn description(&self) -> Option<Description> {
         described(self.theirs.as_ref()?)
+    }
+
+    /// Returns the description with which the operator has planned the partner.
+    pub fn planned_description(&self) -> Option<&Description> {
+        self.planned_description.as_deref()
     }
 
     /// Returns the partner's description, if it is complete.

@@ -12,7 +12,7 @@ use rear_proto::{Code, Epoch, Refusal};
 use super::Manager;
 use crate::{
     commands::CommandResult,
-    interconnect::{GatewayReport, HttpMessage, HttpPartner, Notification, PresentedCertificate, RenewalProof},
+    interconnect::{GatewayReport, HttpMessage, HttpPartner, Notification},
     messages::{CommandResponse, Context, Effect},
     timers::Timer,
 };
@@ -21,6 +21,8 @@ use crate::{
 const DELAY: Span = Span::millis(250);
 /// Pauses after failed notifications.
 const BACKOFF: Backoff = Backoff { first: Span::secs(1), longest: Span::secs(60) };
+/// How long a refused caller is shown. A partner that only reads the library may call just once a day.
+const CALLER_SHOWN: Span = Span::secs(86_400);
 
 /// A notification that the gateway has been asked for.
 #[derive(Debug)]
@@ -105,14 +107,10 @@ impl Manager {
                 self.links.deliveries.entry(partner).or_default().connection_failure = failure;
             }
             GatewayReport::RefusedCaller(why) => {
-                self.links.deliveries.entry(partner).or_default().refused_caller = Some(why);
+                self.links.deliveries.entry(partner).or_default().refused_caller = Some((cx.now, why));
             }
             GatewayReport::Answered => self.try_again(cx.now, partner),
-            GatewayReport::Presented(presented) => {
-                if self.links.interconnect.link_mut(&partner)?.web.as_mut().is_some_and(|web| web.learn(*presented)) {
-                    self.link_changed(cx, partner);
-                }
-            }
+            GatewayReport::Presented(first) => self.learn_certificate(cx, partner, *first),
             GatewayReport::Renewed { replaces, next, proof } => {
                 self.renew_partner(cx, partner, replaces, *next, proof)?
             }
@@ -121,9 +119,10 @@ impl Manager {
         Ok(CommandResponse::Operated(CommandResult::Done))
     }
 
-    /// Returns whether partners may renew their certificates without a command.
-    pub const fn accepts_renewals(&self) -> bool {
-        self.config.renewals
+    /// Returns why the gateway has recently refused a caller with a partner's names. Anybody can cause that.
+    pub fn refused_caller(&self, now: Time, partner: &DomainKey) -> Option<&str> {
+        let (at, why) = self.links.deliveries.get(partner)?.refused_caller.as_ref()?;
+        (now < *at + CALLER_SHOWN).then_some(why)
     }
 
     /// Returns whether the last connection to a partner has failed.
@@ -131,38 +130,8 @@ impl Manager {
         self.links.deliveries.get(partner).is_some_and(|delivery| delivery.connection_failure.is_some())
     }
 
-    /// Replaces a partner's certificate by one that the gateway has checked.
-    fn renew_partner(
-        &mut self,
-        cx: &mut Context<'_>,
-        partner: DomainKey,
-        replaces: [u8; 32],
-        next: PresentedCertificate,
-        proof: RenewalProof,
-    ) -> Result<(), Refusal> {
-        self.acting_domain()?;
-        match self.interconnect().with_certificate(&next.fingerprint, cx.now) {
-            // Another connection has presented it meanwhile.
-            Some(known) if known == partner => return Ok(()),
-            Some(_) => return Err(Refusal::new(Code::Closed, "another partner has this certificate")),
-            None => {}
-        }
-        if let Some(refusal) = self.check_message_rate(cx.now, &partner) {
-            return Err(refusal);
-        }
-        let web = self.links.interconnect.link_mut(&partner)?.web.as_mut();
-        let web = web.filter(|web| web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof));
-        let Some(web) = web.filter(|_| self.config.renewals) else {
-            return Err(Refusal::new(Code::Closed, "the certificate may not replace the current one"));
-        };
-        web.renew(next, proof, cx.now + self.config.renewal_overlap);
-        self.try_again(cx.now, partner);
-        self.link_changed(cx, partner);
-        Ok(())
-    }
-
     /// Forgets the trouble with a partner that is well again, and sends its news without the usual pause.
-    fn try_again(&mut self, now: Time, partner: DomainKey) {
+    pub(super) fn try_again(&mut self, now: Time, partner: DomainKey) {
         self.links.reset_failures(&partner);
         self.links.forget_connection_trouble(&partner);
         self.plan_notification(now, partner);

@@ -84,13 +84,15 @@ impl Manager {
         let HttpRequest { address, id, certificate, .. } = waiting.request.clone();
         let mut web = HttpPartner::new(address, certificate.fingerprint, id, String::new());
         web.learn(certificate);
-        // A stranger chooses its id, and must not take the place of a domain.
-        let domain = web.domain();
-        if self.own_domain() == Some(domain) || self.partners.get(&domain).is_some() {
+        // A stranger chooses its id, and must not take the place of a domain. Members of a federation need not be partners.
+        let (domain, own) = (web.domain(), self.own_domain());
+        let is_fellow = self.governance().zip(own).is_some_and(|(all, own)| all.share_federation(&own, &domain));
+        if own == Some(domain) || is_fellow || self.partners.get(&domain).is_some() {
             return Err(Refusal::new(Code::Closed, "the request has the federation id of a known domain: reject it"));
         }
         self.check_home(&domain)?;
         self.plan_http_partner(cx, name, domain, web)?;
+        self.mark_namesakes(cx, domain);
         self.partner_requests.platforms.remove(key);
         Ok(())
     }

@@ -11,11 +11,13 @@ use crate::messages::Context;
 
 /// HELLO extension for members: the sender's outer addresses.
 const OUTER_ADDRESSES: u16 = 10;
+/// As many addresses as fit into that extension, even at the greatest length. All issuers must list the same ones.
+const MAX_OUTER: usize = 15;
 
 impl Manager {
     /// Returns the configured outer addresses; none if other domains get all addresses.
     pub fn outer_addresses(&self) -> Vec<String> {
-        limit_addresses(self.config.outer_addresses.clone())
+        limit_addresses(self.config.outer_addresses.clone()).into_iter().take(MAX_OUTER).collect()
     }
 
     /// Returns the addresses of this node that other domains get.
@@ -26,9 +28,7 @@ impl Manager {
     /// Adds the outer addresses to a HELLO for a member.
     pub(super) fn add_outer_addresses(&self, extensions: &mut Extensions) {
         if !self.config.outer_addresses.is_empty() {
-            // As many as fit into an extension, even at the greatest length.
-            let addresses: Vec<String> = self.outer_addresses().into_iter().take(15).collect();
-            extensions.insert(OUTER_ADDRESSES, codec::encode(&addresses));
+            extensions.insert(OUTER_ADDRESSES, codec::encode(&self.outer_addresses()));
         }
     }
 

@@ -38,7 +38,7 @@ pub(super) struct LinkState {
     pub(super) visible_zones: Option<Arc<[OpenZone]>>,
 }
 
-kernel::rebase!(LinkState: quota_uses, waiting);
+kernel::rebase!(LinkState: quota_uses, deliveries, waiting);
 
 /// Progress of sending a statement to a partner.
 #[derive(Debug, Default)]
@@ -53,9 +53,11 @@ pub(super) struct StatementDelivery {
     pub(super) invalid_message: Option<String>,
     /// For an HTTP partner: why the last connection to it has failed.
     pub(super) connection_failure: Option<String>,
-    /// For an HTTP partner: why the gateway has refused a caller with its names.
-    pub(super) refused_caller: Option<String>,
+    /// For an HTTP partner: when and why the gateway has last refused a caller with its names.
+    pub(super) refused_caller: Option<(Time, String)>,
 }
+
+kernel::rebase!(StatementDelivery: refused_caller);
 
 impl LinkState {
     /// Resets the failures when a partner has received the current statement.
@@ -97,8 +99,8 @@ impl Manager {
     /// Returns why a partner has not received the current statement, or the error in its last message.
     pub fn trouble(&self, partner: &DomainKey) -> Option<&str> {
         let delivery = self.links.deliveries.get(partner)?;
-        let StatementDelivery { failure, connection_failure, refused_caller, invalid_message, .. } = delivery;
-        [failure, connection_failure, refused_caller, invalid_message].into_iter().find_map(Option::as_deref)
+        let StatementDelivery { failure, connection_failure, invalid_message, .. } = delivery;
+        [failure, connection_failure, invalid_message].into_iter().find_map(Option::as_deref)
     }
 
     /// Creates the link to a new partner, unless there is one here or at another supernode. `registers`: whether to

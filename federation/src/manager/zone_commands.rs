@@ -119,6 +119,12 @@ impl Manager {
             OperatorCommand::SetCertificate { partner, fingerprint } => {
                 self.change_http_partner(cx, &partner, "certificate", |web| web.pinned(fingerprint))
             }
+            OperatorCommand::SetPlannedDescription { partner, description } => {
+                let partner = self.managed_partner(&partner)?;
+                self.links.interconnect.link_mut(&partner)?.planned_description = Some(description);
+                self.link_changed(cx, partner);
+                Ok(DONE)
+            }
             OperatorCommand::SetSecret { partner, secret } => self.set_secret(cx, &partner, secret),
             OperatorCommand::Request { name, domain, at, message } => {
                 self.request_partnership(cx, ticket, &name, domain, PartnerContact { at, secret: NO_SECRET, message })

@@ -111,6 +111,7 @@ async fn without_a_chain_the_operator_names_the_authority_once() {
     assert!(status == 401 && text(&problem, "detail").contains("with the certificate of its authority"), "{problem}");
     let table = alpha.expect(&["partner", "list"]).await.unwrap();
     assert!(table.contains("add the authority's certificate to authorities.pem"), "{table}");
+    assert!(!table.contains(&renewed.fingerprint), "the caller may be anybody: {table}");
 
     std::fs::write(alpha.dir().join("authorities.pem"), ca.certificate.pem()).unwrap();
     for certificate in [renewed, ca.issue("beta")] {

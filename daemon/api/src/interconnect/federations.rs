@@ -5,10 +5,10 @@ use axum::extract::State as Extract;
 use daemon_http::body::{AnyCase, parsed};
 use federation::{
     commands::OperatorCommand,
-    interconnect::{PartnerLink, Phase, Role},
+    interconnect::{PartnerLink, Phase, Role, local_name},
 };
 use kernel::{DomainKey, Time};
-use rear_proto::operator::{Federator, ZoneInfo};
+use rear_proto::operator::{Country, Description, Federator, ZoneInfo};
 use serde_json::{Value, json};
 
 use super::{InterconnectBody, confirmation, filter::Filter, location, message, named::federation_id};
@@ -20,15 +20,19 @@ use crate::{
 
 pub(super) async fn create(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().found(&state).await?;
-    if let Some(country) = body.countrycode.as_deref() {
-        parsed::<rear_proto::operator::Country>(country)?;
-    }
+    let country = body.countrycode.as_deref().map(parsed::<Country>).transpose()?;
+    let operator = body.operatorid.clone().filter(|operator| !operator.is_empty());
+    let description = Box::new(Description { operator, country, ..Description::default() });
     let name = body.name.as_ref().or(body.federationname.as_ref()).cloned();
     let name = body.needed("federation name", &name)?;
     let id = body.needed("partner federation ID", &body.federationid)?;
     let address = body.needed("partner federation address", &body.federationaddr)?;
     let key = body.needed("partner API key", &body.apikey)?;
     operate(&state, operators::planned(name, id, address, key)?).await?;
+    // It is only shown, so an invalid one doesn't fail the call.
+    if description.validate().is_ok() {
+        operate(&state, OperatorCommand::SetPlannedDescription { partner: local_name(name), description }).await?;
+    }
     message("Created partner federation successfully")
 }
 
@@ -71,7 +75,7 @@ pub(super) async fn show(Extract(state): Extract<State>, filter: Filter) -> Answ
 }
 
 fn federation(own: Option<&Federator>, partner: &DomainKey, link: &PartnerLink) -> Value {
-    let theirs = link.description().unwrap_or_default();
+    let theirs = link.description().unwrap_or_default().or(link.planned_description().cloned().unwrap_or_default());
     let is_registered = |role| link.federation(role) == Phase::Registered;
     // Operators disclose details of their networks only while one uses the other.
     let network = (is_registered(Role::Consumer) || is_registered(Role::Provider)).then_some(&theirs);

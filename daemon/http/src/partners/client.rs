@@ -17,11 +17,7 @@ use kernel::DomainKey;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{
-    address::Address,
-    calls::Call,
-    tls::{self, Identity},
-};
+use super::{address::Address, calls::Call, connect::connect, tls::Identity};
 use crate::body::lower_names;
 
 /// Timeout of a call.
@@ -212,7 +208,7 @@ impl<'a> GatewayClient<'a> {
     }
 
     async fn connect(&self) -> anyhow::Result<http1::SendRequest<Full<Bytes>>> {
-        let stream = tls::connect(self.name, self.partner, &self.address, self.identity).await?;
+        let stream = connect(self.name, self.partner, &self.address, self.identity).await?;
         let (connection, driver) = http1::handshake(TokioIo::new(stream)).await?;
         // The task ends with the connection.
         tokio::spawn(async move {

@@ -9,6 +9,7 @@ use agent::{Command, Managers};
 use daemon_host::host::AgentHandle;
 use federation::interconnect::{Certificates, GatewayReport, PresentedCertificate, RenewalProof};
 use kernel::{DomainKey, Time};
+use tokio::sync::Semaphore;
 use tokio_rustls::rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use super::renewal::{self, NoRenewal};
@@ -21,6 +22,8 @@ pub(super) struct Recognition {
     authorities: PathBuf,
     /// The system's roots, which are read at the first renewal.
     system: Arc<OnceLock<Vec<CertificateDer<'static>>>>,
+    /// Lets the chains of callers be checked one at a time: a stranger can send one that takes hundreds of signature checks.
+    turn: Arc<Semaphore>,
 }
 
 /// The reason why a certificate identifies no partner.
@@ -40,7 +43,7 @@ struct Namesake {
 
 impl Recognition {
     pub(super) fn new(agent: AgentHandle, authorities: PathBuf) -> Self {
-        Self { agent, authorities, system: Arc::default() }
+        Self { agent, authorities, system: Arc::default(), turn: Arc::new(Semaphore::new(1)) }
     }
 
     /// Returns the partner of a peer that has proven to have the key of the first certificate. If this node has called the peer,
@@ -83,7 +86,9 @@ impl Recognition {
         let refused = |why| Unrecognised { why, namesake };
         let (this, candidate) = (self.clone(), next.clone());
         let deciding = move || choose(namesakes, &candidate, &this.roots(), &partners, now, expected);
+        let turn = if expected.is_none() { self.turn.acquire().await.ok() } else { None };
         let chosen = tokio::task::spawn_blocking(deciding).await.unwrap_or(Err(NoRenewal::Unreadable));
+        drop(turn);
         let (Namesake { partner, fingerprint: replaces, .. }, proof) = chosen.map_err(refused)?;
         let fingerprint = hex::encode(next.fingerprint);
         if !self.report(partner, GatewayReport::Renewed { replaces, next: Box::new(next), proof }).await {
@@ -140,10 +145,7 @@ fn choose(
     now: Time,
     expected: Option<DomainKey>,
 ) -> Result<(Namesake, RenewalProof), NoRenewal> {
-    let has_key = |it: &Namesake| {
-        let both = it.certificates.vouched_chain().first().zip(next.chain.first());
-        both.is_some_and(|(known, next)| renewal::have_same_key(known, next))
-    };
+    let has_key = |it: &Namesake| it.certificates.current().is_some_and(|current| current.key == next.facts.key);
     // A key tells partners apart that have the same names and authority.
     if namesakes.iter().any(has_key) {
         namesakes.retain(has_key);
@@ -161,6 +163,8 @@ fn choose(
         (Some((only, proof)), true) if expected.is_none_or(|it| it == only.partner) => {
             if only.certificates.may_follow(&next.facts, proof) {
                 Ok((only, proof))
+            } else if only.certificates.is_ambiguous(&next.facts) {
+                Err(NoRenewal::Ambiguous)
             } else {
                 Err(NoRenewal::Superseded)
             }

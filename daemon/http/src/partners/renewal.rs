@@ -40,7 +40,7 @@ pub enum NoRenewal {
     OtherAuthority,
     #[error("it is older, or was replaced before")]
     Superseded,
-    #[error("it fits several partners")]
+    #[error("another partner has it, or has had its names")]
     Ambiguous,
 }
 
@@ -52,6 +52,7 @@ pub fn presented(chain: &[CertificateDer<'_>]) -> Option<PresentedCertificate> {
     let facts = CertificateFacts {
         content: Sha256::digest(read.tbs_certificate.as_ref()).into(),
         names: names(&read)?,
+        key: Sha256::digest(read.public_key().raw).into(),
         starts: time(read.validity().not_before),
         expires: time(read.validity().not_after),
     };
@@ -82,7 +83,7 @@ pub fn holder(certificate: &[u8]) -> Option<String> {
 }
 
 /// Returns whether two certificates have the same key.
-pub(super) fn have_same_key(one: &[u8], other: &[u8]) -> bool {
+fn have_same_key(one: &[u8], other: &[u8]) -> bool {
     parse(one).zip(parse(other)).is_some_and(|(one, other)| one.public_key().raw == other.public_key().raw)
 }
 
@@ -121,10 +122,11 @@ pub(super) fn prove(
     let authorities: Vec<_> = direct.chain(rooted).filter(|(authority, _)| !have_same_key(authority, old)).collect();
     if authorities.iter().any(|(authority, issuers)| is_issued(new, authority, issuers, partners, now)) {
         Ok(RenewalProof::Authority)
-    } else if have_same_key(old, new) && read_old.issuer().as_raw() == read_new.issuer().as_raw() {
-        Ok(RenewalProof::Key)
     } else if !authorities.is_empty() {
+        // Also with the same key: its thief could otherwise displace the authority's certificate by one of its own making.
         Err(NoRenewal::OtherAuthority)
+    } else if facts.key == next.facts.key && read_old.issuer().as_raw() == read_new.issuer().as_raw() {
+        Ok(RenewalProof::Key)
     } else if read_old.issuer().as_raw() == read_old.subject().as_raw() {
         Err(NoRenewal::NoAuthority)
     } else {

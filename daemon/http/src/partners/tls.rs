@@ -1,4 +1,4 @@
-//! Mutual TLS. The handshake accepts any certificate, and proves that the peer has its key; `recognition.rs` then finds the
+//! Accepts connections with mutual TLS. The handshake accepts any certificate, and proves that the peer has its key; `recognition.rs` then finds the
 //! partner, before any call passes.
 
 use std::{
@@ -10,27 +10,24 @@ use std::{
 };
 
 use agent::Managers;
-use anyhow::Context as _;
 use axum::{
     extract::connect_info::Connected,
     serve::{IncomingStream, Listener},
 };
 use federation::interconnect::{GatewayReport, PresentedCertificate};
-use kernel::{DomainKey, Time};
+use kernel::Time;
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::TcpListener,
     sync::{Notify, mpsc},
 };
 use tokio_rustls::{
-    TlsAcceptor, TlsConnector,
-    client::TlsStream as ClientStream,
+    TlsAcceptor,
     rustls::{
         DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme,
         client::danger::HandshakeSignatureValid,
         crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature},
-        pki_types::{CertificateDer, ServerName, UnixTime},
+        pki_types::{CertificateDer, UnixTime},
         server::danger::{ClientCertVerified, ClientCertVerifier},
-        sign::SingleCertAndKey,
     },
     server::TlsStream,
 };
@@ -38,7 +35,6 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 pub use super::identity::{GatewayIdentity, Identity};
 use super::{
-    address::Address,
     recognition::{Recognition, Unrecognised},
     renewal::{self, NoRenewal},
 };
@@ -49,7 +45,9 @@ const CONNECTIONS: usize = 512;
 /// Maximum number of handshakes in progress from one address.
 const MAX_HANDSHAKES: usize = 16;
 /// Timeout of a handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a stranger's connection may last after its handshake. With HTTP/2, a response doesn't close it.
+const STRANGER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection may stay open without a response from this node.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -105,16 +103,17 @@ pub fn listen(
             let (acceptor, authenticated, partners) = (acceptor.clone(), authenticated.clone(), partners.clone());
             let unknown = Arc::clone(&unknown);
             handshake_tasks.spawn(async move {
-                let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await else {
+                let Ok(Ok(mut stream)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await else {
                     return;
                 };
                 let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
                 let Some(fingerprint) = chain.first().map(|own| renewal::fingerprint(own)) else { return };
                 let mut stranger = None;
                 if let Err(refused) = partners.recognise(chain, None).await {
-                    report_caller(&partners, refused, fingerprint).await;
+                    report_caller(&partners, refused).await;
                     unknown.notify_one();
                     stranger = Some(Arc::new(Stranger { certificate: renewal::presented(chain), _slot: slot }));
+                    stream.get_mut().0.end_after(STRANGER_TIMEOUT);
                 }
                 // Fails only when the gateway has ended.
                 let _ = authenticated.send((stream, Caller { fingerprint, stranger })).await;
@@ -125,16 +124,20 @@ pub fn listen(
 }
 
 /// Tells the operator about a refused caller that has the names of a partner, which may have no address to check.
-async fn report_caller(partners: &Recognition, refused: Unrecognised, fingerprint: [u8; 32]) {
+/// The caller may be anybody, so the command in the text lacks its fingerprint.
+async fn report_caller(partners: &Recognition, refused: Unrecognised) {
     // Unrelated gateways can have self-signed certificates with the same names.
     let Some(partner) = refused.namesake.filter(|_| refused.why != NoRenewal::NoAuthority) else { return };
     let name =
         move |managers: &Managers, _: Time| Some(managers.federation.interconnect().link(&partner)?.name().to_owned());
     let Ok(Some(name)) = partners.agent.read(name).await else { return };
-    let other = OtherCertificate { partner: name, presented: hex::encode(fingerprint), why: refused.why };
-    partners
-        .report(partner, GatewayReport::RefusedCaller(format!("a caller with its name was refused: {other}")))
-        .await;
+    let text = format!(
+        "a caller with its names was refused: its certificate is not the expected one, and {}. Anybody can copy names: if the \
+         partner has a new certificate, get the fingerprint from its operator, and run 'tombolo partner certificate {name} \
+         FINGERPRINT'",
+        refused.why
+    );
+    partners.report(partner, GatewayReport::RefusedCaller(text)).await;
 }
 
 /// Number of handshakes in progress from each address.
@@ -192,67 +195,6 @@ impl Connected<IncomingStream<'_, PartnerListener>> for Caller {
     fn connect_info(stream: IncomingStream<'_, PartnerListener>) -> Self {
         stream.remote_addr().clone()
     }
-}
-
-/// A partner has presented a certificate that doesn't replace the known one.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "its certificate is not the expected one, and {why}; if its operator confirms the new fingerprint, run 'tombolo partner \
-     certificate {partner} {presented}'"
-)]
-pub struct OtherCertificate {
-    /// The partner's local name.
-    partner: String,
-    presented: String,
-    why: NoRenewal,
-}
-
-/// Connects to a partner with this local name, and tells the agent about a failure, or its end.
-///
-/// # Errors
-/// When it can't be reached; [`OtherCertificate`] when it presents a certificate that doesn't identify it.
-pub async fn connect(
-    name: &str,
-    partner: DomainKey,
-    address: &Address,
-    identity: &Identity,
-) -> anyhow::Result<ClientStream<TcpStream>> {
-    let partners = &identity.partners;
-    let had_failed =
-        partners.agent.read(move |managers, _| managers.federation.has_failed_to_connect(&partner)).await?;
-    let connecting = async {
-        let stream = handshake(address, identity).await?;
-        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        if let Err(Unrecognised { why, .. }) = partners.recognise(chain, Some(partner)).await {
-            let presented = chain.first().map(|own| hex::encode(renewal::fingerprint(own))).unwrap_or_default();
-            return Err(OtherCertificate { partner: name.to_owned(), presented, why }.into());
-        }
-        anyhow::Ok(stream)
-    };
-    let result = connecting.await;
-    if had_failed || result.is_err() {
-        partners
-            .report(partner, GatewayReport::Connected(result.as_ref().err().map(|error| format!("{error:#}"))))
-            .await;
-    }
-    result
-}
-
-async fn handshake(address: &Address, identity: &Identity) -> anyhow::Result<ClientStream<TcpStream>> {
-    let own = Arc::new(SingleCertAndKey::from(identity.certified()));
-    let config = driver::tls::accepting(|_| true)?.with_client_cert_resolver(own);
-    let at = &address.authority;
-    let connecting = async {
-        let stream = TcpStream::connect((address.host.as_str(), address.port)).await;
-        let stream = stream.with_context(|| format!("cannot reach {at}"))?;
-        // A server with several certificates selects one by this name.
-        let name =
-            ServerName::try_from(address.host.clone()).with_context(|| format!("invalid host '{}'", address.host))?;
-        let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
-        stream.with_context(|| format!("TLS handshake with {at} failed"))
-    };
-    let in_time = tokio::time::timeout(HANDSHAKE_TIMEOUT, connecting).await;
-    in_time.with_context(|| format!("connecting to {at} timed out after {} s", HANDSHAKE_TIMEOUT.as_secs()))?
 }
 
 /// Accepts every client certificate whose key the client has; [`listen`] then looks up the partner.

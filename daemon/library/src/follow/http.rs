@@ -7,7 +7,8 @@ use blob_store::{Copy, Piece, manifest::digest_text};
 use daemon_http::partners::{
     changes::{ChangeList, position_text},
     client::{Failure, GatewayClient, collected},
-    tls::{Identity, OtherCertificate},
+    connect::OtherCertificate,
+    tls::Identity,
 };
 use federation::interconnect::HttpPartner;
 use futures::future::try_join_all;

@@ -82,6 +82,16 @@ fn an_unchanged_key_needs_no_authority() {
 }
 
 #[test]
+fn an_unchanged_key_does_not_overrule_a_known_authority() {
+    let (ca, namesake) = (made(authority("Authority"), None), made(authority("Authority"), None));
+    let old = made(gamma(), Some(&ca));
+    let [issued, forged] = [&ca, &namesake].map(|by| with_key(gamma(), key_of(&old), Some(by)));
+    assert_eq!(check(&[&old, &ca], &[&issued], &[]), Ok(Authority));
+    assert_eq!(check(&[&old, &ca], &[&forged, &namesake], &[]), Err(OtherAuthority));
+    assert_eq!(check(&[&old], &[&forged], &[&ca]), Err(OtherAuthority));
+}
+
+#[test]
 fn another_intermediate_needs_a_trusted_root() {
     let root = made(authority("Root"), None);
     let (first, second) = (made(authority("R1"), Some(&root)), made(authority("R2"), Some(&root)));

@@ -1,0 +1,79 @@
+//! The certificates of partners that use HTTP: stores first and renewed ones, and notices partners with the same names.
+
+use kernel::DomainKey;
+use rear_proto::{Code, Refusal};
+
+use super::Manager;
+use crate::{
+    interconnect::{HttpPartner, PresentedCertificate, RenewalProof},
+    messages::Context,
+};
+
+impl Manager {
+    /// Returns whether partners may renew their certificates without a command.
+    pub const fn accepts_renewals(&self) -> bool {
+        self.config.renewals
+    }
+
+    /// Stores a partner's current certificate when the partner first presents it.
+    pub(super) fn learn_certificate(&mut self, cx: &mut Context<'_>, partner: DomainKey, first: PresentedCertificate) {
+        if self.web_mut(&partner).is_some_and(|web| web.learn(first)) {
+            self.link_changed(cx, partner);
+            self.mark_namesakes(cx, partner);
+        }
+    }
+
+    /// Replaces a partner's certificate by one that the gateway has checked.
+    pub(super) fn renew_partner(
+        &mut self,
+        cx: &mut Context<'_>,
+        partner: DomainKey,
+        replaces: [u8; 32],
+        next: PresentedCertificate,
+        proof: RenewalProof,
+    ) -> Result<(), Refusal> {
+        self.acting_domain()?;
+        match self.interconnect().with_certificate(&next.fingerprint, cx.now) {
+            // Another connection has presented it meanwhile.
+            Some(known) if known == partner => return Ok(()),
+            Some(_) => return Err(Refusal::new(Code::Closed, "another partner has this certificate")),
+            None => {}
+        }
+        if let Some(refusal) = self.check_message_rate(cx.now, &partner) {
+            return Err(refusal);
+        }
+        // Another supernode may have met a namesake meanwhile.
+        self.mark_namesakes(cx, partner);
+        let (is_on, until) = (self.config.renewals, cx.now + self.config.renewal_overlap);
+        let web = self.web_mut(&partner);
+        let web = web.filter(|web| web.fingerprint == replaces && web.certificates.may_follow(&next.facts, proof));
+        let Some(web) = web.filter(|_| is_on) else {
+            return Err(Refusal::new(Code::Closed, "the certificate may not replace the current one"));
+        };
+        web.renew(next, proof, until);
+        self.try_again(cx.now, partner);
+        self.link_changed(cx, partner);
+        Ok(())
+    }
+
+    /// Marks the partners with the names of this one, if the domain has several: only their keys tell them apart.
+    pub(super) fn mark_namesakes(&mut self, cx: &mut Context<'_>, partner: DomainKey) {
+        let names_of = |web: &HttpPartner| web.certificates.current().map(|current| current.names);
+        let Some(names) = self.interconnect().link(&partner).and_then(|link| names_of(link.web()?)) else { return };
+        let here = self.interconnect().links().filter(|(_, link)| link.web().and_then(names_of) == Some(names));
+        let here: Vec<DomainKey> = here.map(|(key, _)| *key).collect();
+        let elsewhere = self.links_elsewhere().filter(|link| link.partner != partner);
+        let mut elsewhere = elsewhere.filter_map(|link| names_of(&HttpPartner::replicated(&link.ours.extensions)?));
+        let is_shared = here.len() > 1 || elsewhere.any(|other| other == names);
+        drop(elsewhere);
+        for namesake in here.into_iter().filter(|_| is_shared) {
+            if self.web_mut(&namesake).is_some_and(|web| web.certificates.share_names()) {
+                self.link_changed(cx, namesake);
+            }
+        }
+    }
+
+    fn web_mut(&mut self, partner: &DomainKey) -> Option<&mut HttpPartner> {
+        self.links.interconnect.link_mut(partner).ok()?.web.as_mut()
+    }
+}
