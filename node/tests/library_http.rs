@@ -187,9 +187,8 @@ async fn a_platform_without_tombolo_reads_what_is_shared_with_it() {
         let response = gamma.ask(&gateway, method.clone(), path, "").await.unwrap();
         assert_eq!(response.status, status, "{method} {path}: {:?}", response.body);
     }
-    for client in [&stranger, &Client { identity: None }] {
-        assert!(client.ask(&gateway, Method::GET, "/v2/", "").await.is_err());
-    }
+    assert_eq!(stranger.get(&gateway, "/v2/").await.status, 401);
+    assert!(Client { identity: None }.ask(&gateway, Method::GET, "/v2/", "").await.is_err());
 
     alpha.expect(&["library", "withdraw", "team/heart:1", "--reason", "it is wrong"]).await.unwrap();
     assert_eq!(gamma.get(&gateway, "/v2/team/heart/manifests/1").await.status, 404);
