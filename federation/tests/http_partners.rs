@@ -10,7 +10,7 @@ use kernel::{DomainKey, Span, Ticket, Time};
 use rear_proto::{
     governance::Policy,
     membership::Role,
-    operator::{Description, Federator},
+    operator::{Description, Federator, Nodes, Zone},
 };
 
 const PLATFORM: DomainKey = DomainKey([7; 32]);
@@ -77,6 +77,16 @@ fn news_is_repeated_with_growing_pauses_until_the_partner_has_it() {
     assert_eq!(next(&mut net), None);
     net.restart(1);
     assert_eq!(next(&mut net), None);
+}
+
+#[test]
+fn no_command_waits_for_a_partner_that_is_only_planned() {
+    let mut net = planned();
+    let OperatorCommand::CreateZone(zone) = crate::partner_links::zone(1) else { unreachable!() };
+    net.done(1, OperatorCommand::CreateZone(Zone { nodes: Nodes::Listed([id(1)].into()), ..zone }));
+    let before = net.now;
+    assert!(net.operate(1, crate::partner_links::share(1, "platform", None)).is_ok());
+    assert_eq!(net.now, before);
 }
 
 #[test]

@@ -59,8 +59,8 @@ impl Manager {
     /// Lets an operator wait for a partner, up to `accept_deadline`.
     pub(super) fn wait_for(&mut self, cx: &mut Context<'_>, ticket: Ticket, partner: DomainKey, what: AwaitedEvent) {
         let is_here = self.connected_nodes_of(&partner).next().is_some();
-        let uses_http = self.interconnect().uses_http(&partner);
-        let is_here = is_here && self.partners.get_live(&partner).is_some() || uses_http;
+        let is_notified = self.interconnect().link(&partner).is_some_and(|it| it.web().is_some() && it.has_begun());
+        let is_here = is_here && self.partners.get_live(&partner).is_some() || is_notified;
         let until = if is_here { cx.now + self.config.accept_deadline } else { cx.now };
         self.links.waiting.push(WaitingOperator { ticket, partner, until, what });
         self.answer_waiting(cx);
