@@ -127,3 +127,7 @@ gpus prefix:
 # The manifests of both kinds of nodes, from their chart (wants Go and Debian)
 manifest:
     .ci/kubernetes/chart manifests
+
+# Starts a node after random damage to its files; each pass damages every file once
+damage passes="30" seed="2":
+    TOMBOLO_DAMAGE_PASSES={{passes}} TOMBOLO_DAMAGE_SEED={{seed}} cargo test -p tombolo --test all start::a_node_starts -- --nocapture

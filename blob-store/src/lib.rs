@@ -7,10 +7,12 @@
 //! All functions block while the disk works, so async callers need a thread for them. There is no clock here: callers
 //! pass the time. One folder belongs to one open [`Store`]; its clones share it.
 
+mod check;
 mod clean;
 mod copy;
 mod error;
 mod folders;
+mod guests;
 pub mod manifest;
 mod pieces;
 mod prefix;

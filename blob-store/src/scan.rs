@@ -41,7 +41,9 @@ fn read_blobs(folder: &Path, state: &mut State) -> io::Result<ByInode> {
         let metadata = entry.metadata()?;
         if let Some(digest) = digest(&entry).filter(|_| metadata.is_file()) {
             by_inode.insert(metadata.ino(), digest);
-            state.blobs.insert(digest, KnownBlob { size: metadata.len(), last_use: None, is_replaced: false });
+            state
+                .blobs
+                .insert(digest, KnownBlob { size: metadata.len(), last_use: None, is_replaced: false, checked: None });
             state.used = state.used.saturating_add(metadata.len());
         }
     }

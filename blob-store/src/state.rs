@@ -32,6 +32,8 @@ pub(crate) struct State {
     pub(crate) copies: BTreeMap<Digest, KnownCopy>,
     pub(crate) uploads: BTreeMap<UploadId, KnownUpload>,
     pub(crate) trees: BTreeMap<Digest, Tree>,
+    /// The blobs and copies that only workloads of other nodes have needed.
+    pub(crate) guests: BTreeSet<Digest>,
     /// The number of [`Copy`](crate::Copy) values so far.
     pub(crate) claimants: u64,
 }
@@ -42,6 +44,8 @@ pub(crate) struct KnownBlob {
     /// Whether it has lost its last revision since it was stored or touched. Otherwise it may belong to an upload whose other
     /// files still arrive.
     pub(crate) is_replaced: bool,
+    /// The time of modification at which its content was found whole, if the file can't keep a seal.
+    pub(crate) checked: Option<std::time::SystemTime>,
 }
 
 /// An unfinished copy. Its whole size counts.

@@ -50,6 +50,8 @@ pub struct Store {
     pub(crate) state: Arc<Mutex<State>>,
     /// Bytes in a piece of a new copy, and between two syncs of an upload.
     pub(crate) piece: u64,
+    /// Held while a large blob is checked.
+    pub(crate) checking: Arc<Mutex<()>>,
 }
 
 impl Store {
@@ -66,7 +68,7 @@ impl Store {
         let folders = Folders::new(folder);
         let Limits { bytes: limit, floor } = limits;
         let state = State { limit, floor, disk: folders.blobs.clone(), ..scan::read(&folders)? };
-        Ok(Self { folders: Arc::new(folders), state: Arc::new(Mutex::new(state)), piece })
+        Ok(Self { folders: Arc::new(folders), state: Arc::new(Mutex::new(state)), piece, checking: Arc::default() })
     }
 
     /// Returns the size of a blob, or `None` if it isn't here.
@@ -78,14 +80,16 @@ impl Store {
     /// For each answer that says that the blob is here: the receiver won't send it again.
     pub fn touch(&self, digest: Digest, now: Time) -> Option<u64> {
         let mut state = lock(&self.state);
+        state.guests.remove(&digest);
         let blob = self.find(&mut state, digest)?;
         (blob.last_use, blob.is_replaced) = (Some(now), false);
         Some(blob.size)
     }
 
     /// Opens a blob for reading, and protects it from [`Self::clean`] for an hour. The file stays readable even if the
-    /// blob is removed. A missing blob is an error of the kind `NotFound`.
+    /// blob is removed. A missing or damaged blob is an error of the kind `NotFound`.
     pub fn open_blob(&self, digest: Digest) -> io::Result<File> {
+        self.check(digest)?;
         let mut state = lock(&self.state);
         let missing = || io::Error::new(io::ErrorKind::NotFound, StoreError::UnknownBlob(digest));
         self.find(&mut state, digest).ok_or_else(missing)?.last_use = None;
@@ -94,6 +98,7 @@ impl Store {
 
     /// Returns the file of a blob, and protects it from [`Self::clean`] for an hour; `None` if it isn't here. Nobody may change it.
     pub fn file(&self, digest: Digest) -> Option<PathBuf> {
+        self.check(digest).ok()?;
         self.find(&mut lock(&self.state), digest)?.last_use = None;
         Some(self.folders.blob(digest))
     }
@@ -136,8 +141,7 @@ impl Store {
             Err(error) => error.kind() == io::ErrorKind::NotFound,
         };
         if is_damaged {
-            tracing::warn!(%digest, "somebody deleted or changed the file of a blob");
-            let _ = folders::remove(&path);
+            self.discard(digest, "somebody has deleted it or changed its size");
             state.forget(digest);
         }
         state.blobs.get_mut(&digest)
@@ -152,7 +156,11 @@ impl Store {
         last_use: LastUse,
     ) -> Result<Option<PathBuf>, StoreError> {
         let Blob { digest, size } = blob;
-        if let Some(known) = self.find(state, digest) {
+        // A file that may be damaged gives way to the new one.
+        if self.find(state, digest).is_some() && !self.is_unchanged(state, digest) {
+            state.forget(digest);
+        }
+        if let Some(known) = state.blobs.get_mut(&digest) {
             (known.last_use, known.is_replaced) = (last_use, false);
             let removed = self.folders.take_out(path).during("remove a second copy of a blob", path)?;
             state.release(size);
@@ -160,10 +168,12 @@ impl Store {
         }
         let move_file = || {
             fs::set_permissions(path, Permissions::from_mode(READ_ONLY))?;
+            // Without a seal, its first reader checks it.
+            let _ = File::open(path).and_then(|file| durable::seal::seal(&file, digest));
             fs::rename(path, self.folders.blob(digest))
         };
         move_file().during("store a finished blob", path)?;
-        state.blobs.insert(digest, KnownBlob { size, last_use, is_replaced: false });
+        state.blobs.insert(digest, KnownBlob { size, last_use, is_replaced: false, checked: None });
         Ok(None)
     }
 

@@ -2,6 +2,7 @@
 
 mod blobs;
 mod copies;
+mod damage;
 mod kill;
 mod random;
 mod uploads;

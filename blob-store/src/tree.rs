@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, Permissions},
     io,
-    os::unix::fs::PermissionsExt as _,
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
 };
 
@@ -23,17 +23,27 @@ const LISTABLE: u32 = 0o755;
 
 impl Store {
     /// Returns the folder with the files of a manifest, and creates it if it is missing: completely, or not at all. Its
-    /// files take no further space, and their blobs stay as long as the folder.
+    /// files take no further space, and their blobs stay as long as the folder. Replaces missing and damaged files in an existing one.
     pub fn tree(&self, manifest: Digest, files: &BTreeMap<FileName, Digest>) -> Result<PathBuf, StoreError> {
         let path = self.folders.tree(manifest);
+        for digest in files.values() {
+            self.check(*digest).during("check a blob", &self.folders.blob(*digest))?;
+        }
         {
             let mut state = lock(&self.state);
-            if state.trees.contains_key(&manifest) && path.is_dir() {
-                return Ok(path);
-            }
             for digest in files.values() {
                 // From now on, cleaning leaves the blob for an hour.
                 self.find(&mut state, *digest).ok_or(StoreError::UnknownBlob(*digest))?.last_use = None;
+            }
+            if state.trees.contains_key(&manifest) && path.is_dir() {
+                // The folder itself stays, since running workloads have it mounted.
+                let restored =
+                    files.iter().try_for_each(|(name, digest)| relink(&self.folders.blob(*digest), &path.join(name)));
+                restored.during("restore the files of a manifest", &path)?;
+                let whole = Tree { blobs: files.values().copied().collect(), other_bytes: 0 };
+                let former = state.trees.insert(manifest, whole).map_or(0, |tree| tree.other_bytes);
+                state.release(former);
+                return Ok(path);
             }
         }
         let temporary = self.folders.temporary();
@@ -77,6 +87,18 @@ impl Store {
         drop(state);
         taken.map_or(Ok(()), |taken| folders::remove(&taken).during("remove the files of a manifest", &taken))
     }
+}
+
+/// Makes a file a link to a blob, unless it is one.
+fn relink(blob: &Path, file: &Path) -> io::Result<()> {
+    let inode = fs::metadata(blob)?.ino();
+    if fs::symlink_metadata(file).is_ok_and(|found| found.ino() == inode) {
+        return Ok(());
+    }
+    // A file may have taken the place of a folder above it.
+    let obstacle = file.ancestors().find(|path| fs::symlink_metadata(path).is_ok());
+    obstacle.filter(|path| *path == file || !path.is_dir()).map_or(Ok(()), folders::remove)?;
+    link(blob, file)
 }
 
 fn link(blob: &Path, file: &Path) -> io::Result<()> {

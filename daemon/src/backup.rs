@@ -13,12 +13,18 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use blob_store::BLOBS;
-use daemon_files::data_dir::{DataDir, exists};
+use daemon_files::{
+    data_dir::{DataDir, exists},
+    inventory::ENTRIES,
+};
 use kernel::NodeId;
 use ledger::{LEDGER, Report, store::TABLES, verify};
 use serde::Serialize;
 
-use crate::{audit, init};
+use crate::{
+    archive::{self, ArchiveFile},
+    audit, init,
+};
 
 /// How often to copy the ledger again when the copy fails verification: during the copy, the daemon may have truncated
 /// a failed write, or replaced the ledger by a compacted one.
@@ -44,6 +50,9 @@ pub struct CopyReport {
     pub library: usize,
     /// Size of the copy, in bytes.
     pub bytes: u64,
+    /// Archives that the ledger names, but that are not in its data directory, and so not in the copy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub absent_archives: Vec<ArchiveFile>,
 }
 
 /// Copies a node into another directory, also the files of its library if `with_library`. The node's daemon may be running.
@@ -72,6 +81,7 @@ pub fn backup(data: &DataDir, to: &Path, with_library: bool) -> anyhow::Result<C
     }
     copied.settings(data, &target)?;
     copied.file(&data.domain_key(), &target.domain_key())?;
+    copied.absent_archives = archive::elsewhere(to)?;
     target.commit_key()?;
     copied.last_batch = report.last_seq.0;
     Ok(copied)
@@ -107,6 +117,7 @@ pub fn restore(from: &Path, data: &DataDir) -> anyhow::Result<CopyReport> {
     copied.ledger(&ledger, &new)?;
     fs::rename(&new, data.path().join(LEDGER)).context("cannot rename the copied ledger")?;
     copied.file(&source.domain_key(), &data.domain_key())?;
+    copied.absent_archives = archive::elsewhere(data.path())?;
     data.stage_secret(&secret)?;
     data.commit_key()?;
     copied.last_batch = report.last_seq.0;
@@ -131,15 +142,21 @@ fn remove_directory(path: &Path) -> anyhow::Result<()> {
 
 impl CopyReport {
     fn of(node: NodeId, dir: &Path) -> Self {
-        Self { node: node.to_string(), dir: dir.to_owned(), last_batch: 0, components: 0, library: 0, bytes: 0 }
+        let (node, dir) = (node.to_string(), dir.to_owned());
+        Self { node, dir, last_batch: 0, components: 0, library: 0, bytes: 0, absent_archives: Vec::new() }
     }
 
-    /// Copies the files that a node can start without.
+    /// Copies the files that a node can start without. After the ledger, that includes all archives that it names.
     fn settings(&mut self, from: &DataDir, to: &DataDir) -> anyhow::Result<()> {
-        let files = [DataDir::config, DataDir::api_token, DataDir::api_tokens, DataDir::gateway, DataDir::authorities];
-        files.into_iter().try_for_each(|file| self.file(&file(from), &file(to)))?;
-        let folders = [DataDir::bundles, DataDir::accounts];
-        folders.into_iter().try_for_each(|folder| self.folder(&folder(from), &folder(to)).map(drop))
+        for entry in ENTRIES.iter().filter(|entry| entry.is_backed_up) {
+            let (from, to) = (from.path().join(entry.name), to.path().join(entry.name));
+            if entry.shape.is_folder() == Some(true) {
+                self.folder(&from, &to)?;
+            } else {
+                self.file(&from, &to)?;
+            }
+        }
+        Ok(())
     }
 
     /// Copies the components that `to` doesn't have yet.
@@ -169,7 +186,7 @@ impl CopyReport {
         for entry in entries {
             let name = entry.with_context(|| format!("cannot read {}", from.display()))?.file_name();
             let (source, target) = (from.join(&name), to.join(&name));
-            if !name.to_string_lossy().ends_with(UNFINISHED) && !exists(&target)? {
+            if !name.to_string_lossy().ends_with(UNFINISHED) && !source.is_dir() && !exists(&target)? {
                 self.file(&source, &target)?;
                 // It may have been removed meanwhile.
                 new.extend(exists(&target)?.then_some(target));

@@ -156,7 +156,7 @@ impl Seller {
             match result {
                 Ok(true) => {
                     tracing::info!("the cluster enforces NetworkPolicies: its capacity is offered to partners, too");
-                    let _ = std::fs::write(tested, cluster.cluster());
+                    let _ = durable::SmallFile::new(tested).update(cluster.cluster().as_bytes());
                     return;
                 }
                 // The log has this warning already.

@@ -1,13 +1,13 @@
 //! The daemon: starts a node on this machine, serves the API, and shuts down cleanly.
 
-use std::{net::SocketAddr, path::Path, path::PathBuf, sync::Arc};
+use std::{net::SocketAddr, path::PathBuf, sync::Arc};
 
 use anyhow::Context as _;
 use daemon_api as api;
 use daemon_channels::net::warnings;
-use daemon_files::{config::Config, data_dir::DataDir, system};
+use daemon_files::{config::Config, data_dir::DataDir, repairs::Repairs, system};
 use daemon_host::{clock::Clock, host::AgentHandle};
-use daemon_http::partners::address::Gateway;
+use daemon_http::{last_port, partners::address::Gateway};
 use daemon_library::Library;
 use daemon_metrics::traces;
 use futures::future::BoxFuture;
@@ -33,19 +33,23 @@ pub struct Daemon {
     pub agent_handle: AgentHandle,
     node: RunningNode,
     address_file: PathBuf,
+    repaired: api::Repaired,
 }
 
 impl Daemon {
-    /// Starts a daemon on a data directory.
+    /// Starts a daemon on a data directory, with the repairs from [`recreate`](crate::recreate::recreate).
     ///
     /// # Errors
     /// One sentence that names the cause and the remedy.
-    pub fn start(data: &DataDir, mut config: Config) -> BoxFuture<'_, anyhow::Result<Self>> {
+    pub fn start(data: &DataDir, mut config: Config, repairs: Repairs) -> BoxFuture<'_, anyhow::Result<Self>> {
         Box::pin(async move {
-            let (platform, machine) = machine::open(data, &mut config).await?;
-            let listener = listen_for_api(config.api, &data.api_port()).await?;
+            let (platform, machine) = machine::open(data, &mut config, &repairs).await?;
+            // With another port, a workload could get the former one, and with it the session of a dashboard that is still open.
+            let listener = last_port::listen(config.api, &data.api_port()).await;
+            let listener = listener.with_context(|| format!("cannot listen on {} for the local API", config.api))?;
             let (starts, cluster) = (platform.run.number, platform.cluster.clone());
             let node = RunningNode::start(platform, &config).await?;
+            machine.buyers.connect(node.agent_handle.clone());
             machine.metrics.connect(node.tunnels.clone());
             if let Some(provider) = cluster {
                 provider.liqo.iter().for_each(|liqo| node.tunnels.offer_liqo(Arc::clone(liqo)));
@@ -54,8 +58,13 @@ impl Daemon {
             let gateway = start_gateway(data, &config, &node).await?;
             start_tasks(data, &config, &node, &machine).await?;
             let api = listener.local_addr()?;
+            let tokens = open_tokens(data, api, Arc::clone(&machine.clock))?;
+            repairs.remember();
+            let clock = Arc::clone(&machine.clock);
+            let repaired: api::Repaired = Arc::new(move || repairs.warning(clock.read()));
+            repaired().iter().for_each(|warning| tracing::warn!("{warning}"));
             let parts = api::Parts {
-                tokens: open_tokens(data, api, Arc::clone(&machine.clock))?,
+                tokens,
                 agent: node.agent_handle.clone(),
                 cache: machine.cache,
                 bundles: machine.bundles,
@@ -72,13 +81,14 @@ impl Daemon {
                     tunnels: node.tunnels.clone(),
                     jobs: node.jobs.clone(),
                     data: data.path().to_owned(),
+                    repaired: Arc::clone(&repaired),
                     program: std::env::current_exe().unwrap_or_default(),
                 }),
             };
             serve_api(listener, api::State::new(parts), &config, &node).await?;
             data.write_api_address(&format!("http://{api}\n"))?;
             let (id, addresses, agent_handle) = (node.id, node.addresses.clone(), node.agent_handle.clone());
-            Ok(Self { id, addresses, api, agent_handle, node, address_file: data.api_address() })
+            Ok(Self { id, addresses, api, agent_handle, node, address_file: data.api_address(), repaired })
         })
     }
 
@@ -88,10 +98,12 @@ impl Daemon {
     /// The failure that ended the node.
     pub fn serve(self, shutdown: BoxFuture<'static, ()>) -> BoxFuture<'static, anyhow::Result<()>> {
         Box::pin(async move {
-            let Self { mut node, address_file, .. } = self;
+            let Self { mut node, address_file, repaired, .. } = self;
             node.until(shutdown).await;
             // Remove this first: clients then stop connecting, and the file of the next daemon stays.
             let _ = std::fs::remove_file(&address_file);
+            // This notes the files of this run, which the next one expects.
+            repaired();
             node.end().await.map(drop)
         })
     }
@@ -131,12 +143,18 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
     if let Some(gpus) = machine.gpus.clone() {
         node.spawn(containers::report_gpus(gpus, agent()));
     }
+    if let Some(room) = machine.engine_room.clone() {
+        node.spawn(containers::report_engine_room(room, agent()));
+    }
     node.spawn(node.jobs.clone().clean());
     node.spawn(Arc::clone(&machine.bundles).clean_regularly(agent()));
     if let Some(library) = node.library.clone() {
-        machine.workload_library.connect(library.clone(), node.tunnels.clone());
+        let (kept_share, least_allowance) = (config.library.kept_share, config.library.least_allowance.to_units());
+        let limits = daemon_library::FileLimits { least_allowance, kept_share };
+        machine.workload_library.connect(library.clone(), node.tunnels.clone(), limits);
         let (listener, login) =
             Library::open_registry(&data.library()).await.context("cannot open the library's registry")?;
+        node.spawn(library.clone().check_blobs());
         node.spawn(library.serve_registry(listener, login));
     }
     node.tasks.spawn(warnings::log_warnings(agent(), node.stop()));
@@ -148,10 +166,16 @@ fn open_tokens(data: &DataDir, api: SocketAddr, clock: Arc<Clock>) -> anyhow::Re
     let tokens = api::Tokens::open(data.token()?.to_string(), data.api_tokens(), Arc::new(move || clock.read()))
         .context("cannot read tokens.json")?;
     if let Some(folder) = system::runtime_folder() {
-        let token = tokens.for_group().map_err(|problem| anyhow::anyhow!("{problem}"))?;
-        let shared = system::share(&folder.join(system::TOKEN), &token)
-            .and_then(|()| system::share(&folder.join(system::ADDRESS), &format!("http://{api}\n")));
-        shared.with_context(|| format!("cannot write to {}", folder.display()))?;
+        match tokens.for_group() {
+            Ok(token) => system::share(&folder.join(system::TOKEN), &token),
+            // A node also starts on a full disk.
+            Err(problem) => {
+                tracing::warn!("the group of the node has no token until the next start: {problem}");
+                Ok(())
+            }
+        }
+        .and_then(|()| system::share(&folder.join(system::ADDRESS), &format!("http://{api}\n")))
+        .with_context(|| format!("cannot write to {}", folder.display()))?;
     }
     Ok(tokens)
 }
@@ -170,24 +194,4 @@ async fn serve_api(
     }
     node.tasks.spawn(api::serve(listener, state, node.stop()));
     Ok(())
-}
-
-/// Listens for the local API: on the port of the previous run, if none is configured. Otherwise a workload could get that port, and with
-/// it the session of a dashboard that is still open.
-async fn listen_for_api(configured: SocketAddr, file: &Path) -> anyhow::Result<TcpListener> {
-    let last = std::fs::read_to_string(file).ok().and_then(|port| port.trim().parse().ok());
-    let last = last.filter(|_| configured.port() == 0).map(|port| SocketAddr::new(configured.ip(), port));
-    let listener = match last {
-        Some(last) => TcpListener::bind(last).await.ok(),
-        None => None,
-    };
-    let listener = match listener {
-        Some(listener) => Ok(listener),
-        None => TcpListener::bind(configured).await,
-    };
-    let listener = listener.with_context(|| format!("cannot listen on {configured} for the local API"))?;
-    if let Err(error) = std::fs::write(file, format!("{}\n", listener.local_addr()?.port())) {
-        tracing::warn!(%error, "cannot write {}: after a restart the API may have another port", file.display());
-    }
-    Ok(listener)
 }

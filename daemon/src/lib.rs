@@ -10,15 +10,17 @@
 //! | `machine.rs`, `storage.rs` | the platform of a real machine; its ledger and tables |
 //! | `node.rs` | a node without a machine: host, agent and executors on a given platform |
 //! | `executors.rs` | hands each output to its executor |
-//! | `workloads.rs` | passes workloads to their driver |
+//! | `workloads.rs`, `customers.rs` | pass workloads to their driver, and name their customers |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
-//! | `audit.rs` | verifies and compares ledgers |
+//! | `audit.rs`, `archive.rs` | verifies and compares ledgers; moves ended contracts to files |
 
+pub mod archive;
 pub mod audit;
 pub mod backup;
 pub mod cluster;
 pub mod containers;
+mod customers;
 mod daemon;
 mod executors;
 pub mod init;
@@ -30,10 +32,11 @@ pub mod workloads;
 
 pub use daemon_api::{self as api, documents};
 pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
-pub use daemon_files::{config, data_dir, measure, open_files, system, text};
+pub use daemon_files::{config, data_dir, inventory, last_config, measure, open_files, system, text};
 pub use daemon_host::{clock, decode, failpoint, host, recent_log};
 
 pub use self::{
     daemon::Daemon,
-    storage::{ledger_options, open},
+    machine::COMPILE_COMMAND,
+    storage::{ledger_options, open, read_tables},
 };

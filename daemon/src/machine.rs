@@ -10,7 +10,7 @@ use daemon_channels::{
     net::{listening, proxy},
     services::WorkloadNetwork,
 };
-use daemon_files::{config::Config, data_dir::DataDir, measure};
+use daemon_files::{config::Config, data_dir::DataDir, measure, repairs::Repairs};
 use daemon_host::{
     clock::{Clock, SystemClocks},
     decode::DecodePool,
@@ -22,16 +22,19 @@ use daemon_library::WorkloadLibrary;
 use daemon_metrics::Metrics;
 use kernel::Reach;
 use ledger::commit::{Committer, Settings};
-use runtime::{Cache, CacheLimits, Wasm};
+use runtime::{Cache, CacheLimits, CompilerProcess, Wasm};
 use tokio::sync::mpsc;
 
 use crate::{
     cluster::{self, Provider},
     containers::{self, Environment},
+    customers::Buyers,
     node::{MIB, Platform, transport_config},
     storage,
 };
 
+/// The argument with which the daemon starts its own program, which must then call [`runtime::compile_component`].
+pub const COMPILE_COMMAND: &str = "compile-component";
 /// Reports from the driver that may wait for the agent.
 const DRIVER_QUEUE: usize = 1024;
 
@@ -41,15 +44,22 @@ pub(crate) struct Machine {
     pub(crate) cache: Arc<Cache>,
     pub(crate) bundles: Arc<Bundles>,
     pub(crate) workload_library: WorkloadLibrary,
+    pub(crate) buyers: Buyers,
     pub(crate) metrics: Metrics,
     /// The GPUs that containers can have, if they run on this machine.
     pub(crate) gpus: Option<tokio::sync::watch::Receiver<Vec<rear_proto::gpu::Device>>>,
+    /// Whether the disk of their engine has room.
+    pub(crate) engine_room: Option<tokio::sync::watch::Receiver<bool>>,
 }
 
 /// Opens the platform, and completes the configuration with facts of the machine.
-pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<(Platform, Machine)> {
+pub(crate) async fn open(
+    data: &DataDir,
+    config: &mut Config,
+    repairs: &Repairs,
+) -> anyhow::Result<(Platform, Machine)> {
     let signer = data.signer()?;
-    let (ledger, store, opened) = storage::open(data.path())?;
+    let (ledger, store, opened) = storage::open_and_repair(data.path(), repairs)?;
     let run = NodeRun::next(&opened.rows, Arc::new(SystemClocks::new()))?;
     let floor = config.storage.floor_mib.saturating_mul(MIB);
     let library_limits = blob_store::Limits { bytes: config.library.size.to_units(), floor };
@@ -58,10 +68,11 @@ pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<
     let (events, reports) = mpsc::channel(DRIVER_QUEUE);
     let (network, workload_library) = (WorkloadNetwork::default(), WorkloadLibrary::default());
     let (cache, components) = open_components(data, config, &run.clock, events.clone())?;
-    let components = components.with_network(Arc::new(network.clone()));
+    let buyers = Buyers::default();
+    let components = components.with_network(Arc::new(network.clone())).with_customers(Arc::new(buyers.clone()));
     let components = Arc::new(components.with_library(Arc::new(workload_library.clone())));
     let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
-    let containers::Runtimes { driver, cluster, gpus } =
+    let containers::Runtimes { driver, cluster, gpus, engine_room } =
         containers::add_driver(components, config, data, &signer, &run.clock, events, environment).await?;
     config.rear.gpus = Some(gpus.as_ref().map(|gpus| gpus.borrow().clone()).unwrap_or_default());
     containers::announce_abilities(config, cluster.as_deref());
@@ -80,8 +91,9 @@ pub(crate) async fn open(data: &DataDir, config: &mut Config) -> anyhow::Result<
     // Debug builds panic when the agent breaks an invariant.
     let observer: Box<dyn Observer> = if cfg!(debug_assertions) { Box::new(Grants::default()) } else { Box::new(()) };
 
-    let bundles = Arc::new(Bundles::new(data.bundles()));
-    let machine = Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, metrics, gpus };
+    let bundles = Arc::new(Bundles::new(data.bundles()).with_floor(floor));
+    let machine =
+        Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, buyers, metrics, gpus, engine_room };
     let platform = Platform {
         signer,
         run,
@@ -126,7 +138,11 @@ fn open_components(
         clock: Some(Arc::new(move || clock.read().0)),
         ..runtime::Config::default()
     };
-    let driver = Wasm::new(settings, Arc::clone(&cache), events)?;
+    let mut compiler = CompilerProcess::new([COMPILE_COMMAND], data.compiled());
+    compiler.directory_bytes = config.runtime.compiled_mib.saturating_mul(MIB);
+    compiler.memory_bytes = config.runtime.compile_memory_mib.saturating_mul(MIB);
+    compiler.time = config.runtime.compile_time.to_std();
+    let driver = Wasm::with_compiler(settings, Arc::clone(&cache), events, compiler)?;
     Ok((cache, driver))
 }
 

@@ -1,43 +1,43 @@
-//! Recreates missing files when `run` starts: the ledger and the node's key are enough to start a node.
+//! Recreates missing and damaged files when `run` starts: the ledger and the node's key are enough to start a node.
 //!
-//! The tables and the gateway's certificate are recreated where they are opened.
+//! The other files, such as the tables and the gateway's certificate, are recreated where they are opened.
 
 use anyhow::{Context as _, ensure};
 use daemon_files::{
     config::Config,
     data_dir::{DataDir, exists},
+    last_config::{LastConfig, Restored},
+    repairs::Repairs,
 };
 use ledger::{DirLock, LEDGER, Ledger, row::Tables};
 use rear_proto::{Row, Table};
 
 use crate::storage::patient_options;
 
-/// Recreates the token of the local API, and the configuration if `with_config` is set.
+/// Checks the data directory, and recreates the token of the local API, and the configuration if `with_config` is set.
 ///
 /// # Errors
-/// When another daemon uses the directory, the ledger is missing or can't be read, or the system refuses.
-pub fn recreate(data: &DataDir, with_config: bool) -> anyhow::Result<()> {
+/// When another daemon uses the directory, the ledger is missing or can't be read, the configuration is lost together with its copy, or
+/// the system refuses.
+pub fn recreate(data: &DataDir, with_config: bool) -> anyhow::Result<Repairs> {
     // Opening a missing ledger would create an empty one.
     ensure!(
         exists(&data.path().join(LEDGER))?,
         "{} contains a node.key, but no ledger: copy `ledger` there from a backup of the node",
         data.path().display()
     );
-    if !exists(&data.api_token())? {
-        let _lock = DirLock::take_within(data.path(), patient_options().lock_timeout)?;
-        data.make_token()?;
-        tracing::warn!("api.token was missing: created a new one, which programs that use the local API need");
+    let lock = DirLock::take_within(data.path(), patient_options().lock_timeout)?;
+    let repairs = Repairs::check(data);
+    if data.restore_token()? {
+        tracing::warn!("created a new api.token, which programs that use the local API need");
     }
-    let path = data.config();
-    if with_config && !exists(&path)? {
-        let (_ledger, opened) = Ledger::open(data.path(), patient_options())?;
-        let config = config(&opened.rows)?;
-        data.replace(&path, config.to_text().as_bytes())?;
-        tracing::warn!(
-            "config.toml was missing: created a new one with role and offers from the ledger, and defaults otherwise"
-        );
+    if with_config && LastConfig::of(data).restore()? == Restored::Unknown {
+        let (_ledger, opened) = Ledger::open_locked(lock, data.path(), patient_options())?;
+        data.replace(&data.config(), config(&opened.rows)?.to_text().as_bytes())?;
+        tracing::warn!("created a new config.toml with role and offers from the ledger, and defaults otherwise");
     }
-    Ok(())
+    repairs.remember();
+    Ok(repairs)
 }
 
 /// Reconstructs a node's settings from its rows.

@@ -1,9 +1,17 @@
 //! Opens the ledger and the tables of a data directory.
 
+mod trial;
+
 use std::{path::Path, time::Duration};
 
-use ledger::{Ledger, Opened, Options, store::Store};
-use rear_proto::Table;
+use daemon_files::repairs::{Found, Repairs};
+use ledger::{
+    DirLock, Ledger, Opened, Options,
+    store::{self, Store, StoreError, TABLES},
+};
+
+use self::trial::Trial;
+pub use self::trial::read_tables;
 
 /// How long a new daemon waits for a killed one to release the data directory: the system still has to finish its disk
 /// writes and free its memory.
@@ -16,18 +24,42 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 /// When either is damaged, in use, or written by a newer program.
 pub fn open(dir: &Path) -> anyhow::Result<(Ledger, Option<Store>, Opened)> {
     let (ledger, opened) = Ledger::open(dir, patient_options())?;
-    if let Some(torn) = opened.torn {
-        tracing::warn!(offset = torn.offset, bytes = torn.bytes, "removed an incomplete write at the ledger's end");
-    }
-    let store = match Store::open(dir).and_then(|store| store.catch_up(&opened).map(|()| store)) {
-        Ok(store) => Some(store),
+    Ok((ledger, unless_full(caught_up(dir, &opened))?, opened))
+}
+
+/// Does the same as [`open`], but rebuilds damaged tables.
+///
+/// # Errors
+/// When the ledger is damaged or older than the tables, or either is in use or written by a newer program.
+pub(crate) fn open_and_repair(dir: &Path, repairs: &Repairs) -> anyhow::Result<(Ledger, Option<Store>, Opened)> {
+    let lock = DirLock::take_within(dir, LOCK_TIMEOUT)?;
+    let trial = Trial::start(dir);
+    let (ledger, opened) = Ledger::open_locked(lock, dir, ledger_options())?;
+    let store = match trial.and_then(Trial::damage) {
+        Some(what) => Err(StoreError::Damaged { dir: dir.join(TABLES), what: what.to_owned() }),
+        None => caught_up(dir, &opened),
+    };
+    let Some(damage) = store.as_ref().err().and_then(StoreError::damage) else {
+        return Ok((ledger, unless_full(store)?, opened));
+    };
+    tracing::warn!("{} was damaged ({damage}): rebuilding it from the ledger", dir.join(TABLES).display());
+    repairs.note(TABLES, Found::Damaged);
+    let store = store::repair(dir, &opened).and_then(|_| Store::open(dir));
+    Ok((ledger, unless_full(store)?, opened))
+}
+
+fn caught_up(dir: &Path, opened: &Opened) -> Result<Store, StoreError> {
+    Store::open(dir).and_then(|store| store.catch_up(opened).map(|()| store))
+}
+
+fn unless_full(store: Result<Store, StoreError>) -> Result<Option<Store>, StoreError> {
+    match store {
         Err(error) if error.is_disk_full() => {
             tracing::warn!(%error, "the disk is full: the tables will not be updated until the next start");
-            None
+            Ok(None)
         }
-        Err(error) => return Err(error.into()),
-    };
-    Ok((ledger, store, opened))
+        store => store.map(Some),
+    }
 }
 
 /// Returns the daemon's ledger options: like [`ledger_options`], but opening waits for a previous daemon to exit.
@@ -37,6 +69,5 @@ pub(crate) fn patient_options() -> Options {
 
 /// Returns the options with which this program opens a ledger.
 pub fn ledger_options() -> Options {
-    let kept = [Table::Contracts, Table::Renewals].map(Into::into).into();
-    Options { kept, ..Options::default() }
+    Options::default()
 }

@@ -76,6 +76,8 @@ kinds! {
     Data = "data", stops_work: false;
     /// A GPU is faulty, or an offer has GPUs that the machine can't supply.
     Gpus = "gpus", stops_work: false;
+    /// Files of the data directory were damaged or missing.
+    Repaired = "repaired", stops_work: false;
 }
 
 impl Warning {

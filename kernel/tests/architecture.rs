@@ -26,7 +26,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("library", TYPES),
     ("manifests", &["kernel", "rear-proto", "orchestrator"]),
     ("compose", &["kernel", "rear-proto", "orchestrator", "manifests"]),
-    ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "kubernetes", "memory-cluster"]),
+    ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "places", "kubernetes", "memory-cluster"]),
     (
         "agent",
         &[
@@ -58,18 +58,20 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "agent",
         ],
     ),
-    ("transport", &["kernel"]),
+    ("places", &[]),
+    ("transport", &["kernel", "places"]),
     ("driver", &["kernel", "rear-proto"]),
     ("wasm", &["driver"]),
     ("pod-streams", &["rear-proto"]),
     ("gpus", TYPES),
     ("worker", TYPES),
-    ("containers", &["kernel", "rear-proto", "driver", "pod-streams", "gpus"]),
-    ("kubernetes", &["kernel", "rear-proto", "driver", "memory-cluster"]),
+    ("containers", &["kernel", "rear-proto", "durable", "driver", "pod-streams", "gpus"]),
+    ("kubernetes", &["kernel", "rear-proto", "places", "durable", "driver", "memory-cluster"]),
     ("memory-cluster", &["kernel"]),
     ("runtime", &["kernel", "rear-proto", "driver", "wasm", "gpus", "containers", "kubernetes"]),
     ("ledger", &["rear-proto"]),
-    ("blob-store", &["kernel"]),
+    ("durable", &["kernel"]),
+    ("blob-store", &["kernel", "durable"]),
     (
         "daemon",
         &[
@@ -83,9 +85,11 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "vfabric",
             "federation",
             "library",
+            "durable",
             "blob-store",
             "agent",
             "ledger",
+            "places",
             "transport",
             "runtime",
             "driver",
@@ -166,6 +170,7 @@ const PURE: &[&str] = &[
 
 /// The crates that do I/O.
 const IO_CRATES: &[&str] = &[
+    "places",
     "transport",
     "driver",
     "wasm",
@@ -221,6 +226,9 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
             "simulations/src/search/stopwatch.rs",
             "benchmarks/",
             "transport/src/bare.rs",
+            // The silence of connections, by the clock of tokio's timers.
+            "places/src/clock.rs",
+            "transport/src/tunnel/tests.rs",
             // These two read virtual time.
             "simulations/stack/src/clock.rs",
             "simulations/stack/shims/",

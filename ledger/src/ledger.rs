@@ -10,7 +10,8 @@
 //! | file | purpose |
 //! |---|---|
 //! | `frame.rs`, `scan.rs` | the format of a frame; reading all frames, and distinguishing torn writes from damage |
-//! | `compact.rs` | replaces a file that grew long with a shorter one |
+//! | `parts.rs` | a batch that takes several frames |
+//! | `compact.rs`, `live.rs` | replaces a file that grew long with a shorter one; the size of that one |
 //! | `verify.rs` | reads a ledger without changing it |
 //! | `lock.rs` | allows only one daemon for each data directory |
 //! | `file.rs`, `fault.rs` | the disk interface of the ledger; an implementation for tests with injected faults |
@@ -18,7 +19,9 @@
 mod compact;
 mod file;
 mod frame;
+mod live;
 mod lock;
+mod parts;
 mod scan;
 mod verify;
 
@@ -27,7 +30,6 @@ pub(crate) mod fault;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::path::Path;
@@ -39,11 +41,11 @@ pub use self::lock::{DirLock, LockError};
 pub use self::scan::ReadError;
 pub use self::verify::{FirstBad, Frames, Report, verify};
 
-use self::compact::Snapshot;
 use self::file::{Disk, File, RealDisk, write_all};
 use self::frame::Head;
+use self::live::LiveRows;
 use self::scan::{Scanner, Step};
-use crate::row::{Row, Table, Tables};
+use crate::row::{Row, Tables};
 
 /// Name of the ledger in the data directory.
 pub const LEDGER: &str = "ledger";
@@ -63,9 +65,7 @@ impl fmt::Display for Seq {
 /// Options for a ledger.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Tables that keep deleted rows: compaction preserves the last value of each.
-    pub kept: BTreeSet<Table>,
-    /// Largest batch in bytes; at most 64 MiB.
+    /// Largest frame in bytes; at most 64 MiB. A larger batch takes several, which programs up to 0.2 can't read.
     pub max_frame: usize,
     /// Smallest size in bytes at which compaction pays off.
     pub compact_above: u64,
@@ -75,9 +75,9 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        // 16 MiB: a batch has the changes of one event, usually kilobytes. 64 MiB: takes about a second to read.
-        let (max_frame, compact_above) = (16 * 1024 * 1024, 64 * 1024 * 1024);
-        Self { kept: BTreeSet::new(), max_frame, compact_above, lock_timeout: Duration::ZERO }
+        // The largest frame that all versions read. 64 MiB: takes about a second to read.
+        let (max_frame, compact_above) = (frame::BODY_MAX, 64 * 1024 * 1024);
+        Self { max_frame, compact_above, lock_timeout: Duration::ZERO }
     }
 }
 
@@ -123,12 +123,9 @@ pub enum OpenError {
 /// Why batches were not appended. Earlier batches are not affected.
 #[derive(Debug, thiserror::Error)]
 pub enum AppendError {
-    /// A batch is larger than [`Options::max_frame`]; nothing was written.
-    #[error("a batch is over the limit of {max} bytes")]
-    TooLarge {
-        /// The limit in bytes.
-        max: usize,
-    },
+    /// The format has no room for the length of a row; nothing was written.
+    #[error("a row is over the limit of 4 GiB")]
+    TooLarge,
     /// The write failed, and its remains were cut off.
     #[error("cannot write to the ledger")]
     Io(#[source] io::Error),
@@ -143,7 +140,7 @@ impl AppendError {
     pub fn is_disk_full(&self) -> bool {
         match self {
             Self::Io(error) => is_disk_full(error),
-            Self::TooLarge { .. } | Self::Poisoned(_) => false,
+            Self::TooLarge | Self::Poisoned(_) => false,
         }
     }
 }
@@ -169,7 +166,8 @@ pub struct Ledger {
     last: Seq,
     durable: Seq,
     head: Hash,
-    /// Size from which compaction pays off.
+    live: LiveRows,
+    /// Smallest size from which compaction pays off; larger after a failed one.
     compact_at: u64,
     poisoned: Option<Poisoned>,
     _lock: Option<DirLock>,
@@ -209,7 +207,7 @@ impl Ledger {
         let size = file.size().map_err(io("read the size of"))?;
 
         let mut scanner = Scanner::new(&*file, size)?;
-        let mut fold = Snapshot::new(&options.kept);
+        let mut rows = Tables::default();
         // Frames that no later frame reports as durable: offset and number.
         let mut unsure: Vec<(u64, Seq)> = Vec::new();
         let torn = loop {
@@ -220,7 +218,7 @@ impl Ledger {
                     if found.frame.kind == Kind::Batch {
                         unsure.push((found.offset, found.frame.seq));
                     }
-                    found.frame.rows.into_iter().for_each(|row| fold.apply(row));
+                    found.frame.rows.into_iter().for_each(|row| drop(rows.apply(row)));
                 }
                 Step::End => break None,
                 Step::Torn(tail) => break Some(tail),
@@ -239,10 +237,10 @@ impl Ledger {
         if torn.is_some() || !unsure.is_empty() {
             file.sync().map_err(io("sync"))?;
         }
-        let compact_at = options.compact_above.max(fold.bytes().saturating_mul(2));
-        let opened = Opened { rows: fold.into_tables(), last_seq: last, torn };
+        let (compact_at, live) = (options.compact_above, LiveRows::of(&rows));
+        let opened = Opened { rows, last_seq: last, torn };
         let ledger =
-            Self { disk, file, options, len, last, durable: last, head, compact_at, poisoned: None, _lock: None };
+            Self { disk, file, options, len, last, durable: last, head, live, compact_at, poisoned: None, _lock: None };
         Ok((ledger, opened))
     }
 
@@ -256,17 +254,19 @@ impl Ledger {
         self.usable()?;
         let (mut last, mut head, mut bytes) = (self.last, self.head, Vec::new());
         let max = self.options.max_frame;
-        for rows in batches {
+        let batches: Vec<&[Row]> = batches.into_iter().collect();
+        for rows in &batches {
             last = Seq(last.0 + 1);
             let this = Head { kind: Kind::Batch, seq: last, durable: self.durable, previous: head };
             let rows = rows.iter().map(|row| (row.table, row.key.as_slice(), row.value.as_deref()));
-            head = frame::encode(&mut bytes, max, &this, rows).ok_or(AppendError::TooLarge { max })?;
+            head = frame::encode(&mut bytes, max, &this, rows).ok_or(AppendError::TooLarge)?;
         }
         if let Err(error) = write_all(&mut *self.file, self.len, &bytes) {
             self.truncate_failed_write()?;
             return Err(AppendError::Io(error));
         }
         self.len += bytes.len() as u64;
+        batches.into_iter().flatten().for_each(|row| self.live.apply(row.table, &row.key, row.value.as_deref()));
         (self.last, self.head) = (last, head);
         Ok(last)
     }

@@ -8,9 +8,11 @@
 //! `Batch`, which sled recovers completely or not at all. A tree for each table would need a transaction over several
 //! trees, which records its reads and may retry: costs without a benefit for a single writer.
 //!
-//! `panic_output.rs` suppresses sled's panic messages where this module reports the failure itself.
+//! `panic_output.rs` suppresses sled's panic messages where this module reports the failure itself. `refill.rs` replaces tables
+//! that have grown too large.
 
 mod panic_output;
+mod refill;
 
 #[cfg(test)]
 mod tests;
@@ -108,6 +110,17 @@ impl StoreError {
             Self::Damaged { .. } | Self::Ahead { .. } | Self::Newer { .. } => false,
         }
     }
+
+    /// Returns the problem if new tables would solve it. The other errors say something about the ledger, the program or the machine.
+    #[must_use]
+    pub fn damage(&self) -> Option<String> {
+        match self {
+            Self::Damaged { what, .. } => Some(what.clone()),
+            Self::Io { source, .. } if is_disk_full(source) || is_locked(source) => None,
+            Self::Io { source, .. } => Some(source.to_string()),
+            Self::Ahead { .. } | Self::Newer { .. } => None,
+        }
+    }
 }
 
 /// Result of a repair.
@@ -134,6 +147,7 @@ impl Store {
     /// files.
     pub fn open(data_dir: &Path) -> Result<Self, StoreError> {
         let dir = data_dir.join(TABLES);
+        refill::remove_replaced(data_dir);
         let db = open_with_retry(&dir)?;
         let store = Self { db, dir };
         match store.guarded(|db| db.get(VERSION))?.as_deref() {
@@ -219,6 +233,14 @@ impl Store {
         }
         tracing::info!(%applied, ledger = %opened.last_seq, rows = differences.len(), "bringing the tables up to date");
         self.write_many(&differences, opened.last_seq)
+    }
+
+    /// Reads every row, and returns their number.
+    ///
+    /// # Errors
+    /// If sled can't read all of them.
+    pub fn count(&self) -> Result<usize, StoreError> {
+        self.guarded(|db| db.scan_prefix([ROW]).try_fold(0, |count, row| row.map(|_| count + 1)))
     }
 
     /// Changes the tables to contain exactly these rows.
@@ -316,7 +338,8 @@ fn move_aside(data_dir: &Path, dir: &Path) -> io::Result<Option<PathBuf>> {
     let number = before.last_key_value().map_or(1, |(last, _)| last.saturating_add(1));
     let aside = data_dir.join(format!("{DAMAGED_PREFIX}{number}"));
     fs::rename(dir, &aside)?;
-    before.values().try_for_each(fs::remove_dir_all)?;
+    // A file may have taken the place of the folder.
+    before.values().try_for_each(|old| fs::remove_file(old).or_else(|_| fs::remove_dir_all(old)))?;
     Ok(Some(aside))
 }
 
@@ -345,13 +368,18 @@ fn open_with_retry(dir: &Path) -> Result<sled::Db, StoreError> {
         // Disable the flush timer: the writer of the tables decides when to flush.
         let config = sled::Config::new().path(dir).flush_every_ms(None).cache_capacity(CACHE);
         match guarded(dir, || config.open()) {
-            Err(StoreError::Io { source, .. }) if tries_left > 0 && source.to_string().contains("acquire lock") => {
+            Err(StoreError::Io { source, .. }) if tries_left > 0 && is_locked(&source) => {
                 tries_left -= 1;
                 thread::park_timeout(RETRY_PAUSE);
             }
             other => return other,
         }
     }
+}
+
+/// Returns whether another process has the tables open. sled's error has no kind of its own for that.
+fn is_locked(error: &io::Error) -> bool {
+    error.to_string().contains("acquire lock")
 }
 
 /// Runs an operation of sled, and converts panics to errors. sled checks its files with assertions, so damaged files

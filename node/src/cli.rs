@@ -1,6 +1,7 @@
 //! The command line: arguments, and the function that runs each command.
 
 mod api_path;
+mod archive;
 mod background;
 mod client;
 mod complete;
@@ -112,6 +113,12 @@ enum Command {
     Init(InitArgs),
     /// Run this node's daemon
     Run(RunArgs),
+    /// Read the tables of a data directory; the daemon starts this before it opens them
+    #[command(name = "read-tables", hide = true)]
+    ReadTables {
+        /// The data directory
+        folder: PathBuf,
+    },
     /// Serve the sockets of a container's network namespace; the daemon starts this there
     #[command(name = "serve-sockets", hide = true)]
     ServeSockets {
@@ -286,6 +293,10 @@ enum Command {
     Delete(delete::DeleteArgs),
     /// Verify the ledger, alone or against another node's
     Audit(maintenance::AuditArgs),
+    /// Move ended contracts from the ledger to signed files
+    ///
+    /// The ledger shrinks, and `audit` verifies the files with it. The daemon may be running.
+    Archive(archive::ArchiveArgs),
     /// Rebuild the tables from the ledger
     ///
     /// The daemon must not be running.
@@ -323,6 +334,10 @@ enum Command {
 pub fn main() -> ExitCode {
     complete::answer();
     let arguments: Vec<_> = std::env::args_os().collect();
+    // Each new component waits for this, so it skips the parser.
+    if arguments.get(1).is_some_and(|command| command == daemon::COMPILE_COMMAND) {
+        return runtime::compile_component().into();
+    }
     let cli = match parse(&arguments) {
         Ok(cli) => cli,
         // A program may end with the usual code for wrong arguments, too.
@@ -336,6 +351,9 @@ pub fn main() -> ExitCode {
     };
     if let Command::RunTasks { command } = cli.command {
         return Exit::from_result(worker::run(command).context("the worker of the job has failed")).report();
+    }
+    if let Command::ReadTables { folder } = &cli.command {
+        return daemon::read_tables(folder);
     }
     if let Command::ServeSockets { folder } = &cli.command {
         // This command needs no log and no threads.
@@ -381,7 +399,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Init(args) => node::init(&global, args).await,
         Command::Run(args) => node::run(&global, args, None).await,
         // `main` runs it.
-        Command::ServeSockets { .. } | Command::RunTasks { .. } => Ok(()),
+        Command::ReadTables { .. } | Command::ServeSockets { .. } | Command::RunTasks { .. } => Ok(()),
         Command::ServeRelay => Ok(runtime::serve_relay().await?),
         Command::ReceiveFiles { folder } => Ok(runtime::receive_files(std::io::stdin().lock(), &folder)?),
         Command::ServeImages { target } => Ok(runtime::serve_images(target).await?),
@@ -430,7 +448,8 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Restart(args) => restart::restart(&global, args).await,
         Command::Wait(args) => wait::wait(&global, args).await,
         Command::Delete(args) => delete::delete(&global, &args).await,
-        Command::Audit(args) => maintenance::audit(&global, args.against.as_deref()),
+        Command::Audit(args) => maintenance::audit(&global, &args),
+        Command::Archive(args) => archive::archive(&global, args).await,
         Command::Repair => maintenance::repair(&global),
         Command::Backup { dir, library } => maintenance::backup(&global, &dir, library),
         Command::Restore { dir, system } => maintenance::restore(&global, &dir, system),

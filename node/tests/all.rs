@@ -2,8 +2,10 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod api_intents;
+mod archive;
 mod bad_input;
 mod borders;
+mod compiling;
 mod compose;
 mod compose_pods;
 mod connections;
@@ -13,6 +15,7 @@ mod debug;
 mod deploy;
 mod doctor;
 mod drain;
+mod engine_disk;
 mod explain;
 mod faults;
 mod files;
@@ -46,8 +49,10 @@ mod relay_failover;
 #[allow(deprecated, unused_imports, reason = "it only names them")]
 mod released_names;
 mod replicas;
+mod rights;
 mod secrets;
 mod services;
+mod start;
 mod states;
 mod story;
 mod support;

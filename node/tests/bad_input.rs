@@ -228,8 +228,9 @@ async fn damaged_tables_are_named_and_rebuilt_from_the_ledger() {
     for (path, bytes) in contents(&tables) {
         fs::write(path, vec![0xa5; bytes.len()]).unwrap();
     }
-    let damaged = pair.provider.command(&["run"]).await.unwrap();
-    refused(&damaged, 1, &[pair.provider.dir().to_str().unwrap(), "tombolo repair"]);
+    pair.provider.start().await.unwrap();
+    assert!(pair.provider.expect(&["status"]).await.unwrap().contains("tables was damaged"));
+    pair.provider.stop().await.unwrap();
     let repaired = pair.provider.json(&["repair"]).await.unwrap();
     assert!(repaired["rows"].as_u64() > Some(0), "{repaired}");
     pair.provider.start().await.unwrap();

@@ -42,10 +42,13 @@ async fn token_is_not_sent_to_a_proxy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_daemon_without_a_token_does_not_serve() {
+async fn an_empty_token_is_replaced() {
     let sandbox = support::sandbox();
     let mut node = sandbox.create_domain("node", "test", "").await.unwrap();
     node.stop().await.unwrap();
     fs::write(node.dir().join("api.token"), "\n").unwrap();
-    support::refused(&node.command(&["run"]).await.unwrap(), 1, &["api.token contains no valid token"]);
+    node.start().await.unwrap();
+    let empty = reqwest::Client::new().get(format!("{}/v1/status", node.api().unwrap())).bearer_auth("");
+    assert_eq!(empty.send().await.unwrap().status(), 401);
+    assert!(node.expect(&["status"]).await.unwrap().contains("api.token was damaged"));
 }

@@ -5,6 +5,7 @@
 mod access;
 mod answer;
 mod applications;
+mod archives;
 mod caller;
 mod calls;
 mod doctor;
@@ -70,6 +71,9 @@ const GRACE: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub struct State(Arc<Inner>);
 
+/// Returns the warning about damaged and missing files, for which it looks at the disk.
+pub type Repaired = Arc<dyn Fn() -> Option<federation::Warning> + Send + Sync>;
+
 /// The parts of a daemon beside its agent that the API shows.
 pub struct Surroundings {
     /// Its metrics.
@@ -82,6 +86,8 @@ pub struct Surroundings {
     pub jobs: daemon_jobs::Jobs,
     /// Its data directory.
     pub data: PathBuf,
+    /// The repairs of that directory.
+    pub repaired: Repaired,
     /// The path of its program, where a later version may be by now.
     pub program: PathBuf,
 }
@@ -135,6 +141,8 @@ struct Inner {
     history: std::sync::Mutex<history::History>,
     /// Held while an application finds its name.
     applying: tokio::sync::Mutex<()>,
+    /// Held while `tombolo doctor` runs, so that callers start one process at a time.
+    checking: tokio::sync::Mutex<()>,
 }
 
 impl std::ops::Deref for Inner {
@@ -156,7 +164,14 @@ impl State {
             reader,
             history: std::sync::Mutex::default(),
             applying: tokio::sync::Mutex::default(),
+            checking: tokio::sync::Mutex::default(),
         }))
+    }
+
+    /// Returns the warning about damaged and missing files.
+    async fn repaired(&self) -> Option<federation::Warning> {
+        let look = Arc::clone(&self.0.surroundings.as_ref()?.repaired);
+        tokio::task::spawn_blocking(move || look()).await.ok()?
     }
 
     /// Returns the library.
@@ -212,42 +227,4 @@ fn router(state: State) -> Router {
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-
-    use axum::{
-        body::Body,
-        http::{Request, StatusCode},
-    };
-    use kernel::Time;
-    use runtime::CacheLimits;
-    use tower::ServiceExt as _;
-
-    use super::{access::Route, *};
-
-    #[tokio::test]
-    async fn each_scope_is_refused_the_calls_beyond_it() {
-        let directory = tempfile::tempdir().unwrap();
-        let folder = |name: &str| directory.path().join(name);
-        let tokens = Tokens::open("admin".to_owned(), folder("tokens"), Arc::new(Time::default)).unwrap();
-        let [read, operate] = [Scope::Read, Scope::Operate].map(|scope| tokens.issue(scope));
-        // Without an agent, permitted calls fail at once.
-        let (agent, inbox) = daemon_host::host::channel();
-        drop(inbox);
-        let cache = Arc::new(Cache::open(folder("modules"), CacheLimits::default()).unwrap());
-        let bundles = Arc::new(Bundles::new(folder("bundles")));
-        let state = State::new(Parts { max_module: 1, ..Parts::bare(agent, cache, bundles, tokens) });
-        let (router, listed) = (router(state), calls::guarded(1).listed);
-        assert!(listed.len() > 100);
-        for Route { method, path, scope, .. } in listed.into_iter().filter(|route| route.path != "/v1/events") {
-            let (path, needed) = (path.replace(['{', '}'], ""), scope.unwrap());
-            for (scope, token) in [(Scope::Read, &*read), (Scope::Operate, &*operate), (Scope::Admin, "admin")] {
-                let request = Request::builder().method(method.clone()).uri(&path);
-                let request = request.header("Authorization", format!("Bearer {token}")).body(Body::empty()).unwrap();
-                let status = router.clone().oneshot(request).await.unwrap().status();
-                assert_eq!(status == StatusCode::FORBIDDEN, scope < needed, "{method} {path} with {scope}: {status}");
-                assert_ne!(status, StatusCode::UNAUTHORIZED);
-            }
-        }
-    }
-}
+mod tests;

@@ -99,6 +99,7 @@ pub(crate) async fn upload(Extract(state): Extract<State>, body: Body) -> Answer
 pub(crate) async fn download(Extract(state): Extract<State>, Path(digest): Path<String>) -> Result<Body, Problem> {
     let digest = parsed::<Digest>(&digest)?;
     let missing = || Problem::not_found(format!("the file {digest} is not on this machine"));
+    state.library()?.check_blob(digest).await;
     // A client that finds a file doesn't upload it.
     state.library()?.touch(digest).ok_or_else(missing)?;
     let file = state.library()?.store().open_blob(digest).map_err(|_| missing())?;

@@ -21,6 +21,7 @@ use daemon_http::{
 use daemon_views::{page::Page, tables as view};
 use kernel::{ContractId, Digest, IntentId, Key, NodeId, Quantity, Resources, Span, Time};
 use orchestrator::intent::{Component, Image, Intent};
+use rear::offer::Offer;
 use rear_proto::{
     Code, Flavour, Mode, Refusal, Selector,
     flavour::Kind,
@@ -55,6 +56,7 @@ pub(crate) async fn status(Extract(state): Extract<State>) -> Result<Page<[schem
         domain: state.0.domain,
         starts: state.0.starts,
         refused_requests: state.0.agent.overloaded(),
+        repaired: state.repaired().await,
     };
     let page = state.0.reader.table("status", move |managers, now| view::status(managers, now, &host)).await?;
     Ok(super::federations::added_to_status(&state, page).await)
@@ -72,7 +74,8 @@ pub(crate) async fn members(Extract(state): Extract<State>) -> Result<Page<Vec<s
 /// Returns the metrics for Prometheus.
 pub(crate) async fn metrics(Extract(state): Extract<State>) -> Result<MetricsText, Problem> {
     let surroundings = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
-    Ok(MetricsText(surroundings.metrics.text(&state.0.agent).await?))
+    let repaired = state.repaired().await.map(|warning| warning.kind);
+    Ok(MetricsText(surroundings.metrics.text(&state.0.agent, repaired).await?))
 }
 
 /// Metrics in the format OpenMetrics.
@@ -348,12 +351,12 @@ pub(crate) async fn discover(
 pub(crate) async fn offer(
     Extract(state): Extract<State>,
     Extension(caller): Extension<Caller>,
-    Json(OfferBody(mut offer)): Json<OfferBody>,
+    Json(body): Json<OfferBody>,
 ) -> Answer<Deal> {
-    // The daemon runs the programs of such an offer, and connects buyers to its addresses.
-    if offer.access.is_some() && caller.scope < Scope::Admin {
+    if directs_the_daemon(&body) && caller.scope < Scope::Admin {
         return Err(caller.forbidden("an offer with `endpoints` or `account`", Scope::Admin));
     }
+    let OfferBody(mut offer) = body;
     if let (Some(access), Some(around)) = (&offer.access, state.0.surroundings.as_ref()) {
         accounts::check(&access.account, &around.data).map_err(Problem::malformed)?;
     }
@@ -373,6 +376,25 @@ pub(crate) async fn offer(
         *warning = measure::oversold(flavours);
     }
     Ok(answer)
+}
+
+/// Returns whether an offer names programs, files or addresses that the daemon would use. The pattern names every field, so that
+/// a new one needs a decision here.
+#[allow(clippy::unneeded_field_pattern)]
+fn directs_the_daemon(OfferBody(offer): &OfferBody) -> bool {
+    let Offer {
+        access,
+        name: _,
+        kind: _,
+        base: _,
+        policies: _,
+        price: _,
+        gpu_price: _,
+        properties: _,
+        location: _,
+        expires_in: _,
+    } = offer;
+    access.is_some()
 }
 
 pub(crate) async fn withdraw(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Deal> {

@@ -4,9 +4,10 @@ pub(super) mod sessions;
 
 use std::{
     collections::VecDeque,
-    fs, io,
+    io,
     path::{Path as FilePath, PathBuf},
     sync::{Arc, Mutex, PoisonError, RwLock},
+    time::Duration,
 };
 
 use axum::{Extension, extract::State as Extract};
@@ -36,6 +37,8 @@ const LONGEST_TTL: Span = Span::secs(3650 * 86_400);
 const MAX_TOKENS: usize = 256;
 /// The most letters of a name.
 const MAX_NAME: usize = 64;
+/// Time between two checks of the token of a call that lasts.
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the time, for the ends of tokens.
 type WallClock = Arc<dyn Fn() -> Time + Send + Sync>;
@@ -72,35 +75,39 @@ struct StoredToken {
 }
 
 impl Tokens {
-    /// Reads the tokens from a file, which may not exist yet.
+    /// Reads the tokens from a file. A missing or damaged one has none.
     ///
     /// # Errors
     /// If it can't be read.
     pub fn open(admin: String, file: PathBuf, clock: WallClock) -> io::Result<Self> {
-        let stored = match fs::read(&file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-            bytes => serde_json::from_slice(&bytes?)?,
-        };
+        let stored = durable::SmallFile::new(&file).read_json()?.unwrap_or_default();
         Ok(Self { admin, file, clock, stored: RwLock::new(stored), codes: Mutex::default() })
     }
 
     /// Returns the rights of a token; `None` for one that is unknown or has expired.
     pub(super) fn caller(&self, sent: &str) -> Option<Caller> {
+        let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
         if same(sent.as_bytes(), self.admin.as_bytes()) {
-            return Some(Caller { name: None, scope: Scope::Admin });
+            return Some(Caller { name: None, scope: Scope::Admin, hash });
         }
         // The hash of a random token reveals nothing by the time that a comparison takes.
-        let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
         let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
         let token = stored.iter().find(|token| token.hash == hash && token.expires > now)?;
-        Some(Caller { name: Some(token.name.clone()), scope: token.scope })
+        Some(Caller { name: Some(token.name.clone()), scope: token.scope, hash })
     }
 
     /// Returns whether a token is still valid.
     pub(super) fn is_valid(&self, caller: &Caller) -> bool {
         let now = (self.clock)();
         let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
-        caller.name.as_ref().is_none_or(|name| stored.iter().any(|token| token.name == *name && token.expires > now))
+        caller.name.is_none() || stored.iter().any(|token| token.hash == caller.hash && token.expires > now)
+    }
+
+    /// Waits until a token is revoked or expires.
+    pub(super) async fn ended(&self, caller: &Caller) {
+        while self.is_valid(caller) {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
     }
 
     /// Returns a new token for the members of a group, and ends the one of the previous run.
@@ -235,12 +242,38 @@ mod tests {
         let body = |name: &str| TokenBody { name: name.to_owned(), scope: Scope::Read, ttl: Some(Span::secs(60)) };
         let NewToken { token, .. } = tokens.create(body("wall"), None).unwrap();
         assert!(tokens.create(body("wall"), None).is_err() && tokens.create(body(" "), None).is_err());
-        assert!(!fs::read_to_string(folder.path().join("tokens.json")).unwrap().contains(&token));
+        assert!(!std::fs::read_to_string(folder.path().join("tokens.json")).unwrap().contains(&token));
         let scope = |tokens: &Tokens, sent: &str| tokens.caller(sent).map(|caller| caller.scope);
         assert_eq!(scope(&tokens, "admin"), Some(Scope::Admin));
         assert_eq!(scope(&open(59_999), &token), Some(Scope::Read));
         assert_eq!(scope(&open(60_000), &token), None);
         tokens.revoke("wall").unwrap();
         assert_eq!((scope(&tokens, &token), tokens.revoke("wall").is_err()), (None, true));
+    }
+
+    fn empty(folder: &FilePath) -> Tokens {
+        Tokens::open("admin".to_owned(), folder.join("tokens.json"), Arc::new(Time::default)).unwrap()
+    }
+
+    #[tokio::test]
+    async fn open_calls_end_with_their_token_even_if_a_new_one_has_its_name() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = empty(folder.path());
+        let caller = tokens.caller(&tokens.issue(Scope::Operate)).unwrap();
+        let mut ended = std::pin::pin!(tokens.ended(&caller));
+        assert!(futures::poll!(&mut ended).is_pending());
+        tokens.revoke("operate").unwrap();
+        let next = tokens.caller(&tokens.issue(Scope::Operate)).unwrap();
+        assert_eq!((tokens.is_valid(&caller), tokens.is_valid(&next)), (false, true));
+        ended.await;
+    }
+
+    #[test]
+    fn a_token_over_the_limit_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = empty(folder.path());
+        let create = |n: usize| tokens.create(TokenBody { name: n.to_string(), scope: Scope::Read, ttl: None }, None);
+        assert!((0..MAX_TOKENS).all(|n| create(n).is_ok()));
+        assert!(create(MAX_TOKENS).is_err_and(|problem| problem.to_string().contains("revoke one")));
     }
 }

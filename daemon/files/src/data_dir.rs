@@ -1,19 +1,22 @@
 //! The data directory: names of its files, and the keys and tokens that only its owner may read.
 //!
-//! `durable.rs` writes small files atomically, `home.rs` expands `~` in paths, and `error.rs` explains failures, with
-//! the owner of a file.
+//! `home.rs` expands `~` in paths, and `error.rs` explains failures, with the owner of a file.
 
-mod durable;
 mod error;
 pub mod home;
 
 use std::{
     fs::{self, OpenOptions},
-    io::{self, Write as _},
+    io::{
+        self,
+        ErrorKind::{InvalidData, IsADirectory, NotFound},
+        Write as _,
+    },
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
 };
 
+use durable::{SmallFile, atomic};
 use kernel::NodeId;
 use ledger::{LEDGER, is_disk_full, store::TABLES};
 use rear_proto::Signer;
@@ -24,7 +27,10 @@ use rustix::{
 use zeroize::Zeroizing;
 
 pub use self::error::DataDirError;
-use crate::text;
+use crate::{
+    inventory::{API_TOKEN, CONFIG},
+    text,
+};
 
 /// Minimum length of a token in characters, against guessing. `init` generates twice as many.
 const MIN_TOKEN: usize = 32;
@@ -69,12 +75,15 @@ impl DataDir {
 
     /// Returns the path of the configuration.
     pub fn config(&self) -> PathBuf {
-        self.0.join("config.toml")
+        self.0.join(CONFIG)
     }
 
     /// Returns the path of the configuration that the latest run has used.
     pub fn used_config(&self) -> PathBuf {
-        fs::read_to_string(self.config_path()).map_or_else(|_| self.config(), PathBuf::from)
+        // A damaged note names no configuration, and that of this folder may allow more.
+        let named = |bytes| String::from_utf8(bytes).ok().map(PathBuf::from).filter(|path| path.is_absolute());
+        fs::read(self.config_path())
+            .map_or_else(|_| self.config(), |it| named(it).unwrap_or_else(|| self.config_path()))
     }
 
     /// Notes that a run uses a configuration of another folder, or the one of this folder.
@@ -82,16 +91,15 @@ impl DataDir {
     /// # Errors
     /// If the path can't be stored.
     pub fn use_config(&self, other: Option<&Path>) -> io::Result<()> {
+        let file = SmallFile::new(self.config_path());
         match other {
-            Some(path) => fs::write(self.config_path(), std::path::absolute(path)?.as_os_str().as_encoded_bytes()),
-            None => match fs::remove_file(self.config_path()) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-                _ => Ok(()),
-            },
+            Some(path) => file.update(std::path::absolute(path)?.as_os_str().as_encoded_bytes()),
+            None => atomic::remove(file.path()),
         }
     }
 
-    fn config_path(&self) -> PathBuf {
+    /// Returns the path of the file that names a configuration in another folder.
+    pub fn config_path(&self) -> PathBuf {
         self.0.join("config.path")
     }
 
@@ -107,7 +115,7 @@ impl DataDir {
 
     /// Returns the path of the local API's token.
     pub fn api_token(&self) -> PathBuf {
-        self.0.join("api.token")
+        self.0.join(API_TOKEN)
     }
 
     /// Returns the path of the file with the API's tokens that have limited rights.
@@ -158,6 +166,11 @@ impl DataDir {
     /// Returns the directory of the stored components.
     pub fn modules(&self) -> PathBuf {
         self.0.join("modules")
+    }
+
+    /// Returns the directory of the components' compiled code.
+    pub fn compiled(&self) -> PathBuf {
+        self.0.join("compiled")
     }
 
     /// Returns the directory for the library.
@@ -225,7 +238,7 @@ impl DataDir {
             return Err(DataDirError::Taken(self.0.clone()));
         }
         let io = |doing| move |source| DataDirError::new(doing, &self.0, source);
-        durable::make_directory(&self.0).map_err(io("create"))?;
+        atomic::make_directory(&self.0).map_err(io("create"))?;
         fs::set_permissions(&self.0, fs::Permissions::from_mode(0o700)).map_err(io("set the permissions of"))
     }
 
@@ -255,7 +268,7 @@ impl DataDir {
     /// When it can't be written.
     pub fn stage_key(&self) -> Result<Zeroizing<[u8; 32]>, DataDirError> {
         let path = self.node_key();
-        if let Ok(secret) = read_key(&durable::temporary_path(&path)) {
+        if let Ok(secret) = read_key(&atomic::temporary_path(&path)) {
             return Ok(secret);
         }
         let secret = Zeroizing::new(rand::random::<[u8; 32]>());
@@ -269,7 +282,7 @@ impl DataDir {
     /// When it can't be written.
     pub fn stage_secret(&self, secret: &[u8; 32]) -> Result<(), DataDirError> {
         let path = self.node_key();
-        let written = durable::stage(&path, key_line(secret).as_bytes());
+        let written = atomic::stage(&path, key_line(secret).as_bytes()).and_then(|()| atomic::sync_parent(&path));
         written.map_err(|source| DataDirError::new("write", &path, source))
     }
 
@@ -279,7 +292,7 @@ impl DataDir {
     /// # Errors
     /// When this user has no access.
     pub fn has_staged_key(&self) -> Result<bool, DataDirError> {
-        exists(&durable::temporary_path(&self.node_key()))
+        exists(&atomic::temporary_path(&self.node_key()))
     }
 
     /// Renames the staged key to its final name: from now on the directory holds a complete node.
@@ -288,7 +301,7 @@ impl DataDir {
     /// When the system refuses.
     pub fn commit_key(&self) -> Result<(), DataDirError> {
         let path = self.node_key();
-        durable::publish(&path).map_err(|source| DataDirError::new("write", &path, source))
+        atomic::publish(&path).map_err(|source| DataDirError::new("write", &path, source))
     }
 
     /// Reads the domain's key, if this node has it.
@@ -308,7 +321,7 @@ impl DataDir {
         let path = self.api_address();
         match fs::read_to_string(&path) {
             Ok(text) => Ok(Some(text.trim().trim_end_matches('/').to_owned()).filter(|text| !text.is_empty())),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) if matches!(error.kind(), NotFound | InvalidData | IsADirectory) => Ok(None),
             Err(error) => Err(DataDirError::new("read", &path, error)),
         }
     }
@@ -319,10 +332,7 @@ impl DataDir {
     /// When it is missing, or too short to be secure.
     pub fn token(&self) -> Result<Zeroizing<String>, DataDirError> {
         let path = self.api_token();
-        let text = read_private(&path)?;
-        let token = text.trim();
-        let is_token = token.len() >= MIN_TOKEN && token.bytes().all(|byte| byte.is_ascii_graphic());
-        if is_token { Ok(Zeroizing::new(token.to_owned())) } else { Err(DataDirError::Token(path)) }
+        parse_token(read_private(&path)?.as_bytes()).ok_or(DataDirError::Token(path))
     }
 
     /// Stores the address of the running daemon's API. A full disk is no error; commands then need `--api`.
@@ -347,6 +357,16 @@ impl DataDir {
             }
             written => written.map_err(|source| DataDirError::new("write", &path, source)),
         }
+    }
+
+    /// Generates a token for the local API, if its file is missing or damaged. Returns whether it has.
+    ///
+    /// # Errors
+    /// When the system refuses.
+    pub fn restore_token(&self) -> Result<bool, DataDirError> {
+        let path = self.api_token();
+        let token = read_token(&SmallFile::new(&path)).map_err(|source| DataDirError::new("read", &path, source))?;
+        if token.is_some() { Ok(false) } else { self.make_token().map(|()| true) }
     }
 
     /// Generates a new token for the local API.
@@ -387,20 +407,31 @@ impl DataDir {
     /// # Errors
     /// When the file can't be written.
     pub fn replace(&self, path: &Path, bytes: &[u8]) -> Result<(), DataDirError> {
-        durable::put(path, bytes).map_err(|source| DataDirError::new("write", path, source))
+        write_private_file(path, bytes)
     }
 }
 
 /// Writes a file that only the owner may read, in a directory for the owner alone, and replaces an existing one
 /// atomically.
 pub fn write_private_file(path: &Path, bytes: &[u8]) -> Result<(), DataDirError> {
-    let written = path.parent().map_or(Ok(()), durable::make_directory).and_then(|()| durable::put(path, bytes));
-    written.map_err(|source| DataDirError::new("write", path, source))
+    SmallFile::new(path).write(bytes).map_err(|source| DataDirError::new("write", path, source))
 }
 
 /// Returns whether a file exists. Missing permission is an error, not a missing file.
 pub fn exists(path: &Path) -> Result<bool, DataDirError> {
     path.try_exists().map_err(|source| DataDirError::new("access", path, source))
+}
+
+/// Reads a file with a token; `None` if it is missing, or had none that is hard to guess and has been moved aside.
+pub fn read_token(file: &SmallFile) -> io::Result<Option<Zeroizing<String>>> {
+    file.read(|bytes| parse_token(bytes).ok_or_else(|| format!("it has no token of {MIN_TOKEN} or more characters")))
+}
+
+fn parse_token(bytes: &[u8]) -> Option<Zeroizing<String>> {
+    let text = Zeroizing::new(text::decode(bytes).ok()?.into_owned());
+    let token = text.trim();
+    let is_token = token.len() >= MIN_TOKEN && token.bytes().all(|byte| byte.is_ascii_graphic());
+    is_token.then(|| Zeroizing::new(token.to_owned()))
 }
 
 fn key_line(secret: &[u8; 32]) -> Zeroizing<String> {

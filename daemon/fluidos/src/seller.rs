@@ -1,12 +1,13 @@
 //! Carries out one call after the other with the agent. So no two calls count on the same capacity, and a purchase is completed
 //! even if its caller hangs up. Its node then stays until the reservation expires, so that the caller can repeat the purchase.
 
-use std::{fs, io::ErrorKind, time::Duration};
+use std::time::Duration;
 
 use agent::{Command, CommandResponse, Managers};
 use daemon_files::data_dir::DataDir;
 use daemon_host::host::NodeStopping;
 use daemon_virtual_nodes::{Buyer, claims};
+use durable::SmallFile;
 use kernel::{IntentId, NodeId, Time};
 use rear_proto::{
     Selector,
@@ -64,7 +65,7 @@ pub(crate) struct Seller {
     book: Book,
     /// The book as its file has it.
     stored: Book,
-    data: DataDir,
+    file: SmallFile,
     node: NodeId,
     identity: Identity,
     buyer: Buyer,
@@ -73,18 +74,13 @@ pub(crate) struct Seller {
 impl Seller {
     /// Reads the book of the last run. Without it, the purchased nodes still stay.
     pub(crate) fn open(data: &DataDir, node: NodeId, domain: &str, buyer: Buyer) -> Self {
-        let read = fs::read(data.fluidos()).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-        let book: Book = read.unwrap_or_else(|error| {
-            if error.kind() != ErrorKind::NotFound {
-                tracing::warn!(%error, "cannot read {}: its transactions are unknown", data.fluidos().display());
-            }
-            Book::default()
-        });
+        let file = SmallFile::new(data.fluidos());
+        let book: Book = file.json_or_default();
         // FLUIDOS may use it in the names of objects, which have no capital letters.
         let id = format!("tombolo-{}", node.short().to_lowercase());
         let cluster = Cluster { id: id.clone() };
         let identity = Identity { id, address: String::new(), domain: domain.to_owned(), cluster };
-        Self { stored: book.clone(), book, data: data.clone(), node, identity, buyer }
+        Self { stored: book.clone(), book, file, node, identity, buyer }
     }
 
     pub(crate) async fn run(mut self, mut calls: mpsc::Receiver<Call>) {
@@ -213,8 +209,8 @@ impl Seller {
         if self.book == self.stored {
             return;
         }
-        let (data, book) = (self.data.clone(), self.book.clone());
-        let write = move || anyhow::Ok(data.replace(&data.fluidos(), &serde_json::to_vec(&book)?).map(|()| book)?);
+        let (file, book) = (self.file.clone(), self.book.clone());
+        let write = move || file.write_json(&book).map(|()| book);
         match spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
             Ok(book) => self.stored = book,
             Err(error) => {

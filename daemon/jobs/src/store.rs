@@ -18,6 +18,7 @@ use std::{
     path::PathBuf,
 };
 
+use durable::SmallFile;
 use kernel::{Digest, NodeId};
 use rear_proto::tasks::Attempt;
 use serde::{Deserialize, Serialize};
@@ -75,6 +76,14 @@ impl Folder {
     }
 
     pub(crate) fn create(&self) -> io::Result<()> {
+        // A file in the place of a folder, or the reverse, would keep all further results out.
+        for name in ["journal", "archives", "parts", "checkpoints"] {
+            let path = self.0.join(name);
+            if path.exists() && path.is_dir() == (name == "journal") {
+                SmallFile::one_of(self.0.parent().unwrap_or(&self.0), std::path::absolute(path)?)
+                    .set_aside("it is of the wrong kind");
+            }
+        }
         let create = |name| DirBuilder::new().recursive(true).mode(0o700).create(self.0.join(name));
         ["archives", "parts", "checkpoints"].into_iter().try_for_each(create)
     }
@@ -144,6 +153,13 @@ impl Journal {
             }
             journal.length = next;
             if !has_more {
+                if let bytes @ 1.. = journal.folder.length().saturating_sub(next) {
+                    tracing::warn!(
+                        bytes,
+                        "removing the unreadable end of the results in {}",
+                        journal.folder.0.display()
+                    );
+                }
                 // A node that was killed may have left entries that only the kernel has.
                 return journal.file.set_len(next).and_then(|()| journal.file.sync_data()).map(|()| journal);
             }

@@ -6,6 +6,7 @@
 //! | file | purpose |
 //! |---|---|
 //! | `serve.rs` | answers the requests of partners |
+//! | `proofs.rs` | hashes blobs to prove that a node has them |
 //! | `client.rs` | sends requests to partners |
 //! | `copy.rs`, `turns.rs` | copies blobs from other nodes |
 //! | `domain.rs` | uses the libraries of this domain's supernodes |
@@ -13,13 +14,16 @@
 //! | `publish.rs` | stores files as a revision |
 //! | `pin.rs` | finds the revisions that intents name |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
+//! | `allowances.rs` | limits the files of customers |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
 
+mod allowances;
 mod client;
 mod copy;
 mod domain;
 mod follow;
 mod pin;
+mod proofs;
 mod publish;
 mod registry;
 mod serve;
@@ -55,6 +59,7 @@ use transport::Handle;
 
 use self::turns::Turns;
 pub use self::{
+    allowances::FileLimits,
     publish::{NewRevision, PublishedFile},
     registry::Login,
     serve::Reader,
@@ -79,6 +84,9 @@ struct Inner {
     identity: GatewayIdentity,
     login: OnceLock<Login>,
     turns: Turns,
+    /// Held from the look at the needed blobs until the others are removed.
+    cleaning: tokio::sync::Mutex<()>,
+    prover: proofs::Prover,
     /// Blobs that a task copies because a workload or a client needs them.
     coming: Mutex<BTreeSet<Digest>>,
     /// The latest known changes of the libraries that subscriptions follow. Each supernode of a partner has one of its own.
@@ -104,10 +112,30 @@ impl Library {
             identity,
             login: OnceLock::new(),
             turns: Turns::default(),
+            cleaning: tokio::sync::Mutex::default(),
+            prover: proofs::Prover::default(),
             coming: Mutex::default(),
             positions: Mutex::default(),
             proven: Mutex::default(),
         }))
+    }
+
+    /// Removes a blob if its file is damaged. Readers call this first: the store would otherwise check the file in their thread.
+    pub async fn check_blob(&self, digest: Digest) {
+        if self.0.store.needs_check(digest) {
+            let store = self.0.store.clone();
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.check(digest)).await {
+                tracing::warn!(%error, %digest, "cannot check a file of the library");
+            }
+        }
+    }
+
+    /// Removes all damaged blobs, one after the other.
+    pub async fn check_blobs(self) {
+        for digest in self.0.store.digests() {
+            self.check_blob(digest).await;
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Returns the store.
@@ -127,11 +155,32 @@ impl Library {
             loop {
                 tokio::time::sleep(CLEAN_INTERVAL).await;
                 self.remove_unused(Store::clean).await;
+                self.forget_unused().await;
             }
         })
     }
 
-    /// Removes replaced files early if the library is nearly full, before a blob of this size arrives.
+    /// Forgets the positions of ended subscriptions, and the proofs for removed revisions.
+    async fn forget_unused(&self) {
+        let query = |managers: &agent::Managers, _| {
+            let subscriptions: BTreeSet<_> = managers.library.subscriptions().map(|(id, _)| id).collect();
+            (subscriptions, managers.library.blobs().collect::<BTreeSet<_>>())
+        };
+        let Ok((subscriptions, blobs)) = self.0.agent.read(query).await else { return };
+        // Either is only a shortcut, so an entry that is newer than the query may go, too.
+        self.0
+            .positions
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner)
+            .retain(|(id, _), _| subscriptions.contains(id));
+        self.0
+            .proven
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner)
+            .retain(|(_, digest)| blobs.contains(digest));
+    }
+
+    /// Removes replaced files, and those of ended workloads of customers, early if the library is nearly full, before a blob of this size arrives.
     pub(crate) async fn make_room(&self, size: Option<u64>) {
         if self.0.store.lacks_room_for(size) {
             self.remove_unused(Store::make_room).await;
@@ -159,6 +208,7 @@ impl Library {
             let used: Vec<_> = used.filter_map(|reference| reference.manifest()).collect();
             (managers.library.blobs().collect::<BTreeSet<Digest>>(), used)
         };
+        let _cleaning = self.0.cleaning.lock().await;
         let Ok((mut needed, used)) = self.0.agent.read(query).await else { return };
         let (store, now) = (self.0.store.clone(), self.0.clock.read());
         let cleaning = move || {

@@ -18,7 +18,7 @@ mod reader;
 mod uploads;
 
 use std::{
-    fs, io,
+    io,
     io::SeekFrom,
     net::{Ipv4Addr, SocketAddr},
     path::Path,
@@ -34,7 +34,8 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use blob_store::manifest::digest_text;
-use daemon_files::data_dir::write_private_file;
+use daemon_files::data_dir::read_token;
+use durable::SmallFile;
 use kernel::{Digest, DomainKey, Time};
 use rear_proto::{Code, Refusal, library::ItemName};
 use serde_json::json;
@@ -113,30 +114,17 @@ impl Library {
     /// Opens the registry's port: that of the last run, unless another program has taken it.
     ///
     /// # Errors
-    /// If the port can't be opened, or the login can't be stored.
+    /// If the port can't be opened, or the login can't be read.
     pub async fn open_registry(folder: &Path) -> io::Result<(TcpListener, Login)> {
-        let last = fs::read_to_string(folder.join(PORT)).ok().and_then(|port| port.trim().parse::<u16>().ok());
-        let listener = match last {
-            Some(port) => TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.ok(),
-            None => None,
-        };
-        let listener = match listener {
-            Some(listener) => listener,
-            None => TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?,
-        };
-        let address = listener.local_addr()?;
-        fs::write(folder.join(PORT), format!("{}\n", address.port()))?;
-        let file = folder.join(TOKEN);
-        let token = match fs::read_to_string(&file) {
-            Ok(token) => token.trim().to_owned(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let token = hex::encode(rand::random::<[u8; TOKEN_BYTES]>());
-                write_private_file(&file, token.as_bytes()).map_err(io::Error::other)?;
-                token
-            }
-            // A new password would lock out the clients that have logged in.
-            Err(error) => return Err(io::Error::new(error.kind(), format!("cannot read {}: {error}", file.display()))),
-        };
+        let listener = daemon_http::last_port::listen((Ipv4Addr::LOCALHOST, 0).into(), &folder.join(PORT)).await?;
+        let (address, file) = (listener.local_addr()?, SmallFile::new(folder.join(TOKEN)));
+        let token =
+            read_token(&file)?.map_or_else(|| hex::encode(rand::random::<[u8; TOKEN_BYTES]>()), |it| it.to_string());
+        if !file.path().exists()
+            && let Err(error) = file.write(token.as_bytes())
+        {
+            tracing::warn!(%error, "cannot write {}: clients must log in again after a restart", file.path().display());
+        }
         Ok((listener, Login { address, user: USER, token }))
     }
 
@@ -232,6 +220,7 @@ async fn blob(library: &Library, reader: Reader, item: ItemName, digest: Digest,
 
 /// Returns the bytes of a blob, or the part that the client lacks; `None` if it isn't here.
 async fn send_file(library: &Library, digest: Digest, headers: &HeaderMap) -> Option<Response> {
+    library.check_blob(digest).await;
     let size = library.store().touch(digest, library.now())?;
     let mut file = tokio::fs::File::from_std(library.store().open_blob(digest).ok()?);
     // A client that asks for several parts gets everything, as the protocol permits.

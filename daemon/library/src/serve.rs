@@ -1,7 +1,7 @@
 //! Answers the requests of partners, and of the providers of this node's workloads.
 
 use std::{
-    io::{self, Read as _, SeekFrom},
+    io::{self, SeekFrom},
     time::Duration,
 };
 
@@ -13,11 +13,10 @@ use federation::LibraryReader;
 use kernel::{ContractId, Digest, NodeId, Time};
 use rear_proto::{
     Code, Refusal,
-    library::{Blob, ItemName, JOB_INPUT, LibraryAnswer, LibraryRequest, MAX_PIECE, proof_start},
+    library::{Blob, ItemName, JOB_INPUT, LibraryAnswer, LibraryRequest, MAX_PIECE},
     local::Placement,
     workload::Image,
 };
-use sha2::{Digest as _, Sha256};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _},
     time::timeout,
@@ -36,9 +35,6 @@ const MAX_REQUEST: u32 = 4 << 10;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a reader waits for a manifest that this library has to copy first.
 const MANIFEST_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Bytes that are hashed at once.
-const BLOCK: usize = 1 << 20;
 
 /// A node that reads this library.
 #[derive(Debug, Clone)]
@@ -105,6 +101,7 @@ impl Library {
         stream: &mut (impl AsyncWrite + Unpin),
     ) -> io::Result<()> {
         let Blob { digest, size } = blob;
+        self.check_blob(digest).await;
         let mut file = self.0.store.open_blob(digest);
         if file.is_err() {
             if !is_own {
@@ -206,18 +203,9 @@ impl Library {
     /// # Errors
     /// If it isn't.
     async fn prove(&self, digest: Digest, nonce: [u8; 32]) -> Result<Digest, Refusal> {
-        let mut file = self.0.store.open_blob(digest).map_err(|_| missing())?;
-        let hashing = move || {
-            let mut hash = Sha256::new_with_prefix(proof_start(&nonce));
-            let mut block = vec![0; BLOCK];
-            loop {
-                match file.read(&mut block)? {
-                    0 => return Ok::<_, io::Error>(Digest(hash.finalize().into())),
-                    length => hash.update(&block[..length]),
-                }
-            }
-        };
-        let hashed = tokio::task::spawn_blocking(hashing).await.map_err(io::Error::other).flatten();
+        self.check_blob(digest).await;
+        let file = self.0.store.open_blob(digest).map_err(|_| missing())?;
+        let hashed = self.0.prover.prove(&nonce, file).await;
         hashed.map_err(|error| Refusal::new(Code::Storage, format!("cannot read a file of the library: {error}")))
     }
 }

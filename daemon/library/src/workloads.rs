@@ -4,12 +4,15 @@
 //! here already, the customer must prove that it has the blob, too.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError, Weak},
 };
 
-use blob_store::manifest::{FileName, Kind, Manifest};
+use blob_store::{
+    Store,
+    manifest::{FileName, Kind, Manifest},
+};
 use kernel::{ContractId, Digest};
 use rear_proto::{
     Code, Refusal,
@@ -21,7 +24,8 @@ use vfabric::messages::Instance;
 
 use super::{
     Library,
-    copy::{Source, receive_manifest},
+    allowances::{Blobs, Claimant, Claims, FileLimits},
+    copy::{Source, fetch_manifest, parse},
     on_disk,
 };
 
@@ -43,6 +47,8 @@ struct Parts {
     library: Library,
     customers: Box<dyn Customers>,
     copies: Mutex<Copies>,
+    limits: FileLimits,
+    claims: tokio::sync::Mutex<Claims>,
 }
 
 /// The blobs of the copies under way, by workload and reference.
@@ -52,20 +58,21 @@ type Copies = BTreeMap<(String, String), Weak<Vec<Blob>>>;
 struct Customer<'a> {
     customers: &'a dyn Customers,
     contract: ContractId,
-    workload: String,
+    claimant: Claimant,
 }
 
 #[async_trait::async_trait]
 impl Source for Customer<'_> {
     async fn open(&self) -> Result<Box<dyn Stream>, Refusal> {
-        self.customers.open_library(self.contract, &self.workload).await
+        self.customers.open_library(self.contract, &self.claimant.instance.workload).await
     }
 }
 
 impl WorkloadLibrary {
     /// Provides the parts of the started node.
-    pub fn connect(&self, library: Library, customers: impl Customers + 'static) {
-        let _ = self.0.set(Parts { library, customers: Box::new(customers), copies: Mutex::default() });
+    pub fn connect(&self, library: Library, customers: impl Customers + 'static, limits: FileLimits) {
+        let (customers, claims) = (Box::new(customers), tokio::sync::Mutex::default());
+        let _ = self.0.set(Parts { library, customers, copies: Mutex::default(), limits, claims });
     }
 }
 
@@ -121,10 +128,13 @@ impl Parts {
             reference.manifest().ok_or_else(|| Refusal::new(Code::Malformed, "the reference has no digest"))?;
         let item = &reference.item;
         let instance = Instance::parse(id).ok_or(Code::Malformed)?;
-        let (of, workload) = (instance.clone(), instance.workload);
-        let contract = self.library.0.agent.read(move |managers, _| managers.vfabric.contract_of(&of)).await;
-        let contract = contract.map_err(|_| Refusal::from(Code::Unavailable))?;
-        let customer = contract.map(|contract| Customer { customers: &*self.customers, contract, workload });
+        let sold = self.library.0.agent.read(move |managers, _| {
+            let (contract, (customer, partition)) =
+                managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
+            Some((contract, Claimant { instance, customer, storage: partition.storage.to_units() }))
+        });
+        let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
+        let customer = sold.map(|(contract, claimant)| Customer { customers: &*self.customers, contract, claimant });
 
         let manifest = self.manifest(customer.as_ref(), item, digest).await?;
         let (digest, manifest) = if manifest.kind == Kind::Index {
@@ -141,6 +151,7 @@ impl Parts {
             Arc::new(manifest.blobs().into_iter().map(|(digest, size)| Blob { digest, size }).collect::<Vec<_>>());
         self.show_progress(key, &blobs);
         for &blob in &*blobs {
+            self.library.check_blob(blob.digest).await;
             match &customer {
                 None => self.library.bring(item, blob).await?,
                 Some(customer) => {
@@ -160,17 +171,55 @@ impl Parts {
         copies.insert(key, Arc::downgrade(blobs));
     }
 
-    /// Returns a manifest; a customer sends it each time.
+    /// Returns a manifest. A customer sends it each time, and must have room for it and its blobs.
     async fn manifest(
         &self,
         customer: Option<&Customer<'_>>,
         item: &ItemName,
         digest: Digest,
     ) -> Result<Manifest, Refusal> {
-        match customer {
-            None => self.library.manifest_of(item, digest).await,
-            Some(customer) => receive_manifest(&self.library, customer, item, digest).await,
+        let Some(customer) = customer else { return self.library.manifest_of(item, digest).await };
+        let bytes = fetch_manifest(customer, item, digest).await?;
+        let manifest = parse(&bytes)?;
+        // Of an index, only one manifest follows.
+        let blobs = if manifest.kind == Kind::Index { BTreeMap::new() } else { manifest.blobs() };
+        self.claim(
+            &customer.claimant,
+            blobs.iter().map(|(it, size)| (*it, *size)).chain([(digest, bytes.len() as u64)]).collect(),
+        )
+        .await?;
+        self.library.make_room(Some(bytes.len() as u64)).await;
+        // A cleaning that has begun before knows nothing of this manifest; later ones keep its blobs.
+        let _cleaning = self.library.0.cleaning.lock().await;
+        let (store, now) = (self.library.0.store.clone(), self.library.0.clock.read());
+        let storing = move || {
+            if store.file(digest).is_none() {
+                store.note_guest(store.add(bytes.as_slice(), now)?.digest);
+            }
+            store.expect_guests(blobs.into_keys());
+            Ok(())
+        };
+        on_disk(storing).await.map(|()| manifest)
+    }
+
+    /// Counts blobs towards the allowance of a workload's contract, unless revisions of this library have them.
+    async fn claim(&self, by: &Claimant, mut wanted: Blobs) -> Result<(), Refusal> {
+        let mut claims = self.claims.lock().await;
+        let store = self.library.store();
+        let digests: BTreeSet<Digest> = wanted.iter().map(|(digest, _)| *digest).collect();
+        let known = self.library.0.agent.read(move |managers, _| {
+            let hosted = managers.vfabric.customers_instances().map(|(_, instance)| instance).collect();
+            (hosted, managers.library.blobs().filter(|it| digests.contains(it)).collect::<BTreeSet<_>>())
+        });
+        let (hosted, own) = known.await.map_err(|_| Refusal::from(Code::Unavailable))?;
+        wanted.retain(|(digest, size)| !own.contains(digest) || store.size(*digest) != Some(*size));
+        claims.retain(&hosted);
+        let digests = claims.all(&wanted).into_iter().map(|(digest, _)| digest).collect();
+        if claims.add(by, &wanted, store.room_with(&digests), self.limits).is_ok() {
+            return Ok(());
         }
+        self.library.remove_unused(Store::make_room).await;
+        claims.add(by, &wanted, store.room_with(&digests), self.limits)
     }
 
     /// Checks that a customer has a blob that was here before.

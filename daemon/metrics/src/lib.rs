@@ -22,6 +22,7 @@ use daemon_host::{
     clock::Stopwatch,
     host::{AgentHandle, NodeStopping, Observer},
 };
+use daemon_schema::WarningKind;
 use ledger::commit::{Metrics as LedgerMetrics, SyncTimer, free_space};
 use prometheus_client::{
     encoding::text::encode,
@@ -111,14 +112,15 @@ impl Metrics {
         let _ = self.0.tunnels.set(tunnels);
     }
 
-    /// Returns all metrics as text.
+    /// Returns all metrics as text. `warning` is one that the agent doesn't know.
     ///
     /// # Errors
     /// When the node is shutting down.
-    pub async fn text(&self, agent: &AgentHandle) -> Result<String, NodeStopping> {
+    pub async fn text(&self, agent: &AgentHandle, warning: Option<WarningKind>) -> Result<String, NodeStopping> {
         let Inner { started, data, ledger, tunnels, counted } = &*self.0;
         let traffic = tunnels.get().map(Tunnels::traffic).unwrap_or_default();
-        let sums = agent.read(tables::sums).await?;
+        let mut sums = agent.read(tables::sums).await?;
+        sums.warnings.extend(warning);
         let mut out = Registry::default();
         add(&mut out, "process_start_time_seconds", "When the daemon started, in seconds since 1970", float(*started));
         let mut registry = Registry::with_prefix("tombolo");

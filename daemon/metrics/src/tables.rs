@@ -17,7 +17,7 @@ use super::{Float, Labels, add, float};
 #[derive(Default)]
 pub(super) struct Sums {
     role: &'static str,
-    warnings: Vec<WarningKind>,
+    pub(super) warnings: Vec<WarningKind>,
     certificate_end: Option<f64>,
     /// All own capacity, and the parts of it that are held and allocated.
     capacity: [Resources; 3],

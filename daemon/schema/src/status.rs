@@ -126,7 +126,7 @@ pub struct DuplicateNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
     /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`,
-    /// `supernodes`, `partners`, `intents`, `schedules`, `silence`, `data` or `gpus`.
+    /// `supernodes`, `partners`, `intents`, `schedules`, `silence`, `data`, `repaired` or `gpus`.
     pub kind: EnumValue,
     /// The problem.
     pub text: String,

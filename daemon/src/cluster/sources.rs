@@ -3,8 +3,9 @@
 //! A contract outlives its flavour if the machine is drained or replaced, and its pods still need the GPUs that it has bought.
 //! So a file keeps these facts over a restart.
 
-use std::{collections::BTreeMap, fs, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf};
 
+use durable::SmallFile;
 use kernel::{FlavourId, Quantity};
 use rear_proto::gpu::Share;
 use runtime::{GpuKind, GpuPool, Machine, Place};
@@ -30,7 +31,7 @@ struct StoredKind {
 /// The sources of all flavours that are offered or have allocations.
 #[derive(Clone)]
 pub(super) struct Sources {
-    file: PathBuf,
+    file: SmallFile,
     known: watch::Sender<BTreeMap<FlavourId, Source>>,
 }
 
@@ -62,8 +63,8 @@ impl Source {
 impl Sources {
     /// Reads the file, if there is one.
     pub(super) fn open(file: PathBuf) -> Self {
-        let stored = fs::read(&file).ok().and_then(|text| serde_json::from_slice::<Vec<_>>(&text).ok());
-        Self { file, known: watch::Sender::new(stored.into_iter().flatten().collect()) }
+        let file = SmallFile::new(file);
+        Self { known: watch::Sender::new(file.json_or_default::<Vec<_>>().into_iter().collect()), file }
     }
 
     pub(super) fn all(&self) -> BTreeMap<FlavourId, Source> {
@@ -74,10 +75,8 @@ impl Sources {
         if *self.known.borrow() == sources {
             return;
         }
-        let (text, draft) = (serde_json::to_vec(&Vec::from_iter(&sources)), self.file.with_extension("new"));
-        let written = text.map_err(Into::into).and_then(|text| fs::write(&draft, text));
-        if let Err(error) = written.and_then(|()| fs::rename(&draft, &self.file)) {
-            tracing::warn!(%error, file = %self.file.display(), "cannot store the machines of flavours");
+        if let Err(error) = self.file.write_json(&Vec::from_iter(&sources)) {
+            tracing::warn!(%error, file = %self.file.path().display(), "cannot store the machines of flavours");
         }
         self.known.send_replace(sources);
     }

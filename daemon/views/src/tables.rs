@@ -34,6 +34,8 @@ pub struct Host {
     pub starts: u32,
     /// Number of requests refused because of overload.
     pub refused_requests: u64,
+    /// The warning about damaged and missing files.
+    pub repaired: Option<Warning>,
 }
 
 /// Returns the node's identity and state, as a table with one row.
@@ -46,7 +48,8 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         reported_by: duplicate.by,
         said_by: duplicate.by,
     });
-    let warnings = warnings(managers, now, own.iter().flat_map(|own| own.warnings.clone()));
+    let mut warnings = warnings(managers, now, own.iter().flat_map(|own| own.warnings.clone()));
+    warnings.extend(host.repaired.clone());
     small([schema::Status {
         id: host.id,
         name: managers.federation.name(&host.id).map(str::to_owned),

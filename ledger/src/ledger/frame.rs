@@ -9,11 +9,11 @@
 //! ```
 //! Numbers are little endian. `previous` is the SHA-256 of the previous frame's body. `durable` is the last sequence
 //! number that the writer knew to be on disk. It distinguishes an incomplete write, on which nothing depends yet, from
-//! damage to durable batches.
+//! damage to durable batches. A body that is too long for a frame is cut into parts (`parts.rs`).
 
 use sha2::{Digest, Sha256};
 
-use super::Seq;
+use super::{Seq, parts};
 use crate::row::{Row, Table};
 
 /// SHA-256 of a frame's body.
@@ -136,16 +136,15 @@ pub(super) fn row_len(key: &[u8], value: Option<&[u8]>) -> usize {
     ROW_MIN + key.len() + value.map_or(0, |value| 4 + value.len())
 }
 
-/// Appends one frame to `out`, and returns the hash of its body. Returns `None` and leaves `out` unchanged if the body
-/// would exceed `max`.
+/// Appends a body to `out`, and returns its hash. It takes several frames if it exceeds `max`. Returns `None` and leaves `out`
+/// unchanged if a length or the number of rows doesn't fit in 32 bits.
 pub(super) fn encode<'a>(
     out: &mut Vec<u8>,
     max: usize,
     head: &Head,
     rows: impl IntoIterator<Item = (Table, &'a [u8], Option<&'a [u8]>)>,
 ) -> Option<Hash> {
-    let start = out.len();
-    out.extend_from_slice(&[0; PREFIX]);
+    let start = begin(out);
     let kind = match head.kind {
         Kind::Batch => 0,
         Kind::Snapshot { last: false } => 1,
@@ -159,9 +158,7 @@ pub(super) fn encode<'a>(
     out.extend_from_slice(&[0; 4]);
     let mut count: u32 = 0;
     for (table, key, value) in rows {
-        let len = out.len() - start - PREFIX + row_len(key, value);
-        // Below this limit, the row count and all lengths fit in 32 bits.
-        if len > max.min(BODY_MAX) {
+        if u32::try_from(row_len(key, value)).is_err() || count == u32::MAX {
             out.truncate(start);
             return None;
         }
@@ -173,12 +170,29 @@ pub(super) fn encode<'a>(
         count += 1;
     }
     out[count_at..count_at + 4].copy_from_slice(&count.to_le_bytes());
+    let (hash, max) = (hash(&out[start + PREFIX..]), max.min(BODY_MAX));
+    if out.len() - start - PREFIX <= max {
+        finish(out, start);
+    } else {
+        let whole = out.split_off(start);
+        parts::split(out, max, &whole[PREFIX..])?;
+    }
+    Some(hash)
+}
+
+/// Appends room for the prefix of a frame, and returns its offset.
+pub(super) fn begin(out: &mut Vec<u8>) -> usize {
+    out.extend_from_slice(&[0; PREFIX]);
+    out.len() - PREFIX
+}
+
+/// Fills in the prefix of the last frame.
+pub(super) fn finish(out: &mut [u8], start: usize) {
     let length = ((out.len() - start - PREFIX) as u32).to_le_bytes();
     let body = start + PREFIX;
     let crc = checksum(length, &out[body..]);
     out[start..start + 4].copy_from_slice(&length);
     out[start + 4..body].copy_from_slice(&crc.to_le_bytes());
-    Some(hash(&out[body..]))
 }
 
 /// Parses the prefix of a frame: the length of its body and the checksum.
@@ -197,7 +211,7 @@ pub(super) fn hash(body: &[u8]) -> Hash {
     Sha256::digest(body).into()
 }
 
-/// Parses the fields before the rows, and the number of rows.
+/// Parses the fields at the start of a body or of a part, and the number after them.
 pub(super) fn decode_head(body: &[u8]) -> Result<(Head, u32), BadBody> {
     head(&mut Input(body))
 }
@@ -228,7 +242,7 @@ pub(super) fn decode(body: &[u8]) -> Result<Frame, BadBody> {
 fn head(input: &mut Input<'_>) -> Result<(Head, u32), BadBody> {
     match input.u8()? {
         0 => return Err(BadBody::NoVersion),
-        FRAME_VERSION => {}
+        FRAME_VERSION | parts::VERSION => {}
         newer => return Err(BadBody::Newer(newer)),
     }
     let kind = match input.u8()? {
@@ -369,14 +383,6 @@ mod tests {
                 assert!(read_header(&bytes).is_err(), "bit {bit}");
             }
         }
-    }
-
-    #[test]
-    fn a_frame_over_the_limit_leaves_no_trace() {
-        let mut out = vec![1, 2, 3];
-        let rows = [(Table(1), &b"key"[..], Some(&[0_u8; 100][..]))];
-        assert_eq!(encode(&mut out, BODY_MIN + 100, &a_head(), rows), None);
-        assert_eq!(out, [1, 2, 3]);
     }
 
     /// Bytes of a released version, whose meaning must never change.

@@ -1,10 +1,14 @@
 //! A lock that allows only one daemon for each data directory. The kernel releases it when the process ends, even after
 //! a crash.
+//!
+//! It locks the file `lock`, as all versions do, and the directory itself, which stays locked if somebody removes that file.
 
-use std::fs::{File, OpenOptions, TryLockError};
-use std::io::{self, Read, Seek, Write};
+use std::fs::{self, File, OpenOptions, TryLockError};
+use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+use super::is_disk_full;
 
 /// Name of the lock file in the data directory.
 const LOCK: &str = "lock";
@@ -35,7 +39,8 @@ pub enum LockError {
 /// Exclusive use of a data directory, until dropped.
 #[derive(Debug)]
 pub struct DirLock {
-    _file: File,
+    _file: Option<File>,
+    _directory: Option<File>,
 }
 
 impl DirLock {
@@ -46,20 +51,35 @@ impl DirLock {
     pub fn take(dir: &Path) -> Result<Self, LockError> {
         let io = |source| LockError::Io { dir: dir.to_owned(), source };
         let mut options = OpenOptions::new();
-        let mut file = options.read(true).write(true).create(true).truncate(false).open(dir.join(LOCK)).map_err(io)?;
+        let in_use = || {
+            // The process id only improves the message, so do without it if it can't be read.
+            let pid = fs::read_to_string(dir.join(LOCK)).ok().and_then(|text| text.trim().parse().ok());
+            LockError::InUse { dir: dir.to_owned(), pid }
+        };
+        let directory = match File::open(dir).map(|directory| (directory.try_lock(), directory)) {
+            Ok((Ok(()), directory)) => Some(directory),
+            Ok((Err(TryLockError::WouldBlock), _)) => return Err(in_use()),
+            // Network file systems lock only files.
+            Ok((Err(TryLockError::Error(_)), _)) | Err(_) => None,
+        };
+        let mut file = match options.read(true).write(true).create(true).truncate(false).open(dir.join(LOCK)) {
+            Ok(file) => file,
+            // Nobody can have locked a file that doesn't exist.
+            Err(error)
+                if directory.is_some() && (is_disk_full(&error) || error.kind() == io::ErrorKind::IsADirectory) =>
+            {
+                return Ok(Self { _file: None, _directory: directory });
+            }
+            Err(error) => return Err(io(error)),
+        };
         match file.try_lock() {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
-                let mut text = String::new();
-                // The process id only improves the message, so do without it if it can't be read.
-                let pid = file.read_to_string(&mut text).ok().and_then(|_| text.trim().parse().ok());
-                return Err(LockError::InUse { dir: dir.to_owned(), pid });
-            }
+            Err(TryLockError::WouldBlock) => return Err(in_use()),
             Err(TryLockError::Error(error)) => return Err(io(error)),
         }
         // Write through the locked file handle. Ignore errors, since a full disk must not prevent a node from starting.
         let _ = file.set_len(0).and_then(|()| file.rewind()).and_then(|()| writeln!(file, "{}", std::process::id()));
-        Ok(Self { _file: file })
+        Ok(Self { _file: Some(file), _directory: directory })
     }
 }
 

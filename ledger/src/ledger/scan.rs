@@ -10,6 +10,7 @@ use std::ops::Deref;
 
 use super::file::{File, read_full};
 use super::frame::{self, BadBody, BadHeader, Frame, Hash, Kind};
+use super::parts::{self, Parts};
 use super::{Seq, TornTail};
 
 /// Bytes to read from the disk at a time.
@@ -109,11 +110,23 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
         if offset == self.window.len && !self.in_snapshot {
             return Ok(Step::End);
         }
-        let Some(body) = self.window.intact_body(offset)? else {
-            return self.torn_or_damaged();
+        let (mut end, mut parts) = (offset, Parts::default());
+        let body = loop {
+            let is_first = end == offset;
+            let Some(body) = self.window.intact_body(end)? else {
+                return self.torn_or_damaged(end);
+            };
+            end += (frame::PREFIX + body.len()) as u64;
+            if is_first && body.first() != Some(&parts::VERSION) {
+                break body;
+            }
+            match parts.add(body) {
+                Some(true) => break parts.body.as_slice(),
+                Some(false) => {}
+                None => return Err(self.damaged("the parts of a batch are in the wrong order".to_owned())),
+            }
         };
         let hash = frame::hash(body);
-        let end = offset + (frame::PREFIX + body.len()) as u64;
         let frame = match frame::decode(body) {
             Ok(frame) => frame,
             Err(BadBody::Newer(version)) => return Err(ReadError::Newer { offset, version: version.into() }),
@@ -152,13 +165,14 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
         ReadError::Damaged { offset: self.offset, seq: Seq(self.last.0.saturating_add(1)), what }
     }
 
-    fn torn_or_damaged(&mut self) -> Result<Step, ReadError> {
+    /// Judges the next batch, whose frame at `invalid` is invalid. A batch in parts is torn as a whole.
+    fn torn_or_damaged(&mut self, invalid: u64) -> Result<Step, ReadError> {
         // A snapshot is complete and synced before its file is renamed to `ledger`, so it can't be torn.
         if self.in_snapshot {
             return Err(self.damaged("the snapshot is incomplete, or its checksum is wrong".to_owned()));
         }
         let bad = Seq(self.last.0.saturating_add(1));
-        for offset in self.offset + 1..self.window.len {
+        for offset in invalid + 1..self.window.len {
             if self.window.confirms_durable(offset, bad)? {
                 return Err(self.damaged(format!("the checksum is wrong, but a valid frame follows at byte {offset}")));
             }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod large_batches;
 mod random_runs;
 
 use std::fs;
@@ -9,12 +10,13 @@ use std::path::PathBuf;
 
 use super::fault::{FakeDisk, Fault};
 use super::*;
+use crate::row::Table;
 
 const PLAIN: Table = Table(1);
-const KEPT: Table = Table(2);
+const OTHER: Table = Table(2);
 
 fn options() -> Options {
-    Options { kept: [KEPT].into(), ..Options::default() }
+    Options::default()
 }
 
 fn opened(disk: &FakeDisk) -> (Ledger, Opened) {
@@ -22,7 +24,7 @@ fn opened(disk: &FakeDisk) -> (Ledger, Opened) {
 }
 
 fn batch(number: u8) -> Vec<Row> {
-    vec![Row::put(PLAIN, [number], vec![number; 20]), Row::put(KEPT, [0], [number])]
+    vec![Row::put(PLAIN, [number], vec![number; 20]), Row::put(OTHER, [0], [number])]
 }
 
 fn append(ledger: &mut Ledger, batches: &[Vec<Row>]) -> Result<Seq, AppendError> {
@@ -248,27 +250,15 @@ fn reopening_after_failed_sync_rewrites_tail() {
 }
 
 #[test]
-fn a_batch_over_the_limit_is_refused_and_nothing_is_written() {
-    let disk = FakeDisk::default();
-    let small = Options { max_frame: 200, ..options() };
-    let (mut ledger, _) = Ledger::open_on(Box::new(disk.clone()), small).unwrap();
-    let before = disk.bytes(LEDGER);
-    let big = vec![Row::put(PLAIN, *b"k", vec![0; 200])];
-    assert!(matches!(append(&mut ledger, &[batch(1), big]), Err(AppendError::TooLarge { max: 200 })));
-    assert_eq!(disk.bytes(LEDGER), before);
-    assert_eq!(append(&mut ledger, &[batch(1)]).unwrap(), Seq(1));
-}
-
-#[test]
-fn compaction_drops_deleted_rows_except_in_kept_tables() {
+fn compaction_drops_deleted_rows() {
     let disk = FakeDisk::default();
     let (mut ledger, _) = opened(&disk);
     let secret = [0xAB; 40];
     let contract = [0xCD; 40];
     let batches = [
-        vec![Row::put(PLAIN, *b"a", secret), Row::put(KEPT, *b"c", contract), Row::put(PLAIN, *b"b", [1])],
-        vec![Row::removed(PLAIN, *b"a"), Row::removed(KEPT, *b"c")],
-        vec![Row::removed(KEPT, *b"c")],
+        vec![Row::put(PLAIN, *b"a", secret), Row::put(OTHER, *b"c", contract), Row::put(PLAIN, *b"b", [1])],
+        vec![Row::removed(PLAIN, *b"a"), Row::removed(OTHER, *b"c")],
+        vec![Row::removed(OTHER, *b"c")],
     ];
     append(&mut ledger, &batches).unwrap();
     ledger.sync().unwrap();
@@ -279,7 +269,7 @@ fn compaction_drops_deleted_rows_except_in_kept_tables() {
         let done = ledger.compact().unwrap();
         assert_eq!(done.after, disk.bytes(LEDGER).len() as u64);
         assert!(!contains(&secret));
-        assert!(contains(&contract));
+        assert!(!contains(&contract));
         assert_eq!(disk.names(), [LEDGER]);
         let (_, again) = opened(&disk);
         assert_eq!((again.rows, again.last_seq), (state_after(&batches), Seq(3)));
@@ -358,6 +348,21 @@ fn compaction_starts_above_twice_the_live_size() {
 }
 
 #[test]
+fn deleting_rows_makes_a_compaction_due() {
+    let disk = FakeDisk::default();
+    let options = Options { compact_above: 2000, ..options() };
+    let (mut ledger, _) = Ledger::open_on(Box::new(disk.clone()), options.clone()).unwrap();
+    append(&mut ledger, &[(0..100).map(|n| Row::put(PLAIN, [n], vec![n; 1000])).collect()]).unwrap();
+    ledger.sync().unwrap();
+    let (mut ledger, _) = Ledger::open_on(Box::new(disk), options).unwrap();
+    assert!(!ledger.wants_compaction());
+    append(&mut ledger, &[(0..60).map(|n| Row::removed(PLAIN, [n])).collect()]).unwrap();
+    assert!(ledger.wants_compaction());
+    ledger.sync().unwrap();
+    assert!(ledger.compact().unwrap().after < ledger.live_size() + 100);
+}
+
+#[test]
 fn a_data_directory_has_one_daemon() {
     let dir = tempfile::tempdir().unwrap();
     let (first, _) = Ledger::open(dir.path(), options()).unwrap();
@@ -419,12 +424,20 @@ fn verify_names_the_first_bad_frame_and_changes_nothing() {
 fn every_row_that_the_ledger_holds_can_be_audited() {
     let dir = tempfile::tempdir().unwrap();
     let (mut ledger, _) = Ledger::open(dir.path(), options()).unwrap();
-    append(&mut ledger, &[batch(1), vec![Row::removed(KEPT, [0])]]).unwrap();
+    append(&mut ledger, &[batch(1), vec![Row::removed(PLAIN, [1])]]).unwrap();
     ledger.sync().unwrap();
     ledger.compact().unwrap();
     append(&mut ledger, &[batch(2)]).unwrap();
     let frames: Vec<Frame> = Frames::open(&dir.path().join(LEDGER)).unwrap().map(Result::unwrap).collect();
     assert_eq!(frames[0].kind, Kind::Snapshot { last: true });
-    assert!(frames[0].rows.contains(&Row::put(KEPT, [0], [1])), "a deleted row of a kept table must remain readable");
+    assert_eq!(frames[0].rows, [Row::put(OTHER, [0], [1])]);
     assert_eq!((frames[1].kind, frames[1].seq, &frames[1].rows), (Kind::Batch, Seq(3), &batch(2)));
+}
+
+#[test]
+fn a_directory_stays_locked_without_its_lock_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let _lock = DirLock::take(dir.path()).unwrap();
+    fs::remove_file(dir.path().join("lock")).unwrap();
+    assert!(matches!(DirLock::take(dir.path()), Err(LockError::InUse { .. })));
 }

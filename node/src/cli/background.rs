@@ -105,6 +105,11 @@ pub(super) async fn restart(global: &Global, data: &DataDir) -> anyhow::Result<S
 }
 
 async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> anyhow::Result<Started> {
+    ensure!(
+        data.used_config() != data.config_path(),
+        "{} is damaged, so the node's configuration is unknown: name it with `tombolo run --config FILE`, or remove the file",
+        data.config_path().display()
+    );
     if data.used_config() != data.config() {
         options.extend(["--config".into(), data.used_config().into()]);
     }
@@ -113,7 +118,17 @@ async fn start(global: &Global, data: &DataDir, mut options: Vec<OsString>) -> a
     }
     // A killed daemon leaves its address.
     let _ = fs::remove_file(data.api_address());
-    let log = OpenOptions::new().create(true).append(true).open(data.log());
+    let log = match OpenOptions::new().create(true).append(true).open(data.log()) {
+        // The daemon moves the folder aside, and a node also starts on a full disk.
+        Err(error) if error.kind() == io::ErrorKind::IsADirectory || ledger::is_disk_full(&error) => {
+            terminal::eprint_line(&format!(
+                "note: this run has no log: cannot write {}: {error}",
+                data.log().display()
+            ));
+            OpenOptions::new().write(true).open("/dev/null")
+        }
+        opened => opened,
+    };
     let log = log.with_context(|| format!("cannot write {}", data.log().display()))?;
     let mut command = Command::new(std::env::current_exe()?);
     command.args(["run", "--detached", "--data-dir"]).arg(path::absolute(data.path())?).args(options);
@@ -125,7 +140,8 @@ async fn wait_until_ready(global: &Global, data: &DataDir, mut child: Option<Chi
     let ready = async {
         while async { Client::find(global)?.get("/v1/status").await }.await.is_err() {
             if child.as_mut().is_some_and(|child| !matches!(child.try_wait(), Ok(None))) {
-                let log = fs::read_to_string(data.log()).unwrap_or_default();
+                let log = fs::read(data.log()).unwrap_or_default();
+                let log = String::from_utf8_lossy(&log);
                 let reason = log.lines().last().unwrap_or_default().trim_start_matches("tombolo: ");
                 bail!("the daemon did not start: {reason}");
             }

@@ -16,8 +16,10 @@ use daemon::{
     containers,
     data_dir::DataDir,
     init::{self, Domain, Programs},
+    last_config::LastConfig,
     measure, open_files,
     recreate::recreate,
+    text,
 };
 use futures::future::BoxFuture;
 use rear::gpus::{by_kind, summary};
@@ -208,6 +210,9 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     match engine {
         Ok(engine) if in_engine => {
             terminal::print_line(&format!("runs    containers, too, with the engine at {}", engine.display()))?;
+            if runtime::describe_engine().await.is_some_and(|facts| !facts.is_rootless) {
+                terminal::print_line(&format!("        {}", super::doctor::engine_disk::ROOT))?;
+            }
         }
         // The node would not start.
         Err(problem) if in_engine => terminal::eprint_line(&format!("before the node can start: {problem}")),
@@ -273,12 +278,13 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     if detached {
         background::detach(&data).context("cannot leave the terminal")?;
     }
-    recreate(&data, config.is_none())?;
+    let repairs = recreate(&data, config.is_none())?;
     // A node also starts on a full disk.
     if let Err(error) = data.use_config(config.as_deref()) {
         tracing::warn!(%error, "cannot store the path of the configuration: `tombolo doctor` checks another one");
     }
     let files = open_files::raise();
+    let own_text = config.is_none().then(|| text::read(&data.config(), text::DOCUMENT).ok()).flatten();
     let mut config = Config::read(&config.unwrap_or_else(|| data.config()))?;
     let needed = u64::from(config.transport.max_connections) + OTHER_FILES;
     if let Some(files) = files.filter(|files| *files < needed) {
@@ -300,7 +306,15 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     if let Some(warning) = measure::oversold_storage(&config.offer, data.path()) {
         tracing::warn!("{warning}");
     }
-    let daemon = Daemon::start(&data, config).await?;
+    if config.runtime.containers == ContainerEngine::Docker
+        && daemon::config::runs_containers(&config)
+        && let Some(space) = runtime::describe_engine().await.and_then(|facts| facts.space())
+        && let Some(warning) = measure::oversold_engine(&config.offer, space.size)
+    {
+        tracing::warn!("{warning}");
+    }
+    let daemon = Daemon::start(&data, config, repairs).await?;
+    own_text.iter().for_each(|text| LastConfig::of(&data).keep(text));
     let flavours: Vec<_> = daemon.agent_handle.read(|managers, _| managers.rear.flavours().collect()).await?;
     if let Some(warning) = measure::oversold(flavours) {
         tracing::warn!("{warning}");

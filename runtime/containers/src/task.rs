@@ -13,7 +13,6 @@ use driver::pod::{Pull, content, limits};
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use futures::future::{BoxFuture, join_all, select_all};
-use kernel::Quantity;
 use rear_proto::library::Reference;
 use rear_proto::pod::Container;
 use tokio_util::sync::CancellationToken;
@@ -22,9 +21,11 @@ use super::board::{Board, status};
 use super::copying::Noting;
 use super::credentials::credentials;
 use super::devices::{self, Claim};
+use super::disk::Excess;
 use super::errors::{PullFailure, lost, public_message};
 use super::images::Image;
 use super::names::PodNames;
+use super::pod_folder;
 use super::sockets::{self, Command};
 use super::supervisor::{Member, Supervisor};
 use super::volumes::{Storage, Volumes};
@@ -34,8 +35,6 @@ use super::workload::Workload;
 const SHARED: &str = "/shared";
 /// File in that folder with the time at which the namespace's container has started.
 const STARTED_AT: &str = "started-at";
-/// Time between two measurements of a pod's disk use.
-const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the program in a new namespace is asked whether it serves, and the pause in between.
 const STARTS: u32 = 100;
 const START_PAUSE: Duration = Duration::from_millis(50);
@@ -192,6 +191,9 @@ impl PodTask {
     /// containers are still in the namespace from before.
     async fn has_old_namespace(&self) -> Result<bool, Ended> {
         let Workload { spec, engine, folder, .. } = &*self.workload;
+        if !pod_folder::is_whole(folder) {
+            return Ok(false);
+        }
         // Earlier versions have stored no time.
         let Ok(stored) = tokio::fs::read_to_string(folder.join(STARTED_AT)).await else { return Ok(true) };
         Ok(engine.started_at(&engine.namespace(&spec.id)).await.map_err(lost)?.unwrap_or_default() == stored)
@@ -212,6 +214,9 @@ impl PodTask {
         let stored = stored.map_err(|refusal| not_copied(reference, &refusal))?;
         engine.images.load(reference, stored, logs).await.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot load an image");
+            if let failure @ (PullFailure::NoRoom | PullFailure::TooLarge) = PullFailure::of(&error) {
+                return failure.end(reference, spec);
+            }
             let reason = format!("cannot load image '{reference}': {}", public_message(&error));
             Ended::Failure(Reason::new(Cause::NotStarted, reason))
         })
@@ -249,37 +254,17 @@ impl PodTask {
         let prepared = engine.images.prepare(reference, pull, credentials(reference, secrets), logs).await;
         prepared.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot get an image");
-            let failure = PullFailure::of(&error);
-            let reason = failure.reason(reference);
-            if failure.is_final() {
-                Ended::Final(reason)
-            } else {
-                Ended::Failure(Reason::new(Cause::NotStarted, reason))
-            }
+            PullFailure::of(&error).end(reference, spec)
         })
     }
 
     /// Runs the pod, again in a new namespace if the engine loses that or the pod has filled the disk.
     async fn repeat(&self, members: &Members) -> Status {
-        let spec = &self.workload.spec;
         let mut restarts = Restarts::new(Restart::OnFailure, self.backoff);
         loop {
-            let ended = tokio::select! {
-                biased;
-                limit = self.disk_overflow(members) => {
-                    let text = format!("exceeded the limit of {} on the disk", Quantity::bytes(limit));
-                    let reason = Reason::new(Cause::DiskLimit, text);
-                    if spec.restart == Restart::Never {
-                        return Status::Failed { reason };
-                    }
-                    self.forget_start().await;
-                    self.stop().await;
-                    Ended::Failure(reason)
-                }
-                result = self.run_once(members) => match result {
-                    Ok(status) => return status,
-                    Err(ended) => ended,
-                }
+            let ended = match self.run_once(members).await {
+                Ok(status) => return status,
+                Err(ended) => ended,
             };
             if let Err(status) = self.back_off(&mut restarts, ended).await {
                 return status;
@@ -292,20 +277,26 @@ impl PodTask {
     /// # Errors
     /// The final status, if there is none.
     async fn back_off(&self, restarts: &mut Restarts, ended: Ended) -> Result<(), Status> {
-        let Workload { lifecycle, logs, .. } = &*self.workload;
+        let Workload { lifecycle, logs, engine, needs_room, .. } = &*self.workload;
         let (reason, after) = restarts.next(ended, Duration::ZERO)?;
         logs.note(reason.text());
         lifecycle.report(backing_off(reason, after)).await;
         tokio::time::sleep(after).await;
+        if needs_room.swap(false, Ordering::Relaxed) {
+            engine.disk.until(true).await;
+        }
         lifecycle.report(Status::Starting).await;
         Ok(())
     }
 
-    /// Runs the pod in one namespace; `Err` if that could not be created, or has ended.
+    /// Runs the pod in one namespace; `Err` if that could not be created or has ended, or the pod has filled the disk.
     async fn run_once(&self, members: &Members) -> Result<Status, Ended> {
         let Workload { spec, engine, folder, logs, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
         let volumes = Arc::new(self.start_namespace(members, is_adopted).await?);
+        if let Err(reason) = self.workload.admit(is_adopted).await {
+            return self.evict(members, reason).await;
+        }
         let mut names =
             PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs)).await;
         names.publish().await.map_err(|error| {
@@ -317,13 +308,22 @@ impl PodTask {
         })?;
         let namespace = engine.namespace(&spec.id);
         let started_at = engine.started_at(&namespace).await.map_err(lost)?;
-        tokio::select! {
-            status = self.run_containers(members, &volumes) => Ok(status),
+        let on_disk = members.volumes.0.iter().enumerate().filter(|(_, volume)| volume.is_on_disk());
+        let on_disk: Vec<_> = on_disk.map(|(number, _)| number).collect();
+        let loss = |text| Err(Ended::Failure(Reason::new(Cause::Lost, text)));
+        let excess = tokio::select! {
+            excess = self.workload.until_excess(&on_disk) => excess,
+            status = self.run_containers(members, &volumes) => return Ok(status),
             _ = engine.wait(&namespace, started_at.as_deref()) => {
-                Err(Ended::Failure(Reason::new(Cause::Lost, "the container engine lost the network namespace")))
+                return loss("the container engine lost the network namespace");
             }
-            () = names.follow() => Err(Ended::Failure(Reason::new(Cause::Lost, "the names of other workloads ended"))),
+            () = names.follow() => return loss("the names of other workloads ended"),
+        };
+        if excess == Excess::Floor {
+            tracing::warn!(id = spec.id, "stopping a pod to make room on the disk of the container engine");
+            self.workload.needs_room.store(true, Ordering::Relaxed);
         }
+        self.evict(members, excess.reason()).await
     }
 
     /// Creates a new namespace, unless the pod `is_adopted`, and the volumes, and returns their names. This continues if
@@ -332,13 +332,7 @@ impl PodTask {
         let workload = Arc::clone(&self.workload);
         let args: Vec<_> = self.serve_args.iter().cloned().chain([SHARED.to_owned()]).collect();
         if !is_adopted {
-            for member in members.init.iter().chain(&members.containers) {
-                member.is_adopted.store(false, Ordering::Relaxed);
-                // Podman removes no namespace while a container uses it.
-                self.workload.engine.remove(&member.name).await.map_err(lost)?;
-            }
-            self.workload.engine.remove(&self.workload.engine.namespace(&self.workload.spec.id)).await.map_err(lost)?;
-            self.remove_volumes(false).await;
+            self.clear(members).await?;
         }
         let mut preparations = Vec::new();
         let mut volumes = Vec::new();
@@ -353,6 +347,7 @@ impl PodTask {
         let started = self.workload.creations.spawn(async move {
             let Workload { spec, engine, folder, .. } = &*workload;
             let created = async {
+                pod_folder::clear_obstacles(folder)?;
                 tokio::fs::create_dir_all(folder).await?;
                 // The program there may be another user; the folder above is closed to others.
                 tokio::fs::set_permissions(folder, Permissions::from_mode(0o777)).await?;
@@ -461,28 +456,33 @@ impl PodTask {
         status(&board.follow().borrow())
     }
 
-    /// Completes with the limit once the pod has written more to the disk.
-    async fn disk_overflow(&self, members: &Members) -> u64 {
-        let Workload { spec, engine, folder, .. } = &*self.workload;
-        let limit = spec.disk_bytes();
-        let on_disk = members.volumes.0.iter().enumerate().filter(|(_, volume)| volume.is_on_disk());
-        let on_disk: Vec<_> = on_disk.map(|(number, _)| number).collect();
-        loop {
-            tokio::time::sleep(MEASURE_INTERVAL).await;
-            let mut used = 0_u64;
-            for member in members.init.iter().chain(&members.containers) {
-                // Between two runs there is no container to measure.
-                used = used.saturating_add(engine.disk_use(&member.name).await.unwrap_or_default());
-            }
-            if !on_disk.is_empty() {
-                let measured = sockets::send(folder, Command::Measure(on_disk.clone())).await;
-                used = used.saturating_add(measured.unwrap_or_default());
-            }
-            self.workload.disk_use.store(used, Ordering::Relaxed);
-            if used > limit {
-                return limit;
-            }
+    /// Ends a run for a limit on the disk. The containers get no time to stop, in which they could write on.
+    async fn evict(&self, members: &Members, reason: Reason) -> Result<Status, Ended> {
+        let Workload { spec, engine, .. } = &*self.workload;
+        if spec.restart != Restart::Never {
+            self.forget_start().await;
         }
+        join_all(members.init.iter().chain(&members.containers).map(|it| engine.stop(&it.name, Duration::ZERO))).await;
+        if spec.restart == Restart::Never {
+            return Ok(Status::Failed { reason });
+        }
+        // The space must be free during the pause before the next run.
+        self.workload.measure_kept().await;
+        self.clear(members).await?;
+        Err(Ended::Failure(reason))
+    }
+
+    /// Removes the containers of the last run, and all volumes that don't survive restarts.
+    async fn clear(&self, members: &Members) -> Result<(), Ended> {
+        let Workload { spec, engine, .. } = &*self.workload;
+        for member in members.init.iter().chain(&members.containers) {
+            member.is_adopted.store(false, Ordering::Relaxed);
+            // Podman removes no namespace while a container uses it.
+            engine.remove(&member.name).await.map_err(lost)?;
+        }
+        engine.remove(&engine.namespace(&spec.id)).await.map_err(lost)?;
+        self.remove_volumes(false).await;
+        Ok(())
     }
 
     /// Asks all containers to stop, and waits at most for the grace period, which may become shorter meanwhile.
@@ -490,7 +490,7 @@ impl PodTask {
         let Workload { spec, engine, lifecycle, .. } = &*self.workload;
         let mut order = lifecycle.stop_order();
         loop {
-            let own = spec.grace();
+            let own = self.workload.grace;
             let grace = order.borrow_and_update().map_or(own, |ordered| ordered.min(own));
             let containers = spec.pod.all_containers().enumerate().map(|(number, container)| {
                 let name = engine.container(&spec.id, number);
@@ -507,7 +507,7 @@ impl PodTask {
     async fn remove(&self, all: bool) {
         let Workload { spec, engine, folder, .. } = &*self.workload;
         if !all {
-            self.measure_kept().await;
+            self.workload.measure_kept().await;
         }
         let containers = (0..spec.pod.all_containers().count()).map(|number| engine.container(&spec.id, number));
         let names: Vec<_> = containers.chain([engine.namespace(&spec.id)]).collect();
@@ -529,21 +529,13 @@ impl PodTask {
         let _ = tokio::fs::remove_dir_all(folder).await;
     }
 
-    /// Notes how much the volumes hold that stay. Only the program in the namespace can read them.
-    async fn measure_kept(&self) {
-        let Workload { folder, kept_volumes, kept_bytes, .. } = &*self.workload;
-        let Some(volumes) = kept_volumes.get().filter(|volumes| !volumes.is_empty()) else { return };
-        let measured = sockets::send(folder, Command::Measure(volumes.clone()));
-        if let Ok(Ok(bytes)) = tokio::time::timeout(MEASURE_INTERVAL, measured).await {
-            kept_bytes.store(bytes, Ordering::Relaxed);
-        }
-    }
-
     async fn remove_volumes(&self, all: bool) {
         let id = &self.workload.spec.id;
         if let Err(error) = self.workload.engine.remove_volumes(|owner| owner == id, all).await {
             tracing::warn!(id, %error, "cannot remove the volumes of a pod");
         }
+        let kept = if all { 0 } else { self.workload.kept_bytes.load(Ordering::Relaxed) };
+        self.workload.engine.disk.accounts().stopped(id, kept);
     }
 }
 

@@ -12,8 +12,8 @@ use std::{
 };
 
 use agent::Event;
-use daemon_files::data_dir::write_private_file;
 use daemon_host::host::AgentHandle;
+use durable::SmallFile;
 use kernel::{AllocationId, ContractId, Key};
 use rear::offer::{Access, AccountSource, Offer};
 use rear_proto::{
@@ -59,6 +59,9 @@ struct StoredAccount {
     access: Access,
     /// `None` while it is being created.
     account: Option<Account>,
+    /// The name of its file, so that no buyer gets the account of another; earlier versions have stored none.
+    #[serde(default)]
+    allocation: Option<AllocationId>,
 }
 
 impl SoldServices {
@@ -71,8 +74,8 @@ impl SoldServices {
         self.sales.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn file(&self, allocation: AllocationId) -> PathBuf {
-        self.folder.join(allocation.to_string())
+    fn file(&self, allocation: AllocationId) -> SmallFile {
+        SmallFile::one_of(&self.folder, allocation.to_string())
     }
 
     /// Returns the contract that uses an allocation, and the offer that it is for.
@@ -152,7 +155,8 @@ impl SoldServices {
             return Err(format!("contract {contract} is for the service '{}'", offered.name));
         }
         let workload = instance.workload.clone();
-        let mut stored = StoredAccount { contract, workload, access, account: None };
+        let mut stored =
+            StoredAccount { contract, workload, access, account: None, allocation: Some(instance.allocation) };
         write(&file, &stored)?;
         let values = match &stored.access.account {
             AccountSource::None => Ok(BTreeMap::new()),
@@ -198,7 +202,10 @@ impl SoldServices {
         self.tasks.spawn(async move {
             let _lock = lock.lock().await;
             let keeps_data = keeps_data && this.has_own_account(instance.allocation);
-            if !keeps_data {
+            // The workloads of a contract share its account, so the end of a refused one must not remove it.
+            let is_used =
+                this.sales().iter().any(|(other, sale)| other.allocation == instance.allocation && !sale.is_closing);
+            if !keeps_data && !is_used {
                 this.remove(instance.allocation).await;
             }
             this.sales().remove(&instance);
@@ -222,8 +229,9 @@ impl SoldServices {
     /// Removes the accounts of contracts that ended while the node was down.
     pub(super) fn remove_leftovers(self: &Arc<Self>, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
         for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
-            let Ok(Some(stored)) = read(&entry.path()) else { continue };
-            let id = format!("{}/{}", entry.file_name().to_string_lossy(), stored.workload);
+            let Ok(allocation) = entry.file_name().to_string_lossy().parse() else { continue };
+            let Ok(Some(stored)) = read(&self.file(allocation)) else { continue };
+            let id = format!("{allocation}/{}", stored.workload);
             let Some(instance) = Instance::parse(&id).filter(|_| is_gone(&id)) else { continue };
             // One that is here already is closed by the agent's order.
             let is_new = {
@@ -254,7 +262,7 @@ impl SoldServices {
                     }
                     self.remove_account(&file, &stored).await
                 }
-                Err(error) => Err(format!("cannot read {}: {error}", file.display())),
+                Err(error) => Err(error.to_string()),
             };
             match removed {
                 Ok(()) => return,
@@ -268,11 +276,11 @@ impl SoldServices {
         }
     }
 
-    async fn remove_account(&self, file: &Path, stored: &StoredAccount) -> Result<(), String> {
+    async fn remove_account(&self, file: &SmallFile, stored: &StoredAccount) -> Result<(), String> {
         if let AccountSource::Commands { remove: Some(remove), .. } = &stored.access.account {
             commands::run(&self.path(remove), stored.contract).await.map_err(|why| format!("{remove} {why}"))?;
         }
-        fs::remove_file(file).map_err(|error| format!("cannot remove {}: {error}", file.display()))
+        fs::remove_file(file.path()).map_err(|error| format!("cannot remove {}: {error}", file.path().display()))
     }
 
     // -- connections ------------------------------------------------------------------------------------
@@ -306,16 +314,12 @@ impl SoldServices {
     }
 }
 
-/// Reads the file of an account, if it exists.
-fn read(file: &Path) -> io::Result<Option<StoredAccount>> {
-    match fs::read(file) {
-        Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
+/// Reads the file of an account, if it exists and is undamaged.
+fn read(file: &SmallFile) -> io::Result<Option<StoredAccount>> {
+    let is_own = |it: &StoredAccount| it.allocation.is_none_or(|own| file.path().ends_with(own.to_string()));
+    file.read(|bytes| serde_json::from_slice(bytes).ok().filter(is_own).ok_or("it has no account of this allocation"))
 }
 
-fn write(file: &Path, stored: &StoredAccount) -> Result<(), String> {
-    let bytes = serde_json::to_vec(stored).map_err(|error| error.to_string())?;
-    write_private_file(file, &bytes).map_err(|error| format!("{error:#}"))
+fn write(file: &SmallFile, stored: &StoredAccount) -> Result<(), String> {
+    file.write_json(stored).map_err(|error| format!("cannot write {}: {error}", file.path().display()))
 }

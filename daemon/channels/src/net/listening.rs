@@ -1,11 +1,11 @@
 //! Listen addresses: remembers them for the next run, and checks whether other machines can reach them.
 
 use std::{
-    fs,
     net::{Ipv4Addr, TcpListener, UdpSocket},
     path::Path,
 };
 
+use durable::SmallFile;
 use kernel::{Reach, ip_of};
 
 /// Addresses to remember at most.
@@ -13,7 +13,13 @@ const MOST: usize = 16;
 
 /// Reads the addresses on which earlier runs listened, the latest first; empty if unknown.
 pub fn last(file: &Path) -> Vec<String> {
-    fs::read_to_string(file).map(|text| text.lines().map(str::to_owned).collect()).unwrap_or_default()
+    let is_address = |line: &str| line.starts_with('/') && line.bytes().all(|byte| byte.is_ascii_graphic());
+    let parse = |bytes: &[u8]| {
+        // Without the end of the line, digits of a port may be missing.
+        let text = str::from_utf8(bytes).ok().filter(|text| text.ends_with('\n') && text.lines().all(is_address));
+        text.map(|text| text.lines().map(str::to_owned).collect()).ok_or("it has no addresses")
+    };
+    SmallFile::new(file).read(parse).ok().flatten().unwrap_or_default()
 }
 
 /// The usual port of a node, so that a rule for the firewall can be written down.
@@ -37,7 +43,9 @@ pub fn remember(file: &Path, addresses: &[String]) {
     let former = last(file);
     let former = former.iter().filter(|address| !addresses.contains(address));
     let lines: String = addresses.iter().chain(former).take(MOST).map(|address| format!("{address}\n")).collect();
-    if let Err(error) = fs::write(file, lines) {
+    if !lines.is_empty()
+        && let Err(error) = SmallFile::new(file).update(lines.as_bytes())
+    {
         tracing::warn!(%error, "cannot write {}: after a restart this node may listen on other ports", file.display());
     }
 }

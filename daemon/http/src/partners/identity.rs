@@ -6,8 +6,9 @@ use std::{
 };
 
 use anyhow::Context as _;
-use daemon_files::data_dir::{DataDir, exists};
+use daemon_files::data_dir::DataDir;
 use daemon_host::host::AgentHandle;
+use durable::SmallFile;
 use tokio_rustls::rustls::{
     crypto::aws_lc_rs,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
@@ -52,15 +53,18 @@ impl Identity {
     /// pin its fingerprint, so an existing certificate stays unchanged even if the addresses change.
     pub fn open(data: &DataDir, names: Vec<String>, agent: AgentHandle) -> anyhow::Result<Self> {
         let path = data.gateway();
-        if !exists(&path)? {
-            let made = rcgen::generate_simple_self_signed(names).context("cannot create a certificate")?;
-            data.write_private(&path, format!("{}{}", made.cert.pem(), made.key_pair.serialize_pem()).as_bytes())?;
-        }
-        let broken =
-            || format!("{} contains no certificate with its key: remove the file to create a new one", path.display());
-        let text = std::fs::read(&path).with_context(broken)?;
-        let certified = certified(&text).with_context(broken)?;
-        Ok(Self { path, last: Mutex::new((text, certified)), partners: Recognition::new(agent, data.authorities()) })
+        let read = |text: &[u8]| certified(text).map(|certified| (text.to_vec(), certified));
+        let file = SmallFile::new(&path);
+        let last = match file.read(|text| read(text).or(Err("it has no certificate with its key")))? {
+            Some(last) => last,
+            None => {
+                let made = rcgen::generate_simple_self_signed(names).context("cannot create a certificate")?;
+                let text = format!("{}{}", made.cert.pem(), made.key_pair.serialize_pem());
+                data.write_private(&path, text.as_bytes())?;
+                read(text.as_bytes())?
+            }
+        };
+        Ok(Self { path, last: Mutex::new(last), partners: Recognition::new(agent, data.authorities()) })
     }
 
     /// Returns the SHA-256 fingerprint of the present certificate.

@@ -164,6 +164,7 @@ async fn bring(library: &Library, snapshot: &Snapshot, name: &str, blob: Blob) -
 /// Returns the beginning of a model's description.
 async fn card(library: &Library, snapshot: &Snapshot) -> Option<String> {
     let blob = snapshot.file(CARD)?;
+    library.check_blob(blob.digest).await;
     bring(library, snapshot, CARD, blob).await.ok()?;
     let file = tokio::fs::File::from_std(library.store().open_blob(blob.digest).ok()?);
     let mut bytes = Vec::new();

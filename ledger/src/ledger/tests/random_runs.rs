@@ -77,7 +77,7 @@ proptest! {
                         written.extend(batches);
                         ledger = None;
                     }
-                    Err(error @ AppendError::TooLarge { .. }) => prop_assert!(false, "{error}"),
+                    Err(error @ AppendError::TooLarge) => prop_assert!(false, "{error}"),
                 },
                 Step::Sync => match open.sync() {
                     Ok(seq) => synced = seq.0 as usize,

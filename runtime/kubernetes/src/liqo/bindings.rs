@@ -1,14 +1,9 @@
 //! The cluster that may use each contract through Liqo. A file keeps this over a restart, during which the buyer may be away.
 
-use std::{
-    collections::BTreeMap,
-    fs::{self, File},
-    io::{self, Write as _},
-    path::PathBuf,
-    sync::Mutex,
-};
+use std::{collections::BTreeMap, path::PathBuf, sync::Mutex};
 
 use driver::logs::lock;
+use durable::SmallFile;
 use kernel::ContractId;
 
 use super::agreement::{ClusterId, Obstacle};
@@ -17,19 +12,15 @@ use super::agreement::{ClusterId, Obstacle};
 pub(super) type Consumers = BTreeMap<ContractId, ClusterId>;
 
 pub(super) struct Bindings {
-    file: PathBuf,
+    file: SmallFile,
     known: Mutex<Consumers>,
 }
 
 impl Bindings {
     /// Reads the file, if there is one.
     pub(super) fn open(file: PathBuf) -> Self {
-        let stored = fs::read(&file).and_then(|text| Ok(serde_json::from_slice::<Vec<_>>(&text)?));
-        if let Some(error) = stored.as_ref().err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
-            let file = file.display();
-            tracing::warn!(%error, %file, "cannot read the contracts that use Liqo: their pods end, and the buyers buy again");
-        }
-        Self { file, known: Mutex::new(stored.into_iter().flatten().collect()) }
+        let file = SmallFile::new(file);
+        Self { known: Mutex::new(file.json_or_default::<Vec<_>>().into_iter().collect()), file }
     }
 
     pub(super) fn all(&self) -> Consumers {
@@ -61,14 +52,7 @@ impl Bindings {
 
     /// Returns whether the disk has the contracts.
     fn store(&self, known: &Consumers) -> bool {
-        let write = || -> io::Result<()> {
-            let draft = self.file.with_extension("new");
-            let mut file = File::create(&draft)?;
-            file.write_all(&serde_json::to_vec(&Vec::from_iter(known))?)?;
-            file.sync_all()?;
-            fs::rename(&draft, &self.file)
-        };
-        let file = self.file.display();
-        write().inspect_err(|error| tracing::warn!(%error, %file, "cannot store the contracts that use Liqo")).is_ok()
+        let (written, file) = (self.file.write_json(&Vec::from_iter(known)), self.file.path().display());
+        written.inspect_err(|error| tracing::warn!(%error, %file, "cannot store the contracts that use Liqo")).is_ok()
     }
 }

@@ -1,6 +1,6 @@
 //! Atomic writes of small files: written under a temporary name, synced, and renamed.
 //!
-//! All writers hold the data directory's lock, so one temporary name per file is enough.
+//! Each file has one writer at a time, so one temporary name for each is enough.
 
 use std::{
     ffi::OsString,
@@ -11,20 +11,18 @@ use std::{
 };
 
 /// Returns the temporary name of a file.
-pub(super) fn temporary_path(path: &Path) -> PathBuf {
+pub fn temporary_path(path: &Path) -> PathBuf {
+    with_suffix(path, ".new")
+}
+
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(path);
-    name.push(".new");
+    name.push(suffix);
     name.into()
 }
 
-/// Writes a file that only the owner may read, and replaces an existing one atomically.
-pub(super) fn put(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    stage(path, bytes)?;
-    publish(path)
-}
-
-/// Writes and syncs a file under its temporary name, for [`publish`] to rename.
-pub(super) fn stage(path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Writes and syncs a file that only the owner may read under its temporary name, for [`publish`] to rename.
+pub fn stage(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let new = temporary_path(path);
     remove(&new)?;
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
@@ -33,25 +31,26 @@ pub(super) fn stage(path: &Path, bytes: &[u8]) -> io::Result<()> {
         // A partial file is useless, and takes up space on a disk that may be full.
         let _ = fs::remove_file(&new);
     }
-    written.and_then(|()| sync_parent(path))
+    written
 }
 
 /// Renames a staged file to its final name.
-pub(super) fn publish(path: &Path) -> io::Result<()> {
+pub fn publish(path: &Path) -> io::Result<()> {
     fs::rename(temporary_path(path), path)?;
     sync_parent(path)
 }
 
-/// Removes a file; a missing one is no error.
-pub(super) fn remove(path: &Path) -> io::Result<()> {
-    match fs::remove_file(path) {
+/// Removes a file, or a folder with its contents; a missing one is no error.
+pub fn remove(path: &Path) -> io::Result<()> {
+    let is_folder = fs::symlink_metadata(path).is_ok_and(|found| found.is_dir());
+    match if is_folder { fs::remove_dir_all(path) } else { fs::remove_file(path) } {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
 /// Creates a directory and its missing parents, and syncs them to disk.
-pub(super) fn make_directory(path: &Path) -> io::Result<()> {
+pub fn make_directory(path: &Path) -> io::Result<()> {
     let mut missing = Vec::new();
     for directory in path.ancestors().filter(|directory| !directory.as_os_str().is_empty()) {
         if directory.try_exists()? {
@@ -64,7 +63,7 @@ pub(super) fn make_directory(path: &Path) -> io::Result<()> {
 }
 
 /// Syncs the directory that contains `path`.
-pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
+pub fn sync_parent(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
     match File::open(parent) {
         // A directory can be writable but not readable; then there is no way to sync it.
@@ -82,7 +81,7 @@ mod tests {
     fn a_file_is_the_old_one_until_the_new_one_is_whole() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("config.toml");
-        put(&path, b"old").unwrap();
+        fs::write(&path, b"old").unwrap();
         // The partial file of an interrupted attempt does no harm.
         fs::write(temporary_path(&path), "half of someth").unwrap();
         stage(&path, b"new").unwrap();

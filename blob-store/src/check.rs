@@ -1,0 +1,66 @@
+//! Checks the files of blobs that may have changed since they arrived: after damage, a restore, or a version without seals.
+
+use std::{fs, io, sync::PoisonError};
+
+use durable::{SmallFile, seal};
+use kernel::Digest;
+
+use crate::{
+    Store,
+    state::{State, lock},
+};
+
+/// Size from which blobs are read one at a time, so that many readers of the same blob cause one check.
+const LARGE: u64 = 16 << 20;
+
+impl Store {
+    /// Returns the digests of all blobs.
+    pub fn digests(&self) -> Vec<Digest> {
+        lock(&self.state).blobs.keys().copied().collect()
+    }
+
+    /// Returns whether [`Self::check`] would read a blob.
+    pub fn needs_check(&self, digest: Digest) -> bool {
+        let mut state = lock(&self.state);
+        self.find(&mut state, digest).is_some() && !self.is_unchanged(&state, digest)
+    }
+
+    /// Returns whether the file of a blob is known to be the one that was checked.
+    pub(crate) fn is_unchanged(&self, state: &State, digest: Digest) -> bool {
+        let checked = state.blobs.get(&digest).and_then(|blob| blob.checked);
+        let is_known =
+            |file: fs::Metadata| seal::is_sealed(&file, digest) || file.modified().is_ok_and(|it| Some(it) == checked);
+        fs::metadata(self.folders.blob(digest)).is_ok_and(is_known)
+    }
+
+    /// Reads a blob if its file may have changed, and removes it if it has: then it can come again.
+    pub fn check(&self, digest: Digest) -> io::Result<()> {
+        if !self.needs_check(digest) {
+            return Ok(());
+        }
+        let is_large = self.size(digest).is_some_and(|size| size >= LARGE);
+        let _turn = is_large.then(|| self.checking.lock().unwrap_or_else(PoisonError::into_inner));
+        let path = self.folders.blob(digest);
+        if !self.needs_check(digest) {
+            return Ok(());
+        }
+        let read = fs::metadata(&path)?.modified()?;
+        let is_whole = seal::has_digest(&path, digest)?;
+        let mut state = lock(&self.state);
+        // Otherwise it has got its seal, or has been replaced meanwhile.
+        if fs::metadata(&path)?.modified()? == read {
+            if is_whole {
+                state.blobs.entry(digest).and_modify(|blob| blob.checked = Some(read));
+            } else {
+                self.discard(digest, "its content has another digest");
+                state.forget(digest);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the file of a damaged blob.
+    pub(crate) fn discard(&self, digest: Digest, problem: &str) {
+        SmallFile::one_of(&self.folders.blobs, digest.to_string()).discard(problem);
+    }
+}

@@ -1,0 +1,133 @@
+//! The files and folders of a data directory beside the ledger and the keys: their shapes, and the consequences of their loss.
+//!
+//! Each start checks the shapes (`repairs.rs`), and the owner of each file checks its content. `docs/configuration.md` has the same list.
+
+/// A file or folder of the data directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Entry {
+    /// Its path in the data directory.
+    pub name: &'static str,
+    /// Its shape.
+    pub shape: Shape,
+    /// The effect of its loss on users.
+    pub loss: Loss,
+    /// Whether every backup has it.
+    pub is_backed_up: bool,
+}
+
+/// The shape of an entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    /// A small file.
+    File,
+    /// A small file that grants rights, so the content of another file must never count as its own.
+    Credential,
+    /// A file of any size that no start reads.
+    Unread,
+    /// A folder of files.
+    Files,
+    /// A folder of files that have their digests as their names.
+    Digests,
+    /// A folder of folders.
+    Folders,
+    /// A folder with anything.
+    Folder,
+    /// A file or folder whose owner also checks its shape.
+    Own,
+}
+
+/// The effect of losing an entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Loss {
+    /// None, and the entry may be absent at any time.
+    Transient,
+    /// None, since the node builds it again.
+    Rebuilt,
+    /// This one, as a sentence for the operator.
+    Felt(&'static str),
+}
+
+/// The name of the configuration.
+pub const CONFIG: &str = "config.toml";
+/// The name of the copy of the configuration with which the node has last started.
+pub const LAST_CONFIG: &str = "config.last";
+/// The name of the local API's token.
+pub const API_TOKEN: &str = "api.token";
+/// The name of the record of repairs.
+pub const REPAIRS: &str = "repairs.json";
+
+/// All entries; a folder comes before the entries in it.
+pub const ENTRIES: &[Entry] = {
+    use Loss::{Felt, Rebuilt, Transient};
+    use Shape::{Credential, Digests, File, Files, Folder, Folders, Own, Unread};
+    &[
+        backed_up(CONFIG, Own, Felt("check its settings, since edits after the last start are lost")),
+        entry(LAST_CONFIG, Own, Rebuilt),
+        entry("config.path", File, Transient),
+        backed_up(API_TOKEN, Credential, Felt("programs that use the local API need the new token")),
+        backed_up("tokens.json", File, Felt("all further tokens and logins have ended")),
+        backed_up("gateway.pem", File, Felt("partners over HTTP refuse the gateway's new certificate")),
+        backed_up("authorities.pem", Credential, Felt("partners' certificates from these authorities aren't renewed")),
+        entry(ledger::store::TABLES, Own, Rebuilt),
+        entry("tables.old", Own, Transient),
+        entry("ledger.new", Unread, Transient),
+        entry("lock", Unread, Transient),
+        entry(REPAIRS, Own, Transient),
+        entry("api.address", File, Transient),
+        entry("api.port", File, Felt("the local API may have another port")),
+        entry("listened", File, Felt("the node may listen on other ports")),
+        entry("daemon.log", Unread, Transient),
+        entry("daemon.log.1", Unread, Transient),
+        entry("modules", Digests, Felt("intents whose components are lost must be submitted again")),
+        backed_up("bundles", Digests, Felt("intents whose ConfigMaps and Secrets are lost must be submitted again")),
+        backed_up("accounts", Files, Felt("buyers get new accounts; remove their former ones at the service")),
+        backed_up("archives", Folder, Felt("archived contracts are lost")),
+        entry("results", Folders, Felt("results of jobs are lost")),
+        entry("compiled", Own, Transient),
+        entry("scratch", Folders, Transient),
+        entry("containers", Folder, Transient),
+        entry("containers/pulled-images", File, Felt("images that the node has pulled stay until you remove them")),
+        entry("library", Folder, Felt("files of the library must be published or copied again")),
+        entry("library/blobs", Files, Felt("files of the library must be published or copied again")),
+        entry("library/partial", Files, Transient),
+        entry("library/files", Folders, Rebuilt),
+        entry("library/registry.port", File, Felt("the library's registry may have another port")),
+        entry("library/registry.token", Credential, Felt("clients of the library's registry must log in again")),
+        entry("isolates-pods", File, Transient),
+        backed_up("cluster-flavours.json", File, Felt("contracts for machines that aren't offered now get no pods")),
+        backed_up("liqo-contracts.json", File, Felt("pods from Liqo end, and their buyers buy again")),
+        backed_up("fluidos.json", File, Felt("FLUIDOS must repeat its open reservations")),
+    ]
+};
+
+const fn entry(name: &'static str, shape: Shape, loss: Loss) -> Entry {
+    Entry { name, shape, loss, is_backed_up: false }
+}
+
+const fn backed_up(name: &'static str, shape: Shape, loss: Loss) -> Entry {
+    Entry { name, shape, loss, is_backed_up: true }
+}
+
+impl Shape {
+    /// Returns whether it is a folder; `None` if only the owner knows.
+    pub const fn is_folder(self) -> Option<bool> {
+        match self {
+            Self::File | Self::Credential | Self::Unread => Some(false),
+            Self::Files | Self::Digests | Self::Folders | Self::Folder => Some(true),
+            Self::Own => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_manual_names_every_entry() {
+        let manual = include_str!("../../../docs/configuration.md");
+        for Entry { name, .. } in ENTRIES {
+            assert!(manual.contains(&format!("`{name}`")) || manual.contains(&format!("`{name}/`")), "{name}");
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Reads the tables in a process of their own before the daemon opens them.
+//!
+//! With damaged files, their library may abort, allocate without end or never return, and no thread can survive that.
+
+use std::{
+    fs,
+    path::Path,
+    process::{Child, Command, ExitCode, Stdio},
+    time::Duration,
+};
+
+use ledger::store::{Store, TABLES};
+use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
+
+/// The command with which this program runs [`read_tables`].
+const READ_TABLES: &str = "read-tables";
+/// Its exit code for damaged tables.
+const DAMAGED: u8 = 65;
+/// Time for small tables on a busy machine, and bytes that a slow disk reads in each further second. Tables that take longer are only
+/// rebuilt needlessly.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const BYTES_PER_SECOND: u64 = 10 << 20;
+/// Memory for the reader, beside the size of the tables: many times its need.
+const MEMORY: u64 = 1 << 30;
+
+/// A process that reads the tables. Dropping this ends it.
+pub(super) struct Trial(Child);
+
+impl Trial {
+    /// Starts the process; `None` without tables, or if the system refuses. The caller must have locked the data directory.
+    pub(super) fn start(dir: &Path) -> Option<Self> {
+        if !dir.join(TABLES).is_dir() {
+            return None;
+        }
+        // This is the running program, even if an upgrade has replaced its file.
+        let mut command = Command::new("/proc/self/exe");
+        command.arg(READ_TABLES).arg(std::path::absolute(dir).ok()?);
+        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        child.inspect_err(|error| tracing::debug!(%error, "cannot start a reader of the tables")).ok().map(Self)
+    }
+
+    /// Waits for the process, and returns the problem if it has failed.
+    pub(super) fn damage(mut self) -> Option<&'static str> {
+        match self.0.wait().ok()?.code() {
+            None => Some("their reader has crashed"),
+            Some(code) => (code == i32::from(DAMAGED)).then_some("they cannot be read"),
+        }
+    }
+}
+
+impl Drop for Trial {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+/// Reads all tables of a data directory, within limits of time and memory that apply to this whole process.
+pub fn read_tables(dir: &Path) -> ExitCode {
+    let files = fs::read_dir(dir.join(TABLES)).into_iter().flatten().flatten();
+    let bytes: u64 = files.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum();
+    let limit = |most| Rlimit { current: Some(most), maximum: Some(most) };
+    // Each of these fails only if a stricter limit applies already.
+    let _ = setrlimit(Resource::Data, limit(MEMORY.saturating_add(bytes)));
+    let _ = setrlimit(Resource::Core, limit(0));
+    // The next daemon needs the lock of the tables.
+    let _ = set_parent_process_death_signal(Some(Signal::KILL));
+    let timeout = READ_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND);
+    let _ = std::thread::Builder::new().spawn(move || {
+        std::thread::sleep(timeout);
+        std::process::exit(DAMAGED.into());
+    });
+    match Store::open(dir).and_then(|store| store.count()) {
+        Err(error) if error.damage().is_some() => ExitCode::from(DAMAGED),
+        // The daemon meets the other errors itself.
+        Ok(_) | Err(_) => ExitCode::SUCCESS,
+    }
+}
