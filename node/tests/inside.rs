@@ -5,9 +5,10 @@ use std::{
     fs,
     os::unix::fs::{PermissionsExt as _, symlink},
     process::Stdio,
+    time::Duration,
 };
 
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tombolo::sandbox::{Node, Output};
 
 use crate::{
@@ -71,6 +72,21 @@ async fn commands_work(_: &Pair, node: &Node) {
         refused(&node.command(&[&["exec"], args, &["--", "sh"]].concat()).await.unwrap(), 125, &[reason]);
     }
     assert_eq!(node.command(&["exec", "box"]).await.unwrap().code, Some(125));
+    command_ends_with_its_token(node).await;
+}
+
+async fn command_ends_with_its_token(node: &Node) {
+    let token = node.expect(&["token", "create", "colleague", "--scope", "operate"]).await.unwrap();
+    let mut program = node.program();
+    program.args(["exec", "box", "--", "cat"]).env("TOMBOLO_TOKEN", token.trim());
+    let mut cat = program.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    // As long as its input is open, `cat` doesn't end by itself.
+    let mut input = cat.stdin.take().unwrap();
+    input.write_all(b"x").await.unwrap();
+    assert_eq!(cat.stdout.as_mut().unwrap().read_u8().await.unwrap(), b'x');
+    node.expect(&["token", "revoke", "colleague"]).await.unwrap();
+    let ended = tokio::time::timeout(Duration::from_secs(60), cat.wait()).await;
+    assert!(!ended.expect("the command has outlived its token").unwrap().success());
 }
 
 async fn copies_work(pair: &Pair, node: &Node) {

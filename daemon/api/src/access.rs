@@ -2,9 +2,9 @@
 
 use axum::{
     Router,
-    extract::{Request, State as Extract},
+    extract::{DefaultBodyLimit, Request, State as Extract},
     handler::Handler,
-    http::{Method, header},
+    http::{Method, StatusCode, header},
     middleware::{self, Next},
     response::Response,
     routing::{MethodFilter, MethodRouter, on},
@@ -18,6 +18,9 @@ use super::{
     operation::{Documented, Operation},
     schema::Scope,
 };
+
+/// Maximum size of the body of a call without a token: enough for a code and a key.
+const MAX_PUBLIC_BODY: usize = 4 << 10;
 
 /// A call of the API.
 pub(super) struct Route {
@@ -106,13 +109,15 @@ impl Routes {
         self.add::<T, H>(Method::GET, None, path, on(MethodFilter::GET, handler), text)
     }
 
-    /// Adds a `POST` call that needs no token.
+    /// Adds a `POST` call that needs no token, and so takes only a small body in JSON.
     pub(super) fn public_post<T, H>(self, path: &str, handler: H, text: &'static str) -> Self
     where
         T: 'static,
         H: Handler<T, State> + Documented<T>,
     {
-        self.add::<T, H>(Method::POST, None, path, on(MethodFilter::POST, handler), text)
+        let handler: MethodRouter<State> =
+            on(MethodFilter::POST, handler).layer(DefaultBodyLimit::max(MAX_PUBLIC_BODY));
+        self.add::<T, H>(Method::POST, None, path, handler.layer(middleware::from_fn(require_json)), text)
     }
 
     fn add<T, H: Documented<T>>(
@@ -171,6 +176,15 @@ async fn allow(needed: Scope, request: Request, next: Next) -> Result<Response, 
         Some(caller) => Err(caller.forbidden("this call", needed)),
         None => Err(Problem::unauthorised(false)),
     }
+}
+
+/// Rejects bodies of other types than JSON. Any web page can post those, while a browser asks the API before it posts JSON.
+async fn require_json(request: Request, next: Next) -> Result<Response, (StatusCode, &'static str)> {
+    let kind = request.headers().get(header::CONTENT_TYPE).and_then(|kind| kind.to_str().ok()?.split(';').next());
+    if !kind.is_some_and(|kind| kind.trim().eq_ignore_ascii_case("application/json")) {
+        return Err((StatusCode::UNSUPPORTED_MEDIA_TYPE, "this call needs `Content-Type: application/json`"));
+    }
+    Ok(next.run(request).await)
 }
 
 /// Returns the token of an `Authorization` header; the scheme's name ignores case (RFC 9110, section 11.1).

@@ -1,6 +1,7 @@
 //! The caller of a request, as its token identifies it.
 
 use daemon_http::problem::Problem;
+use kernel::Digest;
 
 use super::schema::Scope;
 
@@ -10,6 +11,8 @@ pub(super) struct Caller {
     /// Its name; `None` for the one in `api.token`.
     pub(super) name: Option<String>,
     pub(super) scope: Scope,
+    /// Distinguishes it from a later token with the same name.
+    pub(super) hash: Digest,
 }
 
 impl Caller {

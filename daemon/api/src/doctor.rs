@@ -14,6 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) async fn check(Extract(state): Extract<State>) -> Answer<Checkup> {
     let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no data directory"))?;
+    let _turn = state.0.checking.lock().await;
     let checkup = tokio::time::timeout(TIMEOUT, run(&here.program, &here.data))
         .await
         .unwrap_or_else(|_| Err(anyhow!("it took too long")));

@@ -40,8 +40,6 @@ const REMEMBERED: usize = 1024;
 /// Intents whose version is remembered; a forgotten one counts as changed.
 const MAX_INTENTS: usize = 8192;
 
-/// How often a stream checks its token.
-const CHECK_TOKEN: Duration = Duration::from_secs(10);
 
 /// Low bits of a number that count the changes of a run. All numbers stay below 2^53, which JavaScript represents
 /// exactly.
@@ -189,7 +187,7 @@ pub(crate) async fn stream(
     if !watched.is_empty() {
         tokio::spawn(watched.follow(state.clone(), sender));
     }
-    let mut checks = tokio::time::interval(CHECK_TOKEN);
+    let mut checks = tokio::time::interval(super::tokens::CHECK_INTERVAL);
     checks.reset();
     // An id that is not a number is treated like one of another run. An empty id counts as none, as in browsers.
     let last = headers.get("last-event-id").filter(|id| !id.is_empty());

@@ -4,6 +4,7 @@ use std::io;
 
 use agent::Managers;
 use axum::{
+    Extension,
     body::Body,
     extract::{FromRequestParts, State as Extract},
     http::{HeaderMap, HeaderName, StatusCode, request::Parts},
@@ -34,6 +35,7 @@ use tokio_util::io::ReaderStream;
 use super::{
     State,
     answer::Answer,
+    caller::Caller,
     jobs,
     operation::{Input, Operation, Output},
     resolve,
@@ -213,6 +215,7 @@ pub(crate) struct ExecQuery {
 
 pub(crate) async fn exec(
     Extract(state): Extract<State>,
+    Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     UrlQuery(ExecQuery { command, workload, container, stdin, tty }): UrlQuery<ExecQuery>,
     WebSocket(connection, upgrade): WebSocket,
@@ -228,7 +231,11 @@ pub(crate) async fn exec(
     let (answer, pod) = target.call(&state, PodCall { action, upgrade: Some(upgrade) }).await?;
     tokio::spawn(state.0.stop.clone().run_until_cancelled_owned(async move {
         if let Ok(client) = connection.await {
-            command_client::relay(TokioIo::new(client), pod).await;
+            tokio::select! {
+                () = command_client::relay(TokioIo::new(client), pod) => {}
+                // A shell can stay open for weeks.
+                () = state.0.tokens.ended(&caller) => {}
+            }
         }
     }));
     let headers = answer.headers.iter().filter(|(name, _)| is_passed(name));

@@ -99,6 +99,7 @@ documented!(A);
 documented!(A B);
 documented!(A B C);
 documented!(A B C D);
+documented!(A B C D E);
 
 impl<F, Response> Documented<((),)> for F
 where

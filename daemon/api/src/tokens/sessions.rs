@@ -3,7 +3,7 @@
 //! While the node is stopped, another program can take its port, and read the key from a browser that opens a bookmark. So a key
 //! is only a token for reading, and gives the rights of its login only as long as the run that has created it lasts.
 
-use std::sync::PoisonError;
+use std::{collections::BTreeSet, sync::PoisonError};
 
 use axum::{Extension, extract::State as Extract};
 use daemon_http::{body::Json, problem::Problem};
@@ -27,13 +27,18 @@ const CODE_TTL: Span = Span::secs(60);
 const LONGEST_CODE_TTL: Span = Span::secs(600);
 /// The most sessions and keys that one token opens; the oldest ones give way.
 const MAX_SESSIONS: usize = 16;
-/// The most codes; the oldest ones give way.
+/// The most sessions and keys that stem from one token: enough for all its keys with all their sessions. A session can make a
+/// link, too, so they would otherwise have no limit.
+const MAX_LOGINS: usize = MAX_SESSIONS * (MAX_SESSIONS + 1);
+/// The most codes that stem from one token; the oldest ones give way.
 const MAX_CODES: usize = 64;
 
 /// A code with which a browser can log in once.
 pub(super) struct LoginCode {
     hash: Digest,
     opener: Caller,
+    /// The token from which the opener stems.
+    origin: Option<String>,
     expires: Time,
 }
 
@@ -48,12 +53,16 @@ impl Tokens {
     /// Creates a code with which a browser gets the rights of this caller.
     fn login_code(&self, opener: Caller, SessionBody { ttl }: SessionBody) -> SessionCode {
         let code = hex::encode(rand::random::<[u8; 16]>());
-        let expires = (self.clock)() + ttl.unwrap_or(CODE_TTL).min(LONGEST_CODE_TTL);
+        let now = (self.clock)();
+        let expires = now + ttl.unwrap_or(CODE_TTL).min(LONGEST_CODE_TTL);
+        let origin = origin(&self.stored.read().unwrap_or_else(PoisonError::into_inner), opener.name.as_ref());
         let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
-        if codes.len() >= MAX_CODES {
-            codes.pop_front();
+        codes.retain(|code| code.expires > now);
+        let own: Vec<_> = (0..codes.len()).filter(|at| codes[*at].origin == origin).collect();
+        if own.len() >= MAX_CODES {
+            codes.remove(own[0]);
         }
-        codes.push_back(LoginCode { hash: Digest::of(code.as_bytes()), opener, expires });
+        codes.push_back(LoginCode { hash: Digest::of(code.as_bytes()), opener, origin, expires });
         SessionCode { code, expires_at: expires }
     }
 
@@ -71,12 +80,13 @@ impl Tokens {
         if let Some(key) = key.filter(|_| previous.as_ref().is_some_and(|known| known.code == Some(hash))) {
             return self.resume(&key);
         }
-        self.change(|tokens| {
-            // A key comes before its sessions.
-            let used = tokens.iter().find(|token| token.code == Some(hash)).map(|session| session.name.clone());
-            used.into_iter().for_each(|session| remove(tokens, &session, |_| true));
-            Ok(())
-        })?;
+        // This call needs no token, so an unknown code must cause no write.
+        if let Some(used) = self.login_with(hash) {
+            self.change(|tokens| {
+                remove(tokens, &used, |_| true);
+                Ok(())
+            })?;
+        }
         let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
         let at = codes.iter().position(|known| known.hash == hash && known.expires > now);
         let Some(LoginCode { opener, .. }) = at.and_then(|at| codes.remove(at)) else {
@@ -89,10 +99,12 @@ impl Tokens {
         let (token, expires_at) = self.add(if remember { Kind::Key } else { Kind::Session }, opener, hash)?;
         if remember {
             // The browser forgets its previous key, so it could never end that one.
-            self.change(|tokens| {
-                previous.into_iter().for_each(|key| remove(tokens, &key.name, |token| token.code.is_some()));
-                Ok(())
-            })?;
+            if let Some(key) = previous {
+                self.change(|tokens| {
+                    remove(tokens, &key.name, |token| token.code.is_some());
+                    Ok(())
+                })?;
+            }
             let session = self.resume(&token)?;
             return Ok(Session { key: Some(token), ..session });
         }
@@ -101,12 +113,19 @@ impl Tokens {
 
     /// Opens a session for the key of a browser.
     fn resume(&self, key: &str) -> Result<Session, Problem> {
-        let Some(StoredToken { name, code: Some(code), login: Some(login), is_of_this_run, .. }) = self.key(key) else {
+        let Some(StoredToken { name, hash, code: Some(code), login: Some(login), is_of_this_run, .. }) = self.key(key)
+        else {
             return Err(Refusal::new(Code::Closed, "the login of this browser has ended: run `tombolo ui`").into());
         };
         let scope = if is_of_this_run { login } else { Scope::Read };
-        let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope }, code)?;
+        let (token, expires_at) = self.add(Kind::Session, Caller { name: Some(name), scope, hash }, code)?;
         Ok(Session { token, scope, expires_at, key: None, reduced: scope < login })
+    }
+
+    /// Returns the name of the first token that a code has opened. A key has the same code as its sessions, and comes before them.
+    fn login_with(&self, code: Digest) -> Option<String> {
+        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        stored.iter().find(|token| token.code == Some(code)).map(|token| token.name.clone())
     }
 
     fn key(&self, sent: &str) -> Option<StoredToken> {
@@ -137,6 +156,11 @@ impl Tokens {
                 let oldest = siblings[0].name.clone();
                 remove(tokens, &oldest, |token| token.code.is_some());
             }
+            let origin = origin(tokens, creator.as_ref());
+            if origin != creator && logins_of(tokens, origin.as_ref()) >= MAX_LOGINS {
+                let text = format!("this token has {MAX_LOGINS} sessions and keys: log some browsers out");
+                return Err(Refusal::new(Code::Overloaded, text).into());
+            }
             let (hash, code, is_of_this_run) = (Digest::of(secret.as_bytes()), Some(code), true);
             tokens.push(StoredToken { name, scope, hash, created, expires, creator, code, login, is_of_this_run });
             Ok(())
@@ -148,14 +172,31 @@ impl Tokens {
     fn log_out(&self, caller: &Caller) -> Result<String, Problem> {
         let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
         let code = stored.iter().find(|token| Some(&token.name) == caller.name.as_ref()).and_then(|token| token.code);
-        // The key has the same code as its sessions, and comes before them.
-        let first = stored.iter().find(|token| code.is_some() && token.code == code).map(|token| token.name.clone());
         drop(stored);
+        let first = code.and_then(|code| self.login_with(code));
         let text = "this token is no session of a browser: `tombolo token revoke` ends other tokens";
         let name = first.ok_or_else(|| Refusal::new(Code::Closed, text))?;
         self.revoke(&name)?;
         Ok(name)
     }
+}
+
+/// Returns the name of the token from which a session or key stems, and of any other token its own; `None` for `api.token`.
+fn origin(tokens: &[StoredToken], name: Option<&String>) -> Option<String> {
+    // Each session and key comes after its creator.
+    let logins = tokens.iter().rev().filter(|token| token.code.is_some());
+    logins.fold(name, |name, token| if name == Some(&token.name) { token.creator.as_ref() } else { name }).cloned()
+}
+
+/// Returns the number of sessions and keys that stem from a token.
+fn logins_of(tokens: &[StoredToken], origin: Option<&String>) -> usize {
+    let mut family = BTreeSet::from([origin]);
+    for token in tokens.iter().filter(|token| token.code.is_some()) {
+        if family.contains(&token.creator.as_ref()) {
+            family.insert(Some(&token.name));
+        }
+    }
+    family.len() - 1
 }
 
 /// Creates a code for a browser.
@@ -249,6 +290,28 @@ mod tests {
             tokens.once(&code(&guest)).unwrap();
         }
         assert!(tokens.once(&code("admin")).is_ok(), "sessions of one token don't stop those of others");
+    }
+
+    #[test]
+    fn sessions_that_open_sessions_have_a_limit() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = start(folder.path(), &Arc::default());
+        let guest = tokens.issue(Scope::Read);
+        let last = (0..MAX_LOGINS).fold(guest.clone(), |token, _| tokens.once(&tokens.link(&token)).unwrap().token);
+        assert!(tokens.once(&tokens.link(&last)).is_err_and(|it| it.to_string().contains("log some browsers out")));
+        assert_eq!(tokens.stored.read().unwrap().len(), 1 + MAX_LOGINS);
+        assert!(tokens.once(&tokens.link(&guest)).is_ok() && tokens.click(&tokens.link("admin"), None).is_ok());
+    }
+
+    #[test]
+    fn links_replace_only_those_of_the_same_token() {
+        let folder = tempfile::tempdir().unwrap();
+        let tokens = start(folder.path(), &Arc::default());
+        let guest = tokens.issue(Scope::Read);
+        let session = tokens.once(&tokens.link(&guest)).unwrap().token;
+        let (admins, oldest) = (tokens.link("admin"), tokens.link(&guest));
+        let later: Vec<_> = (0..MAX_CODES).map(|_| tokens.link(&session)).collect();
+        assert_eq!([&admins, &oldest, &later[0]].map(|link| tokens.once(link).is_ok()), [true, false, true]);
     }
 
     #[test]
