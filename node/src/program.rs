@@ -35,7 +35,8 @@ pub fn run(level: &str, command: LocalBoxFuture<'static, anyhow::Result<()>>) ->
         // With this on, a closed standard error would be reported on standard error, and panic.
         .log_internal_errors(false)
         .init();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    // Lookups and dials of workloads may block three quarters of these threads. Idle ones end.
+    let runtime = match tokio::runtime::Builder::new_multi_thread().max_blocking_threads(2048).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             eprint_line(&format!("tombolo: cannot start: {error}"));

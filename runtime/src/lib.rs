@@ -14,9 +14,9 @@
 mod drivers;
 
 pub use containers::{
-    COPIED, Containers, ContainersConfig, EngineError, EngineProblem, check_engine, command_client, create_image,
-    find_engine, find_gpus, image_ids, judge_engine, open_engine, registry_of, remove_containers, remove_image,
-    serve_sockets, start_remedy,
+    COPIED, Containers, ContainersConfig, DiskFloor, DiskSpace, EngineError, EngineFacts, EngineProblem, check_engine,
+    command_client, create_image, describe_engine, find_engine, find_gpus, image_ids, judge_engine, open_engine,
+    registry_of, remove_containers, remove_image, serve_sockets, start_remedy,
 };
 pub use driver::datagrams::Senders;
 pub use driver::library::{Library, NoLibrary, StoredImage};
@@ -33,7 +33,8 @@ pub use kubernetes::{
     serve_relay,
 };
 pub use wasm_driver::{
-    Cache, CacheError, CacheLimits, Config, InUse, Kind, NotAComponent, OpenError, Wasm, common_hosts, inspect,
+    Cache, CacheError, CacheLimits, CompilerProcess, Config, Customers, InUse, Kind, NotAComponent, OpenError, Wasm,
+    common_hosts, compile_component, inspect,
 };
 
 /// Former name of [`Placeholder`].

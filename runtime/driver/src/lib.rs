@@ -8,6 +8,7 @@
 //! | `lifecycle.rs`, `logs.rs`, `clock.rs` | status, restarts and output of workloads |
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
+//! | `turns.rs` | fair shares of costly work |
 //! | `datagrams.rs` | UDP in streams |
 //! | `outside.rs`, `patterns.rs`, `tls.rs` | connections to hosts outside of this node |
 #![warn(missing_docs)]
@@ -25,6 +26,7 @@ pub mod patterns;
 pub mod pod;
 pub mod spec;
 pub mod tls;
+pub mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;

@@ -127,7 +127,7 @@ pub fn carry<'a>(
         near.set_nodelay(true)?;
         let far = match target {
             Target::Workload(name) => network.open(id, name, port).await,
-            Target::Outside(host) => open_outside(&mut near, host, port).await,
+            Target::Outside(host) => open_outside(&mut near, id, host, port).await,
         };
         let far = match far {
             Ok(far) => far,
@@ -142,9 +142,9 @@ pub fn carry<'a>(
 }
 
 /// Connects to a host, or to that host of a pattern which the program names.
-async fn open_outside(near: &mut TcpStream, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+async fn open_outside(near: &mut TcpStream, id: &str, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
     let (host, greeting) = if is_pattern(host) { read_host(near, host).await? } else { (host.to_owned(), Vec::new()) };
-    let mut far = outside::connect(&host, port).await.map_err(io::Error::other)?;
+    let mut far = outside::connect(id, &host, port).await.map_err(io::Error::other)?;
     far.write_all(&greeting).await?;
     Ok(Box::new(far))
 }

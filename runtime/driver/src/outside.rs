@@ -5,12 +5,15 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
+use std::sync::LazyLock;
 
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 
-/// Each lookup blocks a thread, and a workload can choose names whose servers never answer. The process needs its other threads.
-static LOOKUPS: Semaphore = Semaphore::const_new(64);
+use crate::turns::Turns;
+
+/// Each lookup blocks a thread, and a workload can choose names whose servers never answer. The process needs its other threads,
+/// and other workloads their lookups.
+static LOOKUPS: LazyLock<Turns> = LazyLock::new(|| Turns::new(512, 8));
 
 /// Why a host can't be reached.
 #[derive(Debug, thiserror::Error)]
@@ -26,16 +29,16 @@ pub enum OutsideError {
     Connect(#[from] io::Error),
 }
 
-/// Connects to a port of a host, given by name or address.
+/// Connects to a port of a host, given by name or address, for the workload with this id.
 ///
 /// # Errors
 /// If the host has no public address, or doesn't accept the connection.
-pub async fn connect(host: &str, port: u16) -> Result<TcpStream, OutsideError> {
+pub async fn connect(id: &str, host: &str, port: u16) -> Result<TcpStream, OutsideError> {
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let addresses: Vec<SocketAddr> = match host.parse::<IpAddr>() {
         Ok(address) => vec![(address, port).into()],
         Err(_) => {
-            let all = look_up(host.to_owned(), port).await.ok_or(OutsideError::Unknown)?;
+            let all = look_up(id, host.to_owned(), port).await.ok_or(OutsideError::Unknown)?;
             let public: Vec<_> = all.filter(|address| is_public(address.ip())).collect();
             if public.is_empty() {
                 return Err(OutsideError::Private);
@@ -46,8 +49,8 @@ pub async fn connect(host: &str, port: u16) -> Result<TcpStream, OutsideError> {
     Ok(TcpStream::connect(addresses.as_slice()).await?)
 }
 
-async fn look_up(host: String, port: u16) -> Option<impl Iterator<Item = SocketAddr>> {
-    let permit = LOOKUPS.acquire().await.ok()?;
+async fn look_up(id: &str, host: String, port: u16) -> Option<impl Iterator<Item = SocketAddr>> {
+    let permit = LOOKUPS.take(id).await.ok()?;
     // The thread keeps the permit, also when nobody waits for it any more.
     let blocking = move || {
         let _permit = permit;

@@ -193,6 +193,15 @@ impl Cache {
         lock(&self.index).modules.get(&digest).is_some_and(|module| module.users > 0)
     }
 
+    pub(crate) fn size(&self, digest: Digest) -> Option<u64> {
+        lock(&self.index).modules.get(&digest).map(|module| module.size)
+    }
+
+    /// Returns the bytes of modules that one customer may use, so that others still find space.
+    pub(crate) fn customer_bytes(&self) -> u64 {
+        self.limits.total_bytes / 2
+    }
+
     /// Returns the total size of all modules, in bytes.
     pub fn total_bytes(&self) -> u64 {
         lock(&self.index).total
@@ -286,7 +295,7 @@ impl Cache {
         Ok(())
     }
 
-    fn path(&self, digest: Digest) -> PathBuf {
+    pub(crate) fn path(&self, digest: Digest) -> PathBuf {
         self.directory.join(digest.to_string())
     }
 }

@@ -38,7 +38,7 @@ pub fn inspect(bytes: &[u8]) -> Result<Kind, NotAComponent> {
         return Err(NotAComponent::NotWebAssembly);
     }
     let mut depth = 0_usize;
-    let mut found = Vec::new();
+    let mut found = None;
     for payload in Parser::new(0).parse_all(bytes) {
         match payload.map_err(damaged)? {
             Payload::Version { encoding: Encoding::Module, .. } if depth == 0 => return Err(NotAComponent::CoreModule),
@@ -47,13 +47,22 @@ pub fn inspect(bytes: &[u8]) -> Result<Kind, NotAComponent> {
             Payload::ComponentExportSection(exports) if depth == 0 => {
                 for export in exports {
                     let name = export.map_err(damaged)?.name.name;
-                    found.extend(ENTRY_POINTS.iter().position(|(interface, _)| name.starts_with(interface)));
+                    found = found.into_iter().chain(entry_point(name)).min();
                 }
             }
             _ => {}
         }
     }
-    found.into_iter().min().map(|first| ENTRY_POINTS[first].1).ok_or(NotAComponent::NoEntryPoint)
+    found.map(|first| ENTRY_POINTS[first].1).ok_or(NotAComponent::NoEntryPoint)
+}
+
+/// Returns the kind of a component with these exports.
+pub(crate) fn kind_of<'a>(exports: impl Iterator<Item = &'a str>) -> Option<Kind> {
+    exports.filter_map(entry_point).min().map(|first| ENTRY_POINTS[first].1)
+}
+
+fn entry_point(export: &str) -> Option<usize> {
+    ENTRY_POINTS.iter().position(|(interface, _)| export.starts_with(interface))
 }
 
 fn damaged(error: wasmparser::BinaryReaderError) -> NotAComponent {

@@ -4,12 +4,13 @@
 //! (`ticker`), is charged for its processor time and paused when it exceeds its share (`cpu`), and takes memory
 //! from its workload's budget only (`memory`). By default, guests have no access to files, sockets or other
 //! hosts; such calls return an error and don't end the guest. `task` runs one workload, and `service` serves HTTP. `cache` stores
-//! modules by digest.
+//! modules by digest, and `compiled` compiles them within the shares of their `customers`.
 #![warn(missing_docs)]
 
 mod cache;
 mod compiled;
 mod cpu;
+mod customers;
 mod guest;
 mod handles;
 mod hosts;
@@ -47,10 +48,13 @@ use self::outgoing::Dialler;
 use self::task::{Workload, WorkloadTask};
 use self::ticker::Ticker;
 use crate::cpu::Account;
+use crate::customers::Shares;
 use crate::memory::Budget;
 use crate::neighbours::Neighbours;
 
 pub use self::cache::{Cache, CacheError, CacheLimits, InUse};
+pub use self::compiled::{CompilerProcess, compile_component};
+pub use self::customers::Customers;
 pub use self::hosts::common_hosts;
 pub use self::inspect::{Kind, NotAComponent, inspect};
 
@@ -123,24 +127,52 @@ pub struct Wasm {
     network: Arc<dyn Network>,
     library: Arc<dyn Library>,
     tls: Arc<TlsClient>,
+    customers: Option<Arc<dyn Customers>>,
+    shares: Arc<Shares>,
 }
 
 impl Wasm {
     /// Creates a driver that runs modules of `cache` and reports to `events`; see [`Driver`] for a full queue.
+    ///
+    /// It compiles components on threads of this process, where it can't limit or stop that work. For components of strangers,
+    /// use [`with_compiler`](Self::with_compiler).
     pub fn new(config: Config, cache: Arc<Cache>, events: mpsc::Sender<Event>) -> Result<Self, OpenError> {
+        Self::open(config, cache, events, None)
+    }
+
+    /// Creates a driver that compiles each component in a process with limits, and keeps compiled code on the disk.
+    pub fn with_compiler(
+        config: Config,
+        cache: Arc<Cache>,
+        events: mpsc::Sender<Event>,
+        compiler: CompilerProcess,
+    ) -> Result<Self, OpenError> {
+        Self::open(config, cache, events, Some(compiler))
+    }
+
+    fn open(
+        config: Config,
+        cache: Arc<Cache>,
+        events: mpsc::Sender<Event>,
+        process: Option<CompilerProcess>,
+    ) -> Result<Self, OpenError> {
         let limits = compiled::Limits { programs: config.compiled, bytes: config.compiled_bytes };
-        let compiler =
-            Compiler::new(Arc::clone(&cache), limits).map_err(|error| OpenError::Engine(format!("{error:#}")))?;
+        let compiler = Compiler::new(Arc::clone(&cache), limits, process)
+            .map_err(|error| OpenError::Engine(format!("{error:#}")))?;
         let ticker = Arc::new(Ticker::new(compiler.engine()).map_err(OpenError::Threads)?);
         let mut guests = tokio::runtime::Builder::new_multi_thread();
         if let Some(threads) = config.threads {
             guests.worker_threads(threads.max(1));
         }
+        // Lookups of names may block the 512 threads of the default.
+        guests.max_blocking_threads(1024);
         // A poll can take a whole time slice here, so check timers and streams more often than every 61 polls, the
         // default.
         let guests =
             guests.event_interval(4).thread_name("wasm-guest").enable_all().build().map_err(OpenError::Threads)?;
         Ok(Self {
+            customers: None,
+            shares: Arc::new(Shares::new(cache.customer_bytes())),
             config,
             cache,
             compiler,
@@ -166,6 +198,14 @@ impl Wasm {
     #[must_use]
     pub fn with_library(mut self, library: Arc<dyn Library>) -> Self {
         self.library = library;
+        self
+    }
+
+    /// Lets customers take turns at the compiler, and limits the components of each to half of the cache, and their compiled code
+    /// to about their memory. Without it, each workload has its own turn, and no such limits.
+    #[must_use]
+    pub fn with_customers(mut self, customers: Arc<dyn Customers>) -> Self {
+        self.customers = Some(customers);
         self
     }
 
@@ -214,10 +254,19 @@ impl Driver for Wasm {
         let setup = self.setup(spec, mounts)?;
         let id = setup.spec.id.clone();
         let module = self.cache.hold(setup.spec.component).ok_or(StartError::UnknownModule(setup.spec.component))?;
+        let (customer, part) = match &self.customers {
+            None => (id.clone(), None),
+            Some(customers) => {
+                let (customer, size) = (customers.of(&id).await, self.cache.size(setup.spec.component).unwrap_or(0));
+                let part = customer.as_ref().map(|customer| self.shares.admit(customer, &setup.spec, size)).transpose();
+                (customer.unwrap_or_default(), part.map_err(|error| StartError::Invalid(error.to_string()))?)
+            }
+        };
         let workload = Workload::new(setup, self.reports.clone());
         self.workloads.insert(&id, &workload)?;
         let workload_task = WorkloadTask {
             workload: Arc::clone(&workload),
+            customer,
             compiler: Arc::clone(&self.compiler),
             library: Arc::clone(&self.library),
             ticker: Arc::clone(&self.ticker),
@@ -229,7 +278,7 @@ impl Driver for Wasm {
         };
         let (workloads, compiler) = (Arc::clone(&self.workloads), Arc::clone(&self.compiler));
         let task = async move {
-            workload_task.run_until_stopped(module).await;
+            workload_task.run_until_stopped(module, part).await;
             compiler.trim();
             workloads.remove(&id);
             workload.lifecycle.gone.cancel();
@@ -302,4 +351,9 @@ impl Drop for Wasm {
             guests.shutdown_background();
         }
     }
+}
+
+/// Returns a size in MiB, rounded up.
+fn mib(bytes: u64) -> u64 {
+    bytes.div_ceil(1 << 20)
 }

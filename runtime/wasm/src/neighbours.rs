@@ -9,7 +9,7 @@ use tokio::sync::{OnceCell, watch};
 
 /// The names of one workload, which are asked for at its first use of one.
 pub(crate) struct Neighbours {
-    id: String,
+    pub(crate) id: String,
     network: Arc<dyn Network>,
     names: OnceCell<watch::Receiver<Arc<Names>>>,
 }

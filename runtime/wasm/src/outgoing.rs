@@ -128,7 +128,7 @@ impl Dialler {
     async fn connect(&self, uri: &Uri, allowed: bool) -> Result<Box<dyn Stream>> {
         let (host, port) = uri.host().zip(port(uri)).ok_or(Error::HttpRequestUriInvalid)?;
         let stream: Box<dyn Stream> = if allowed {
-            Box::new(outside::connect(host, port).await.map_err(|error| match error {
+            Box::new(outside::connect(&self.neighbours.id, host, port).await.map_err(|error| match error {
                 OutsideError::Unknown => Error::DnsError { rcode: None, info_code: None },
                 OutsideError::Private => Error::DestinationIpProhibited,
                 OutsideError::Connect(error) => Error::Connect(error),

@@ -65,8 +65,12 @@ pub(crate) async fn overflow(path: Option<&Path>, limit: u64) {
     let Some(path) = path else { return std::future::pending().await };
     loop {
         let path = path.to_owned();
-        // If the measurement fails (a file disappeared meanwhile), try again next time.
-        if blocking(move || size(&path)).await.is_ok_and(|size| size > limit) {
+        let is_over = match blocking(move || size(&path)).await {
+            Ok(size) => size > limit,
+            // Folders that are too deep to read would hide any amount.
+            Err(error) => error.kind() == io::ErrorKind::InvalidFilename,
+        };
+        if is_over {
             return;
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -85,9 +89,9 @@ fn size(directory: &Path) -> io::Result<u64> {
     let mut total = removed_but_open(directory)?;
     let mut left = vec![directory.to_owned()];
     while let Some(directory) = left.pop() {
-        for entry in std::fs::read_dir(directory)? {
-            let entry = entry?;
-            let metadata = entry.metadata()?;
+        for entry in unless_gone(std::fs::read_dir(directory))?.into_iter().flatten() {
+            let Some(entry) = unless_gone(entry)? else { continue };
+            let Some(metadata) = unless_gone(entry.metadata())? else { continue };
             if metadata.is_dir() {
                 left.push(entry.path());
             }
@@ -95,6 +99,14 @@ fn size(directory: &Path) -> io::Result<u64> {
         }
     }
     Ok(total)
+}
+
+/// A workload that keeps removing files must not spoil the measurement of its others.
+fn unless_gone<T>(found: io::Result<T>) -> io::Result<Option<T>> {
+    match found {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
+        found => found.map(Some),
+    }
 }
 
 fn taken(metadata: &std::fs::Metadata) -> u64 {
@@ -151,6 +163,20 @@ mod tests {
         assert_eq!(size(&mine).unwrap(), 0);
         remove(Some(mine.clone())).await;
         assert!(!mine.exists());
+    }
+
+    #[tokio::test]
+    async fn directory_that_is_too_deep_to_measure_is_over_its_limit() {
+        let root = tempfile::tempdir().unwrap();
+        let (top, next) = (root.path().join("top"), root.path().join("next"));
+        std::fs::create_dir(&top).unwrap();
+        for _ in 0..24 {
+            std::fs::create_dir(&next).unwrap();
+            std::fs::rename(&top, next.join("n".repeat(200))).unwrap();
+            std::fs::rename(&next, &top).unwrap();
+        }
+        let noticed = tokio::time::timeout(Duration::from_secs(60), overflow(Some(root.path()), u64::MAX));
+        assert!(noticed.await.is_ok());
     }
 
     #[tokio::test]

@@ -18,13 +18,14 @@ use driver::{Cause, Reason, Status};
 use wasmtime_wasi::I32Exit;
 use wasmtime_wasi::p2::bindings::CommandPre;
 
-use super::compiled::{CompileError, Compiler, Program};
+use super::compiled::{CompileError, Compiler, Program, Request};
 use super::guest::{Guest, WorkloadContext, reason};
 use super::scratch;
 use super::service::Service;
 use super::ticker::Ticker;
 use crate::cache::InUse;
 use crate::cpu::Metered;
+use crate::customers::Part;
 
 /// State shared between the driver and a workload's task.
 pub(crate) struct Workload {
@@ -44,6 +45,8 @@ impl Workload {
 /// The task of one workload.
 pub(crate) struct WorkloadTask {
     pub(crate) workload: Arc<Workload>,
+    /// The name of its queue at the compiler.
+    pub(crate) customer: String,
     pub(crate) compiler: Arc<Compiler>,
     pub(crate) library: Arc<dyn Library>,
     pub(crate) ticker: Arc<Ticker>,
@@ -51,8 +54,8 @@ pub(crate) struct WorkloadTask {
 }
 
 impl WorkloadTask {
-    /// Runs until the workload is stopped; holds the module until it has ended.
-    pub(crate) async fn run_until_stopped(self, module: InUse) {
+    /// Runs until the workload is stopped; holds the module and the part of its customer's share until it has ended.
+    pub(crate) async fn run_until_stopped(self, module: InUse, part: Option<Part>) {
         if let Some(directory) = self.workload.setup.scratch.clone()
             && let Err(error) = scratch::make(directory).await
         {
@@ -61,10 +64,10 @@ impl WorkloadTask {
         let ended = tokio::select! {
             biased;
             () = self.workload.lifecycle.stop_requested() => None,
-            status = self.run() => Some(status),
+            status = self.run(part.as_ref()) => Some(status),
         };
         self.close_service().await;
-        drop(module);
+        drop((module, part));
         scratch::remove(self.workload.setup.scratch.clone()).await;
         if let Some(status) = ended {
             // The status has the reason for a failure; the log only has the workload's own output.
@@ -75,13 +78,14 @@ impl WorkloadTask {
     }
 
     /// Runs until the workload ends without a stop; returns the final status.
-    async fn run(&self) -> Status {
+    async fn run(&self, part: Option<&Part>) -> Status {
         self.report(Status::Starting).await;
         let setup = &self.workload.setup;
         if let Err(status) = self.copy_files().await {
             return status;
         }
-        let program = match self.compiler.program(setup.spec.component).await {
+        let request = Request { digest: setup.spec.component, customer: &self.customer, part, logs: &setup.logs };
+        let program = match self.compiler.program(request).await {
             Ok(program) => program,
             Err(CompileError::Cache(error)) => {
                 tracing::warn!(id = %setup.spec.id, error = sentence(&error), "cannot load a component");

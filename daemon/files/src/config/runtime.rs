@@ -12,8 +12,19 @@ kernel::settings! {
     pub struct Runtime {
         /// Maximum size of a component, in MiB.
         pub max_module_mib: u64,
-        /// Space for all stored components, in MiB; when it is full, the least recently used ones are removed.
+        /// Space for all stored components, in MiB; when it is full, the least recently used ones are removed. The workloads
+        /// of one customer may use half of it.
         pub modules_mib: u64,
+        /// Space for the compiled code of components, in MiB; when it is full, the least recently used code is removed.
+        pub compiled_mib: u64,
+        /// Memory for compiling one component, in MiB; one that needs more fails.
+        ///
+        /// The compiler needs about 15 times the size of an ordinary component.
+        pub compile_memory_mib: u64,
+        /// Processor time for compiling one component; one that needs more fails.
+        ///
+        /// The compiler needs about 2 s for each MiB.
+        pub compile_time: Span,
         /// Hosts that workloads may reach, if they ask for them, as pods of manifests do: "host", "host:port", "*.hf.co",
         /// or "*" for ports 80 and 443 of all names with a public address. None by default.
         pub reach: Vec<String>,
@@ -34,6 +45,9 @@ kernel::settings! {
         ///
         /// Images for CUDA and servers of models have up to 20.
         pub max_image_gib: u64,
+        /// Free space in MiB on the disk of Docker or Podman below which this node sells no containers, removes unused images,
+        /// and stops pods that fill the disk. 0 means a tenth of that disk, at most 1024, and at least storage.floor-mib.
+        pub engine_floor_mib: u64,
         /// Folders with the CDI files that name this machine's GPUs; the same as the container engine's. Docker names its own.
         pub cdi_dirs: Vec<PathBuf>,
         /// Time between two checks of the GPUs. A GPU that is gone or overheated in four checks in a row loses its workloads.
@@ -98,6 +112,9 @@ impl Default for Runtime {
         Self {
             max_module_mib: 64,
             modules_mib: 1024,
+            compiled_mib: 1024,
+            compile_memory_mib: 2048,
+            compile_time: Span::secs(600),
             reach: Vec::new(),
             scratch: false,
             registries: registries.map(str::to_owned).into(),
@@ -105,6 +122,7 @@ impl Default for Runtime {
             oci_runtime: String::new(),
             containers: ContainerEngine::default(),
             max_image_gib: 64,
+            engine_floor_mib: 0,
             cdi_dirs: ["/etc/cdi", "/var/run/cdi"].map(PathBuf::from).into(),
             check_gpus_every: Span::secs(30),
             kube_context: String::new(),

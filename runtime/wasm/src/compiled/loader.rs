@@ -1,0 +1,84 @@
+//! Loads compiled code from a file, through wasmtime's cache: its other ways are `unsafe`.
+//!
+//! On a miss, the cache compiles the requested component in this process, without limits. So the loader never requests a customer's
+//! component. It requests an empty *stand-in*, whose entry it has replaced by a link to the file. A miss then returns the
+//! stand-in itself, which has no entry point. There is one stand-in for each load that runs at the same time.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::{fs, io};
+
+use driver::logs::lock;
+use wasmtime::component::Component;
+use wasmtime::{CacheConfig, Engine};
+
+pub(super) struct Loader {
+    directory: PathBuf,
+    stand_ins: Mutex<StandIns>,
+}
+
+#[derive(Default)]
+struct StandIns {
+    idle: Vec<StandIn>,
+    entries: BTreeSet<PathBuf>,
+}
+
+struct StandIn {
+    component: Vec<u8>,
+    entry: PathBuf,
+}
+
+impl Loader {
+    /// Empties `directory`, and makes it the cache of the engines with `config`.
+    pub(super) fn open(directory: PathBuf, config: &mut wasmtime::Config) -> wasmtime::Result<Self> {
+        // The directories stay, since a full disk has no space for new ones.
+        for file in files(&directory) {
+            fs::remove_file(file)?;
+        }
+        let mut cache = CacheConfig::new();
+        // Otherwise wasmtime would replace the link of a much used entry by a copy.
+        cache.with_directory(&directory).with_optimized_compression_usage_counter_threshold(u64::MAX);
+        config.cache(Some(wasmtime::Cache::new(cache)?));
+        Ok(Self { directory, stand_ins: Mutex::default() })
+    }
+
+    /// Returns the component in a file, or an empty one if the engine can't use the file.
+    ///
+    /// The engine runs the file's machine code, so the caller must have checked its origin.
+    pub(super) fn load(&self, engine: &Engine, file: &Path) -> io::Result<Component> {
+        let stand_in = self.stand_in(engine)?;
+        let StandIn { component, entry } = &stand_in;
+        let _ = fs::remove_file(entry);
+        let linked = entry.parent().map_or(Ok(()), fs::create_dir_all);
+        let linked = linked.and_then(|()| std::os::unix::fs::symlink(file, entry));
+        let loaded = linked.and_then(|()| Component::from_binary(engine, component).map_err(io::Error::other));
+        let _ = fs::remove_file(entry);
+        lock(&self.stand_ins).idle.push(stand_in);
+        loaded
+    }
+
+    fn stand_in(&self, engine: &Engine) -> io::Result<StandIn> {
+        let mut stand_ins = lock(&self.stand_ins);
+        if let Some(idle) = stand_ins.idle.pop() {
+            return Ok(idle);
+        }
+        // The header of a component, and a custom section of 9 bytes without a name.
+        let number = stand_ins.entries.len() as u64;
+        let component = [b"\0asm\x0d\0\x01\0\0\x09\0".as_slice(), &number.to_le_bytes()].concat();
+        Component::from_binary(engine, &component).map_err(io::Error::other)?;
+        // Its entry has the only new name. Files beside an entry have that name, too, with an extension.
+        let mut names = files(&self.directory.join("modules")).into_iter().map(|file| file.with_extension(""));
+        let entry = names.find(|name| !stand_ins.entries.contains(name));
+        let entry = entry.ok_or_else(|| io::Error::other("the engine's cache takes no entries"))?;
+        stand_ins.entries.insert(entry.clone());
+        Ok(StandIn { component, entry })
+    }
+}
+
+/// Returns the files and links below a directory.
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
+    entries.flat_map(|entry| if is_directory(&entry) { files(&entry.path()) } else { vec![entry.path()] }).collect()
+}

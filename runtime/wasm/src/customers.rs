@@ -1,0 +1,163 @@
+//! The customers of workloads, and their shares of the stored components and of the compiled code in memory.
+//!
+//! All replicas of a component use one file and one copy of its code, so each counts once for a customer.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
+use driver::logs::lock;
+use driver::spec::{Digest, Spec};
+
+use crate::mib;
+
+/// Compiled code that a customer may have beyond the memory of its components: enough for one with a language runtime.
+const CODE_ALLOWANCE: u64 = 64 << 20;
+
+/// Tells the driver for which customer a workload runs.
+#[async_trait]
+pub trait Customers: Send + Sync {
+    /// Returns a name that all workloads of the same customer have; `None` for a workload of the node's owner.
+    async fn of(&self, id: &str) -> Option<String>;
+}
+
+/// Why a workload exceeds its customer's share.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum OverShare {
+    #[error(
+        "the components of this customer would have {} MiB here, over the limit of {} MiB; delete one, or ask the provider to \
+         raise `runtime.modules-mib`",
+        mib(*total), mib(*limit)
+    )]
+    Modules { total: u64, limit: u64 },
+    #[error(
+        "the compiled code of this customer's components would have {} MiB, over the limit of {} MiB (their memory and {} MiB); \
+         request more memory",
+        mib(*total), mib(*limit), mib(CODE_ALLOWANCE)
+    )]
+    Code { total: u64, limit: u64 },
+}
+
+/// The components that the workloads of each customer use.
+pub(crate) struct Shares {
+    /// Most bytes of modules that one customer may keep from eviction.
+    module_bytes: u64,
+    customers: Mutex<BTreeMap<String, Share>>,
+}
+
+#[derive(Default)]
+struct Share {
+    memory: u128,
+    components: BTreeMap<Digest, Used>,
+}
+
+struct Used {
+    workloads: usize,
+    module_bytes: u64,
+    code_bytes: u64,
+}
+
+/// The part of one workload in its customer's share, until it is dropped.
+pub(crate) struct Part {
+    shares: Arc<Shares>,
+    customer: String,
+    digest: Digest,
+    memory: u128,
+}
+
+impl Shares {
+    pub(crate) fn new(module_bytes: u64) -> Self {
+        Self { module_bytes, customers: Mutex::default() }
+    }
+
+    /// Counts a workload whose module has `module_bytes`.
+    pub(crate) fn admit(self: &Arc<Self>, customer: &str, spec: &Spec, module_bytes: u64) -> Result<Part, OverShare> {
+        let (digest, memory) = (spec.component, u128::from(spec.limits.memory_bytes));
+        let mut customers = lock(&self.customers);
+        let total = customers.get(customer).map_or(0, |share| share.others(digest, |used| used.module_bytes));
+        // A module from before the limit was lowered may still run alone.
+        if total > 0 && total + module_bytes > self.module_bytes {
+            return Err(OverShare::Modules { total: total + module_bytes, limit: self.module_bytes });
+        }
+        let share = customers.entry(customer.to_owned()).or_default();
+        share.memory += memory;
+        share.components.entry(digest).or_insert(Used { workloads: 0, module_bytes, code_bytes: 0 }).workloads += 1;
+        Ok(Part { shares: Arc::clone(self), customer: customer.to_owned(), digest, memory })
+    }
+}
+
+impl Share {
+    fn others(&self, digest: Digest, bytes: fn(&Used) -> u64) -> u64 {
+        self.components.iter().filter(|(other, _)| **other != digest).map(|(_, used)| bytes(used)).sum()
+    }
+}
+
+impl Part {
+    /// Counts the workload's compiled code.
+    pub(crate) fn admit_code(&self, bytes: u64) -> Result<(), OverShare> {
+        let mut customers = lock(&self.shares.customers);
+        let Some(share) = customers.get_mut(&self.customer) else { return Ok(()) };
+        let total = share.others(self.digest, |used| used.code_bytes).saturating_add(bytes);
+        let limit = u64::try_from(share.memory).unwrap_or(u64::MAX).saturating_add(CODE_ALLOWANCE);
+        match share.components.get_mut(&self.digest) {
+            Some(used) if used.code_bytes < bytes && total > limit => return Err(OverShare::Code { total, limit }),
+            Some(used) => used.code_bytes = bytes,
+            None => {}
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Part {
+    fn drop(&mut self) {
+        let mut customers = lock(&self.shares.customers);
+        let Some(share) = customers.get_mut(&self.customer) else { return };
+        share.memory -= self.memory;
+        share.components.entry(self.digest).and_modify(|used| used.workloads -= 1);
+        share.components.retain(|_, used| used.workloads > 0);
+        if share.components.is_empty() {
+            customers.remove(&self.customer);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use driver::spec::{Allow, Limits, Restart};
+
+    use super::*;
+
+    fn spec(module: u8, memory_bytes: u64) -> Spec {
+        Spec {
+            id: "w".into(),
+            component: Digest([module; 32]),
+            args: Vec::new(),
+            env: BTreeMap::new(),
+            ports: Vec::new(),
+            limits: Limits { memory_bytes, cpu_millis: 1, storage_bytes: 0, wall: None },
+            restart: Restart::Never,
+            allow: Allow::default(),
+        }
+    }
+
+    #[test]
+    fn a_customer_keeps_only_its_share_of_the_stored_modules() {
+        let shares = Arc::new(Shares::new(100));
+        let replicas = [(); 3].map(|()| shares.admit("ada", &spec(1, 1), 60).unwrap());
+        assert_eq!(shares.admit("ada", &spec(2, 1), 60).err(), Some(OverShare::Modules { total: 120, limit: 100 }));
+        assert!(shares.admit("ben", &spec(2, 1), 60).is_ok());
+        drop(replicas);
+        assert!(shares.admit("ada", &spec(2, 1), 60).is_ok());
+        assert!(lock(&shares.customers).is_empty());
+    }
+
+    #[test]
+    fn compiled_code_of_a_customer_is_limited_by_its_memory() {
+        let shares = Arc::new(Shares::new(100));
+        let [first, replica, second] = [1, 1, 2].map(|module| shares.admit("ada", &spec(module, 10), 1).unwrap());
+        assert_eq!((first.admit_code(CODE_ALLOWANCE), replica.admit_code(CODE_ALLOWANCE)), (Ok(()), Ok(())));
+        let (total, limit) = (CODE_ALLOWANCE + 31, CODE_ALLOWANCE + 30);
+        assert_eq!(second.admit_code(31), Err(OverShare::Code { total, limit }));
+        assert_eq!(second.admit_code(30), Ok(()));
+    }
+}
