@@ -6,7 +6,7 @@ mod requests;
 
 use std::collections::BTreeMap;
 
-use kernel::{NodeId, OutgoingRequestId, Rng, Time, Wake};
+use kernel::{NodeId, OutgoingRequestId, Rng, Ticket, Time, Wake};
 use rear_proto::{
     Code, RecordError, RequestMessage, Table, Trace,
     local::{NodeIdentity, ToDiscovery},
@@ -120,6 +120,17 @@ impl Agent {
         self.finish_batch(now, batch)
     }
 
+    /// Removes the contracts of an archive that is safely stored, given its signed manifest. The batch responds to `ticket` as to a
+    /// release.
+    pub fn remove_archived(&mut self, now: Time, ticket: Ticket, manifest: &[u8]) -> Batch {
+        self.changed = [true; ALL.len()];
+        let (rows, result) = match self.managers.contract.remove_archived(manifest) {
+            Ok(rows) => (rows, Ok(CommandResponse::Rear(rear::messages::CommandResponse::Released))),
+            Err(refusal) => (Vec::new(), Err(refusal)),
+        };
+        self.finish_batch(now, Batch { rows, outputs: vec![Output::Respond { ticket, result }], ..Batch::default() })
+    }
+
     /// Returns when the next timer is due, and why.
     pub fn next_wake(&self) -> Option<Wake> {
         debug_assert!(ALL.iter().all(|&manager| self.wakes[manager as usize] == self.managers.next_wake(manager)));
@@ -173,6 +184,11 @@ impl Agent {
             Event::PeerUp { party } => ManagerInput::Federation(federation::Input::PeerUp { party }),
             Event::PeerDown { node } => ManagerInput::Federation(federation::Input::PeerDown { node }),
             Event::Path { node, news } => {
+                if let rear_proto::local::PathNews::Connected { from } = &news
+                    && let Some(address) = kernel::ip_of(from)
+                {
+                    self.queue.push(ManagerInput::Federation(federation::Input::PeerFrom { node, address }));
+                }
                 ManagerInput::Discovery(discovery::Input::Manager(ToDiscovery::Path { node, news }))
             }
             Event::Addresses(addresses) => {
@@ -196,6 +212,9 @@ impl Agent {
             Event::ContractResponse { id, response } => return self.handle_fabric_response(now, id, response),
             Event::Metered { contract, up, down, streams } => {
                 ManagerInput::Network(network::Input::Metered { contract, up, down, streams })
+            }
+            Event::Runtime(vfabric::messages::RuntimeEvent::EngineDisk { has_room }) => {
+                ManagerInput::Rear(rear::Input::EngineDisk { has_room })
             }
             Event::Runtime(event) => ManagerInput::Vfabric(vfabric::Input::Runtime(event)),
             Event::Exposed { request, port, url } => {

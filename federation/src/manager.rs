@@ -29,6 +29,7 @@ mod quotas;
 mod renewal;
 mod renewals;
 mod replication;
+mod request_places;
 mod requests;
 mod restore;
 mod status;
@@ -257,7 +258,10 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
+            Input::Unused { order, sale } => self.mark_unused(cx, order, sale),
+            Input::NotUnused(order) => self.unmark_unused(cx, &order),
             Input::PeerUp { party } => self.peer_up(cx, party),
+            Input::PeerFrom { node, address } => drop(self.partner_requests.sources.insert(node, address)),
             Input::PeerDown { node } => self.peer_down(cx, &node),
             Input::PeerRequest { ticket, from, request: FederationRequest::Hello(hello) } => {
                 self.handle_hello(cx, ticket, from, &hello);

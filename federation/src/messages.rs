@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::{Digest, NodeId, OutgoingRequestId, Span, Ticket, Time};
+use kernel::{AllocationId, Digest, NodeId, OutgoingRequestId, Span, Ticket, Time};
 use rear_proto::{
     Refusal, Request, Response, Row,
     flavour::{Domain, Party},
@@ -11,6 +11,7 @@ use rear_proto::{
     message::{Accept, GovernanceSync, Hello, Join, Partners},
     operator::{ManagedState, Statement},
     partner::{PartnerState, PartnerToken},
+    unused::UnusedSale,
 };
 
 use crate::commands::{CommandContext, CommandResult, FederationAction, OperatorCommand, UsedContract};
@@ -24,11 +25,17 @@ pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 pub enum Input {
     /// A message from another manager of this node.
     Manager(ToFederation),
+    /// From Contract: the sale of an order is still unused after its firm time.
+    Unused { order: AllocationId, sale: UnusedSale },
+    /// From Contract: the sale of this order is no longer unused, or has ended.
+    NotUnused(AllocationId),
     /// The first connection to a node was established.
     PeerUp {
         /// The node and its addresses.
         party: Party,
     },
+    /// The first connection to a node has this address.
+    PeerFrom { node: NodeId, address: core::net::IpAddr },
     /// The last connection to a node was closed.
     PeerDown { node: NodeId },
     /// A request that a node may send before its membership is verified, or that only this manager handles.

@@ -141,14 +141,22 @@ fn requests_are_bounded_and_replace_only_rejected_ones() {
     net.found_as(1, "alpha", Role::Supernode, Config { requests: true, ..Config::default() });
     let ask = |net: &mut Net, number: u8| {
         let (name, address) = (format!("p{number}"), "https://192.0.2.1".to_owned());
-        let request =
-            HttpRequest { id: name.clone(), name, message: String::new(), address, certificate: certificate(number) };
+        let source = Some([192, 0, 2, number / 100].into());
+        let request = HttpRequest {
+            id: name.clone(),
+            name,
+            message: String::new(),
+            address,
+            certificate: certificate(number),
+            source,
+        };
         report(net, GatewayReport::Requested(Box::new(request)));
         net.nodes[&1].manager.applications().any(|it| it.domain.key == DomainKey([number; 32]))
     };
     assert!((0..64).all(|number| ask(&mut net, number)) && !ask(&mut net, 64));
     net.done(1, OperatorCommand::Reject("p9".to_owned()));
     assert!(ask(&mut net, 64));
+    assert_eq!((100..200).filter(|number| ask(&mut net, *number)).count(), 32, "another address must get its half");
     assert_eq!(net.nodes[&1].manager.applications().count(), 64);
 }
 
@@ -225,7 +233,14 @@ fn a_request_cannot_claim_the_id_of_a_fellow_member_of_a_federation() {
     founded(&mut net, 3, statute(Policy::All));
     assert!(net.nodes[&1].manager.interconnect().link(&key("gamma")).is_none());
     let (name, address, id) = ("stranger".to_owned(), "https://192.0.2.1".to_owned(), key("gamma").to_string());
-    let request = HttpRequest { id, name: name.clone(), message: String::new(), address, certificate: certificate(7) };
+    let request = HttpRequest {
+        id,
+        name: name.clone(),
+        message: String::new(),
+        address,
+        certificate: certificate(7),
+        source: None,
+    };
     report(&mut net, GatewayReport::Requested(Box::new(request)));
     let refusal = net.refused(1, OperatorCommand::Approve { domain: name.clone(), name });
     assert!(refusal.text().contains("a known domain"), "{refusal}");

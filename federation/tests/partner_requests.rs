@@ -78,3 +78,23 @@ fn consenting_partners_are_introduced() {
     net.advance(Span::secs(2));
     assert!(net.nodes[&21].manager.introduced_domains().is_empty());
 }
+
+#[test]
+fn waiting_requests_are_limited_and_rejected_ones_make_room() {
+    let mut net = open_to_requests();
+    let ask = |net: &mut Net, n: u8| {
+        net.found_as(n, &format!("d{n}"), rear_proto::membership::Role::Supernode, federation::Config::default());
+        net.connect(n, BETA);
+        let (node, address) = (party(n).node, [192, 0, 2, n / 200].into());
+        net.input(BETA, federation::Input::PeerFrom { node, address });
+        // A refused request is repeated later, so its result says nothing.
+        let _ = net.operate(n, request(BETA, "beta"));
+        let waiting: Vec<_> = net.nodes[&BETA].manager.applications().map(|it| it.domain.name).collect();
+        (waiting.len(), waiting.contains(&format!("d{n}")))
+    };
+    assert!((100..164).all(|n| ask(&mut net, n).1));
+    assert_eq!(ask(&mut net, 164), (64, false));
+    net.done(BETA, OperatorCommand::Reject("d100".to_owned()));
+    assert_eq!(ask(&mut net, 165), (64, true));
+    assert_eq!(ask(&mut net, 200), (64, true), "another address must get a place");
+}

@@ -94,11 +94,11 @@ impl Config {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
     /// Connections in total. An eighth is reserved for those that this node dials. At most a quarter is for untrusted
-    /// peers that connect; beyond that, the oldest of these is closed.
+    /// peers that connect; beyond that, the address with the most of these loses its oldest.
     pub connections: u32,
     /// Connections with one peer.
     pub connections_per_peer: u32,
-    /// Inbound connections that are being set up.
+    /// Inbound connections that are being set up. When all places are taken, the address with the most loses one to a newcomer.
     pub pending_in: u32,
     /// Outbound connections that are being set up.
     pub pending_out: u32,

@@ -14,7 +14,7 @@ use tokio::{
     sync::{Notify, mpsc, oneshot},
     time::timeout,
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{compat::FuturesAsyncReadCompatExt as _, sync::CancellationToken};
 
 use crate::{
     address_book::Source,
@@ -25,7 +25,7 @@ use crate::{
     request::{self, RequestError},
     session::Sessions,
     streams::{OpenError, Outgoing, Protocol, StreamKind},
-    tunnel::Tunnel,
+    tunnel::{Tunnel, Unread},
 };
 
 /// Maximum number of peers whose addresses wait for the driver; further ones are dropped.
@@ -77,6 +77,7 @@ pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) settings: PendingSettings,
     pub(crate) sessions: Sessions,
+    pub(crate) unread: Unread,
     pub(crate) stopping: CancellationToken,
     pub(crate) stopped: CancellationToken,
 }
@@ -176,8 +177,7 @@ impl Handle {
         self.request(to, protocol, body, deadline)
     }
 
-    /// Opens a tunnel to a peer. Dials the peer first if needed. The peer learns of the tunnel with the first bytes, or when
-    /// this node reads.
+    /// Opens a tunnel to a peer. Dials the peer first if needed.
     ///
     /// # Errors
     /// The reason why no stream could be opened. If the peer has too many open tunnels, it resets this one afterwards.
@@ -196,9 +196,9 @@ impl Handle {
     fn open_as(&self, to: NodeId, kind: StreamKind) -> BoxFuture<'_, Result<Tunnel, OpenError>> {
         Box::pin(async move {
             let within = self.shared.config.connect_within.to_std();
-            let Outgoing { stream, permit } =
+            let Outgoing { stream, flow, permit } =
                 timeout(within, self.stream(to, kind)).await.unwrap_or(Err(OpenError::Timeout(to)))?;
-            Ok(Tunnel::new(stream, permit))
+            Ok(Tunnel::new(stream.compat(), permit, to, flow, &self.shared.unread))
         })
     }
 

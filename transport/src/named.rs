@@ -57,14 +57,13 @@ impl Transport for Named {
     }
 
     fn dial(&mut self, address: Multiaddr, options: DialOpts) -> Result<Self::Dial, TransportError<Self::Error>> {
-        let Some((name, fits)) = first_name(&address) else { return self.network().dial(address, options) };
+        if first_name(&address).is_none() {
+            return self.network().dial(address, options);
+        }
         let network = Arc::clone(&self.0);
         Ok(Box::pin(async move {
-            let found = lookup_host((name.as_str(), 0)).await;
-            let found = found.map_err(|error| io::Error::other(format!("cannot resolve {name}: {error}")))?;
-            let mut failure = io::Error::other(format!("{name} has no address of this kind"));
-            for number in found.map(|found| found.ip()).filter(fits).take(MOST_NUMBERS) {
-                let numbered = with_number(&address, number);
+            let mut failure = io::Error::other("the name has no address of this kind");
+            for numbered in resolve(address).await? {
                 let dialling = network.lock().unwrap_or_else(PoisonError::into_inner).dial(numbered, options);
                 failure = match dialling {
                     Ok(dialling) => match dialling.await {
@@ -85,6 +84,15 @@ impl Transport for Named {
     ) -> Poll<TransportEvent<Self::ListenerUpgrade, Self::Error>> {
         Pin::new(&mut *self.network()).poll(context)
     }
+}
+
+/// Returns the addresses with numbers for which an address stands.
+pub(crate) async fn resolve(address: Multiaddr) -> io::Result<Vec<Multiaddr>> {
+    let Some((name, fits)) = first_name(&address) else { return Ok(vec![address]) };
+    let found = lookup_host((name.as_str(), 0)).await;
+    let found = found.map_err(|error| io::Error::other(format!("cannot resolve {name}: {error}")))?;
+    let numbers = found.map(|found| found.ip()).filter(fits).take(MOST_NUMBERS);
+    Ok(numbers.map(|number| with_number(&address, number)).collect())
 }
 
 /// Returns the name at the beginning of an address, and which numbers it may stand for.

@@ -14,14 +14,13 @@ use libp2p::{
         transport::{DialOpts, PortUse, Transport as _},
     },
     identity::Keypair,
-    multiaddr::Protocol,
 };
 use tokio::time::{sleep, timeout};
 
 use crate::{
     address_book,
     config::Config,
-    frame, id, listen,
+    frame, id, listen, named,
     peer_stream::PeerStream,
     streams::{OpenError, Outgoing},
     swarm,
@@ -38,7 +37,7 @@ pub(crate) const MAX_TESTS: usize = 4;
 
 /// Returns those of the addresses at which the peer reaches this node.
 pub(crate) async fn ask(peer: NodeId, outgoing: Outgoing, addresses: &[String]) -> Result<Vec<String>, OpenError> {
-    let Outgoing { mut stream, permit: _permit } = outgoing;
+    let Outgoing { mut stream, permit: _permit, .. } = outgoing;
     let asked = &addresses[..addresses.len().min(MAX_ADDRESSES)];
     let exchange = async {
         frame::write(&mut stream, asked.join("\n").as_bytes()).await.ok()?;
@@ -56,11 +55,16 @@ pub(crate) async fn answer(mut stream: PeerStream, peer: NodeId, seen_at: Multia
     let Ok(Ok(text)) = timeout(DIAL_TIMEOUT, frame::read(&mut stream, MAX_BYTES)).await else { return };
     let text = String::from_utf8_lossy(&text);
     let tests = text.lines().take(MAX_ADDRESSES).map(|address| async {
-        let address = listen::parse(address).ok().filter(|address| is_allowed(address, &seen_at));
-        match address {
-            Some(address) => timeout(DIAL_TIMEOUT, is_at(peer, address, config)).await.unwrap_or(false),
-            None => false,
-        }
+        let Ok(address) = listen::parse(address) else { return false };
+        let test = async {
+            for numbered in allowed(address, &seen_at).await {
+                if is_at(peer, numbered, config).await {
+                    return true;
+                }
+            }
+            false
+        };
+        timeout(DIAL_TIMEOUT, test).await.unwrap_or(false)
     });
     let full_time = sleep(DIAL_TIMEOUT);
     let results: Vec<_> = join_all(tests).await.into_iter().map(u8::from).collect();
@@ -89,10 +93,12 @@ pub(crate) async fn failing(peer: NodeId, addresses: Vec<String>, config: &Confi
     join_all(tests).await.into_iter().flatten().collect()
 }
 
-/// A peer from another network can't make this node connect to hosts of its own network.
-fn is_allowed(address: &Multiaddr, seen_at: &Multiaddr) -> bool {
-    let is_name = matches!(address.iter().next(), Some(Protocol::Dns(_) | Protocol::Dns4(_) | Protocol::Dns6(_)));
-    is_name || address_book::is_plausible(address, seen_at)
+/// Returns the numbers to dial for an address. A peer from another network can't make this node connect to hosts of its own network,
+/// also not by a name: the node dials only the numbers that it has checked.
+async fn allowed(address: Multiaddr, seen_at: &Multiaddr) -> Vec<Multiaddr> {
+    let mut numbered = named::resolve(address).await.unwrap_or_default();
+    numbered.retain(|address| address_book::is_plausible(address, seen_at));
+    numbered
 }
 
 /// Returns whether a new connection to the address leads to the peer.
@@ -102,5 +108,20 @@ async fn is_at(peer: NodeId, address: Multiaddr, config: &Config) -> bool {
     match network.dial(address, options) {
         Ok(dial) => dial.await.is_ok_and(|(found, _)| found == id::peer(&peer)),
         Err(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_name_leads_only_to_numbers_that_the_peer_may_name_itself() {
+        let address = |text: &str| text.parse::<Multiaddr>().unwrap();
+        let (name, number) = (address("/dns4/localhost/tcp/7401"), address("/ip4/127.0.0.1/tcp/7401"));
+        assert!(allowed(name.clone(), &address("/ip4/198.51.100.1/tcp/1")).await.is_empty());
+        assert!(allowed(name, &number).await.contains(&number));
     }
 }

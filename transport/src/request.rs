@@ -76,7 +76,7 @@ pub(crate) async fn exchange(
     body: Vec<u8>,
     limits: &Limits,
 ) -> Result<Vec<u8>, RequestError> {
-    let Outgoing { stream, permit: _permit } = outgoing;
+    let Outgoing { stream, permit: _permit, .. } = outgoing;
     let (mut reader, mut writer) = stream.split();
     let writing = pin!(async {
         frame::write(&mut writer, &body).await?;

@@ -19,6 +19,7 @@ use crate::{
     network::Network,
     session::Sessions,
     swarm,
+    tunnel::Unread,
 };
 
 /// Length of the command queue; callers wait while it is full.
@@ -72,6 +73,7 @@ async fn start_on(
     let (commands, inbox) = mpsc::channel(COMMANDS);
     let shared = Arc::new(Shared {
         sessions: Sessions::default(),
+        unread: Unread::default(),
         id,
         config,
         settings: PendingSettings::default(),

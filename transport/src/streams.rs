@@ -21,12 +21,14 @@ use libp2p::{
         NetworkBehaviour, NotifyHandler, StreamUpgradeError, SubstreamProtocol, THandlerInEvent, THandlerOutEvent,
         ToSwarm,
         behaviour::ConnectionEstablished,
-        handler::{ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound},
+        handler::{
+            ConnectionEvent, DialUpgradeError, FullyNegotiatedInbound, FullyNegotiatedOutbound, ProtocolsChange,
+        },
     },
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::{id, listen, peer_stream::PeerStream};
+use crate::{id, listen, peer_stream::PeerStream, tunnel::Flow, udp_buffers};
 
 /// Maximum number of inbound streams of one connection that wait for the driver; further ones are reset.
 const WAITING: usize = 64;
@@ -105,6 +107,35 @@ impl StreamKind {
         Self::Instance,
         Self::Reach,
     ];
+
+    /// Returns its version with credit, if it is a kind of tunnel.
+    const fn with_credit(self) -> Option<Version> {
+        match self {
+            Self::Tunnel | Self::Library => Some(Version { kind: self, has_credit: true }),
+            Self::Request(_) | Self::Session | Self::Instance | Self::Reach => None,
+        }
+    }
+
+    const fn plain(self) -> Version {
+        Version { kind: self, has_credit: false }
+    }
+}
+
+/// One version of the protocol of a stream.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Version {
+    kind: StreamKind,
+    has_credit: bool,
+}
+
+impl AsRef<str> for Version {
+    fn as_ref(&self) -> &str {
+        match self {
+            Self { kind: StreamKind::Tunnel, has_credit: true } => "/tombolo/tunnel/2",
+            Self { kind: StreamKind::Library, has_credit: true } => "/tombolo/library/2",
+            Self { kind, .. } => kind.as_ref(),
+        }
+    }
 }
 
 impl AsRef<str> for StreamKind {
@@ -124,6 +155,7 @@ impl AsRef<str> for StreamKind {
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) stream: PeerStream,
+    pub(crate) flow: Flow,
     pub(crate) permit: OwnedSemaphorePermit,
 }
 
@@ -142,6 +174,7 @@ pub(crate) struct Incoming {
     pub(crate) peer: NodeId,
     pub(crate) kind: StreamKind,
     pub(crate) stream: PeerStream,
+    pub(crate) flow: Flow,
 }
 
 /// A message from the behaviour to the handler of one connection.
@@ -204,6 +237,8 @@ impl Behaviour {
         Ok(Handler {
             peer: node,
             is_circuit,
+            plain_flow: if udp_buffers::is_quic(address) { Flow::Quic } else { Flow::Yamux },
+            has_credit: None,
             kept: !is_circuit && self.kept.contains(peer),
             orders: VecDeque::new(),
             incoming: VecDeque::new(),
@@ -270,9 +305,28 @@ pub(crate) struct Handler {
     peer: NodeId,
     /// A circuit through a relay accepts no streams, and the behaviour opens none over it.
     is_circuit: bool,
+    /// The flow control of streams without credit.
+    plain_flow: Flow,
+    /// Whether the peer's tunnels have credit; `None` until it has listed its protocols.
+    has_credit: Option<bool>,
     kept: bool,
     orders: VecDeque<OpenRequest>,
     incoming: VecDeque<Incoming>,
+}
+
+impl Handler {
+    /// Returns the versions to offer. A choice between two costs a round trip.
+    fn offer(&self, kind: StreamKind) -> Vec<Version> {
+        match (kind.with_credit(), self.has_credit) {
+            (Some(version), Some(true)) => vec![version],
+            (Some(version), None) => vec![version, kind.plain()],
+            (Some(_), Some(false)) | (None, _) => vec![kind.plain()],
+        }
+    }
+
+    const fn flow(&self, version: Version) -> Flow {
+        if version.has_credit { Flow::Credit } else { self.plain_flow }
+    }
 }
 
 impl ConnectionHandler for Handler {
@@ -284,7 +338,9 @@ impl ConnectionHandler for Handler {
     type OutboundOpenInfo = OpenRequest;
 
     fn listen_protocol(&self) -> SubstreamProtocol<StreamProtocols> {
-        SubstreamProtocol::new(StreamProtocols(if self.is_circuit { Vec::new() } else { StreamKind::ALL.to_vec() }), ())
+        let kinds = StreamKind::ALL.into_iter().filter(|_| !self.is_circuit);
+        let versions = kinds.flat_map(|kind| kind.with_credit().into_iter().chain([kind.plain()]));
+        SubstreamProtocol::new(StreamProtocols(versions.collect()), ())
     }
 
     fn connection_keep_alive(&self) -> bool {
@@ -304,7 +360,7 @@ impl ConnectionHandler for Handler {
         }
         while let Some(opening) = self.orders.pop_front() {
             if !opening.response.is_closed() {
-                let protocol = SubstreamProtocol::new(StreamProtocols(vec![opening.kind]), opening);
+                let protocol = SubstreamProtocol::new(StreamProtocols(self.offer(opening.kind)), opening);
                 return Poll::Ready(ConnectionHandlerEvent::OutboundSubstreamRequest { protocol });
             }
         }
@@ -314,14 +370,20 @@ impl ConnectionHandler for Handler {
     fn on_connection_event(&mut self, event: ConnectionEvent<'_, StreamProtocols, StreamProtocols, (), OpenRequest>) {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, .. }) => {
-                let (stream, kind) = protocol;
+                let (stream, version) = protocol;
+                let (kind, flow) = (version.kind, self.flow(version));
                 if self.incoming.len() < WAITING {
-                    self.incoming.push_back(Incoming { peer: self.peer, kind, stream: stream.into() });
+                    self.incoming.push_back(Incoming { peer: self.peer, kind, stream: stream.into(), flow });
                 }
             }
             ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound { protocol, info }) => {
-                let (stream, _) = protocol;
-                let _ = info.response.send(Ok(Outgoing { stream: stream.into(), permit: info.permit }));
+                let (stream, flow) = (protocol.0.into(), self.flow(protocol.1));
+                let _ = info.response.send(Ok(Outgoing { stream, flow, permit: info.permit }));
+            }
+            ConnectionEvent::RemoteProtocolsChange(ProtocolsChange::Added(mut names)) => {
+                let tunnel = Version { kind: StreamKind::Tunnel, has_credit: true };
+                self.has_credit =
+                    Some(self.has_credit == Some(true) || names.any(|name| name.as_ref() == tunnel.as_ref()));
             }
             ConnectionEvent::DialUpgradeError(DialUpgradeError { info, error }) => {
                 let error = match error {
@@ -339,11 +401,11 @@ impl ConnectionHandler for Handler {
 
 /// Protocols to offer in the negotiation of a stream.
 #[derive(Debug)]
-pub(crate) struct StreamProtocols(Vec<StreamKind>);
+pub(crate) struct StreamProtocols(Vec<Version>);
 
 impl UpgradeInfo for StreamProtocols {
-    type Info = StreamKind;
-    type InfoIter = std::vec::IntoIter<StreamKind>;
+    type Info = Version;
+    type InfoIter = std::vec::IntoIter<Version>;
 
     fn protocol_info(&self) -> Self::InfoIter {
         self.0.clone().into_iter()
@@ -351,22 +413,22 @@ impl UpgradeInfo for StreamProtocols {
 }
 
 impl InboundUpgrade<Stream> for StreamProtocols {
-    type Output = (Stream, StreamKind);
+    type Output = (Stream, Version);
     type Error = Infallible;
     type Future = Ready<Result<Self::Output, Infallible>>;
 
-    fn upgrade_inbound(self, stream: Stream, kind: StreamKind) -> Self::Future {
-        ready(Ok((stream, kind)))
+    fn upgrade_inbound(self, stream: Stream, version: Version) -> Self::Future {
+        ready(Ok((stream, version)))
     }
 }
 
 impl OutboundUpgrade<Stream> for StreamProtocols {
-    type Output = (Stream, StreamKind);
+    type Output = (Stream, Version);
     type Error = Infallible;
     type Future = Ready<Result<Self::Output, Infallible>>;
 
-    fn upgrade_outbound(self, stream: Stream, kind: StreamKind) -> Self::Future {
-        ready(Ok((stream, kind)))
+    fn upgrade_outbound(self, stream: Stream, version: Version) -> Self::Future {
+        ready(Ok((stream, version)))
     }
 }
 

@@ -20,6 +20,7 @@ use crate::{
     carrier::{Carried, Carrier},
     circuits::{self, Members},
     config::Config,
+    entrance::Entrance,
     filtered::Filtered,
     listen,
     named::Named,
@@ -29,13 +30,13 @@ use crate::{
     streams,
 };
 
-/// Receive window of a QUIC stream. It limits the memory for a stream that nobody reads, and still allows 52 MB/s at a
-/// round-trip time of 80 ms, and 21 MB/s at 200 ms. Data that is read at once takes no memory.
+/// Receive window of a QUIC stream. It allows 52 MB/s at a round-trip time of 80 ms, and 21 MB/s at 200 ms. Data that is read at once
+/// takes no memory.
 const QUIC_STREAM_WINDOW: u32 = 4 << 20;
 
-/// Receive window of a QUIC connection, as with Yamux. A connection carries many contracts, and blocked readers must not use
-/// up the window of the others: this has room for 256 of them.
-const QUIC_CONNECTION_WINDOW: u32 = 1 << 30;
+/// Receive window of a QUIC connection. Tunnels with credit leave nothing in it, and `tunnel/stalls.rs` keeps a third of it free of
+/// those without. That is more than a sender has on the way.
+const QUIC_CONNECTION_WINDOW: u32 = 48 << 20;
 
 /// Maximum number of streams that Yamux allows on a connection. Each may have 256 KiB unread. The windows of fast
 /// readers may grow within the rest of a connection's 1 GiB, which this number limits to 64 MiB: eight fast readers at a
@@ -72,6 +73,7 @@ pub(crate) fn build(
         behaviour.circuits = Some(client).into();
         behaviour.dcutr = Some(circuits::dcutr(me, least)).into();
     }
+    let network = Entrance::new(network, config.limits.pending_in as usize).boxed();
     let swarm_config = swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(config.idle_timeout.to_std())
         // The first bytes of a stream travel with the name of its protocol: see `peer_stream.rs`.
@@ -151,7 +153,6 @@ fn behaviour(config: &Config, key: &Keypair) -> io::Result<Behaviour> {
         .with_max_established(Some(limits.connections))
         .with_max_established_incoming(Some(limits.connections - limits.connections / 8))
         .with_max_established_per_peer(Some(limits.connections_per_peer))
-        .with_max_pending_incoming(Some(limits.pending_in))
         .with_max_pending_outgoing(Some(limits.pending_out));
 
     let identify = identify::Config::new("/tombolo/1".to_owned(), key.public())

@@ -1,68 +1,125 @@
 //! A raw stream between two nodes, with end-to-end flow control.
+//!
+//! QUIC and Yamux give each stream a fixed window, however many streams have no reader. So a task empties the stream below each tunnel
+//! at once, and the tunnel has windows of its own, from a budget.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `pump.rs` | the state that a tunnel shares with its task |
+//! | `inbound.rs`, `outbound.rs`, `frames.rs` | its two directions, and their format |
+//! | `window.rs`, `budget.rs` | the credit of one tunnel; the sum for a group, and for the node |
+//! | `stalls.rs` | the limit for peers of earlier versions, which know no credit |
+
+mod budget;
+mod frames;
+mod inbound;
+mod outbound;
+mod pump;
+mod stalls;
+#[cfg(test)]
+mod tests;
+mod window;
 
 use std::{
-    fmt, io,
+    fmt,
+    future::poll_fn,
+    io,
     pin::Pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     task::{Context, Poll},
-    time::Duration,
 };
 
+use kernel::NodeId;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
-    runtime::Handle,
     sync::OwnedSemaphorePermit,
-    time::timeout,
 };
-use tokio_util::compat::{Compat, FuturesAsyncReadCompatExt as _};
 
-use crate::peer_stream::PeerStream;
+use self::{
+    budget::Budget,
+    inbound::{Inbound, Limit},
+    pump::Pump,
+    stalls::{Lag, Stalls},
+    window::Window,
+};
+use crate::carrier::ByteStream;
 
-/// How long to keep reading the rest of a tunnel that was shut down and dropped.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// One `/tombolo/tunnel/1` stream, in both directions.
+/// One tunnel, in both directions.
 ///
-/// Written data is sent on a flush, or when enough has accumulated. If the remote reader is slow, the writer has to
-/// wait. The data in transit is then at most 4 MiB over QUIC, and 256 KiB over TCP; over TCP, all streams of a
-/// connection may have up to 64 MiB more together if their readers were fast. A shutdown closes the writing side only.
-/// Dropping a tunnel before its shutdown resets it. After a shutdown, remaining inbound data is discarded for a while,
-/// so that the remote party isn't blocked.
-pub struct Tunnel {
-    /// `None` only while being dropped.
-    stream: Option<Counted>,
-    is_shut: bool,
-    is_read: bool,
+/// If the remote reader is slow, the writer has to wait. A tunnel holds at most 4 MiB of unread data. The tunnels of one
+/// [group](Self::grouping) hold at most 32 MiB together, beyond 16 KiB for each. A peer of an earlier version can't be slowed down in
+/// this way: if too many of its tunnels have no reader, some fail.
+///
+/// A shutdown closes the writing side only. Dropping a tunnel before its shutdown resets it. After a shutdown, remaining inbound data
+/// is discarded for a while, so that the remote party isn't blocked.
+pub struct Tunnel(Arc<Mutex<Pump>>);
+
+/// Chooses the group of a tunnel, also after the tunnel has been wrapped in other types.
+#[derive(Debug, Default)]
+pub struct Grouping(Weak<Mutex<Pump>>);
+
+/// How a peer's data is slowed down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Flow {
+    /// By the tunnel's credit.
+    Credit,
+    /// Only by the window of QUIC.
+    Quic,
+    /// Only by the window of Yamux.
+    Yamux,
 }
 
-/// A stream with its permit.
-struct Counted {
-    stream: Compat<PeerStream>,
-    _permit: OwnedSemaphorePermit,
+/// The limits on unread data in all tunnels of a node.
+#[derive(Default)]
+pub(crate) struct Unread {
+    budget: Arc<Budget>,
+    stalls: Arc<Stalls>,
 }
+
+/// Tunnels with one peer that share a budget.
+type Group = [u8; 16];
 
 impl Tunnel {
-    pub(crate) fn new(stream: PeerStream, permit: OwnedSemaphorePermit) -> Self {
-        let stream = Counted { stream: stream.compat(), _permit: permit };
-        Self { stream: Some(stream), is_shut: false, is_read: false }
+    pub(crate) fn new(
+        stream: impl ByteStream + 'static,
+        permit: OwnedSemaphorePermit,
+        peer: NodeId,
+        flow: Flow,
+        unread: &Unread,
+    ) -> Self {
+        let limit = match flow {
+            Flow::Credit => Limit::Window(Window::new(unread.budget.account(peer))),
+            Flow::Quic | Flow::Yamux => Limit::Lag(Lag::new(Arc::clone(&unread.stalls), peer, flow)),
+        };
+        let pump = Arc::new(Mutex::new(Pump::new(Box::new(stream), permit, Inbound::new(limit), flow)));
+        let tunnel = Self(Arc::clone(&pump));
+        tokio::spawn(poll_fn(move |cx| lock(&pump).poll(cx)));
+        tunnel
     }
 
-    fn stream(&mut self) -> io::Result<Pin<&mut Compat<PeerStream>>> {
-        let stream = self.stream.as_mut().ok_or(io::ErrorKind::NotConnected)?;
-        Ok(Pin::new(&mut stream.stream))
+    /// Returns the means to choose the tunnel's group. Without a choice, it shares a budget with all such tunnels of its peer.
+    pub fn grouping(&self) -> Grouping {
+        Grouping(Arc::downgrade(&self.0))
     }
+}
+
+impl Grouping {
+    /// Lets the tunnel share a budget with the peer's other tunnels of this name, such as the id of a contract. Call it before the first
+    /// write.
+    pub fn join(self, group: [u8; 16]) {
+        if let Some(pump) = self.0.upgrade() {
+            lock(&pump).join(group);
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Drop for Tunnel {
     fn drop(&mut self) {
-        // Yamux neither resets a stream after a shutdown nor extends its window without a reader, so the remote writer
-        // would be blocked for as long as the connection lasts.
-        if let (Some(mut rest), true, false) = (self.stream.take(), self.is_shut, self.is_read)
-            && let Ok(runtime) = Handle::try_current()
-        {
-            runtime.spawn(async move {
-                let _ = timeout(DRAIN_TIMEOUT, tokio::io::copy(&mut rest.stream, &mut tokio::io::sink())).await;
-            });
-        }
+        lock(&self.0).abandon();
     }
 }
 
@@ -73,28 +130,21 @@ impl fmt::Debug for Tunnel {
 }
 
 impl AsyncRead for Tunnel {
-    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let before = buf.remaining();
-        let read = self.stream()?.poll_read(cx, buf);
-        if let Poll::Ready(done) = &read {
-            self.is_read |= done.is_err() || (before > 0 && buf.remaining() == before);
-        }
-        read
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        lock(&self.0).poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for Tunnel {
-    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        self.stream()?.poll_write(cx, buf)
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        lock(&self.0).poll_write(cx, buf)
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream()?.poll_flush(cx)
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        lock(&self.0).poll_flush(cx)
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let shut = self.stream()?.poll_shutdown(cx);
-        self.is_shut |= shut.is_ready();
-        shut
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        lock(&self.0).poll_shutdown(cx)
     }
 }

@@ -449,3 +449,22 @@ async fn peers_test_the_addresses_of_nodes_that_they_trust() {
     let asked = [&own[..1], &wrong].concat();
     assert_eq!(soon(here.handle.test_addresses(there.id(), &asked)).await.as_deref(), Ok(&own[..1]));
 }
+
+#[tokio::test]
+async fn trusted_peers_leave_an_eighth_of_the_connections_for_dials() {
+    let mut narrow = config(1, &[TCP]);
+    narrow.limits.connections = 8;
+    let node = Node::start(narrow).await.echo();
+    let mut peers = Vec::new();
+    for number in 0..8 {
+        let peer = Node::silent(2 + number).await;
+        node.trust(peer.id(), true);
+        peer.handle.know(node.id(), node.listening().await);
+        let response = peer.handle.request(node.id(), transport::Protocol::Rear, vec![1], crate::common::LONG).await;
+        assert_eq!(response.is_ok(), number < 7, "{number}: {response:?}");
+        peers.push(peer);
+    }
+    let dialled = Node::listening(20, TCP).await.echo();
+    node.know(dialled.id(), dialled.listening().await);
+    node.request(dialled.id(), transport::Protocol::Rear, vec![1], crate::common::LONG).await.unwrap();
+}

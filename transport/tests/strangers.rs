@@ -268,3 +268,21 @@ async fn an_answer_that_is_no_frame_is_an_error() {
     .await;
     assert!(matches!(other, Err(RequestError::NotSent(OpenError::Unsupported(peer))) if peer == id), "{other:?}");
 }
+
+#[tokio::test]
+async fn idle_connections_of_one_address_do_not_keep_another_out() {
+    // The idle connections never time out.
+    let config = transport::Config { connect_within: kernel::Span::secs(3600), ..crate::common::config(1, &[TCP]) };
+    let node = Node::start(config).await;
+    let address = node.handle.listening().await.remove(0);
+    let port = address.rsplit('/').next().unwrap().parse().unwrap();
+    let mut idle = Vec::new();
+    for _ in 0..200 {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
+        idle.push(socket.connect(([127, 0, 0, 1], port).into()).await.unwrap());
+    }
+    assert_eq!(soon(Node::silent(2).await.handle.dial(&address)).await, Ok(node.id()));
+    let closed = soon(tokio::io::AsyncReadExt::read(&mut idle[0], &mut [0])).await;
+    assert!(matches!(closed, Ok(0) | Err(_)), "the oldest idle connection must have given way");
+}

@@ -175,3 +175,42 @@ async fn a_writer_does_not_wait_for_a_reader_that_has_closed_and_gone() {
         .await;
     }
 }
+
+#[tokio::test]
+async fn unread_tunnels_take_only_their_budget_and_block_nothing_else() {
+    const TUNNELS: usize = 300;
+    for address in [TCP, QUIC] {
+        let mut responder = Node::listening(1, address).await;
+        let initiator = Node::silent(2).await;
+        initiator.knows(&responder).await;
+        soon(async {
+            let mut open = async |group| {
+                let mut here = initiator.handle.open(responder.id()).await.unwrap();
+                here.write_u8(0).await.unwrap();
+                let mut there = opened(&mut responder).await;
+                there.grouping().join([group; 16]);
+                // The first write opens the window.
+                there.write_u8(0).await.unwrap();
+                here.read_u8().await.unwrap();
+                (here, there)
+            };
+            let (mut unread, mut written, piece) = (Vec::new(), 0, vec![0; 1 << 20]);
+            for _ in 0..TUNNELS {
+                unread.push(open(1).await);
+            }
+            let (mut here, mut there) = open(2).await;
+            // Each round gives the unread tunnels another chance to send.
+            for _ in 0..12 {
+                for (here, _) in &mut unread {
+                    while let Some(taken) = futures::FutureExt::now_or_never(here.write(&piece)) {
+                        written += taken.unwrap();
+                    }
+                }
+                let mut read = vec![0; piece.len()];
+                tokio::try_join!(here.write_all(&piece), there.read_exact(&mut read)).unwrap();
+            }
+            assert!((TUNNELS << 13..(32 << 20) + (TUNNELS << 14)).contains(&written), "{address}: {written}");
+        })
+        .await;
+    }
+}

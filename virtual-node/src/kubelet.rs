@@ -26,14 +26,15 @@ use hyper::{
     server::conn::http1,
     service::service_fn,
 };
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use kube::Client;
 use kubernetes::Stream;
+use places::{Patience, Places, Seated};
 use rear_proto::pod::{PodAction, PodAnswer, Upgrade};
 use tokio::{
     io::copy_bidirectional,
     net::TcpListener,
-    sync::{Semaphore, watch},
+    sync::watch,
     time::{sleep, timeout},
 };
 use tokio_rustls::TlsAcceptor;
@@ -47,6 +48,10 @@ use crate::{Context, objects::has_ended, remote_pods::RemotePod};
 
 /// The most connections at a time.
 const CONNECTIONS: usize = 512;
+/// When a connection gives way to another from its own address, if all places are taken. Logs and terminals are silent for long.
+const PATIENCE: Patience = Patience { first: Duration::from_secs(1), later: Duration::from_secs(300) };
+/// How long a connection may be without a request. The API server closes its own idle ones sooner.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the output of a pod that has ended may take to arrive.
 const LOG_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the authorities of client certificates are read again: clusters replace them.
@@ -111,27 +116,29 @@ impl Kubelet {
     }
 
     async fn accept(&self, context: Arc<Context>) {
-        let slots = Arc::new(Semaphore::new(CONNECTIONS));
+        let places = Places::new(CONNECTIONS, PATIENCE);
         loop {
-            let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
-            let stream = match self.listener.accept().await {
-                Ok((stream, _)) => stream,
+            let (stream, from) = match self.listener.accept().await {
+                Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::debug!(%error, "cannot accept a connection of the API server");
                     sleep(Duration::from_millis(100)).await;
                     continue;
                 }
             };
+            let Some(place) = places.enter(from.ip()).await else { continue };
+            let stream = Seated::new(stream, place);
             let (acceptor, context) = (self.acceptor.borrow().clone(), Arc::clone(&context));
             tokio::spawn(async move {
-                let _slot = slot;
                 let Ok(Ok(stream)) = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await else { return };
                 let caller = Arc::new(Caller::of(stream.get_ref().1));
                 let answering = service_fn(move |request| {
                     let (context, caller) = (Arc::clone(&context), Arc::clone(&caller));
                     async move { Ok::<_, Infallible>(answer(&context, &caller, request).await) }
                 });
-                let serving = http1::Builder::new().serve_connection(TokioIo::new(stream), answering).with_upgrades();
+                let mut http = http1::Builder::new();
+                http.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT);
+                let serving = http.serve_connection(TokioIo::new(stream), answering).with_upgrades();
                 if let Err(error) = serving.await {
                     tracing::debug!(%error, "a connection of the API server failed");
                 }

@@ -23,11 +23,12 @@ use kube::{
     runtime::watcher,
 };
 use kubernetes::{Stream, Watched, address_type, slice_labels, unless_missing};
+use places::{Patience, Places, Seated};
 use serde_json::json;
 use tokio::{
     io::copy_bidirectional,
     net::TcpListener,
-    sync::{Notify, Semaphore, watch},
+    sync::{Notify, watch},
 };
 use tokio_util::task::AbortOnDropHandle;
 
@@ -41,6 +42,8 @@ use crate::{
 const MANAGER: &str = "tombolo.io";
 /// The most connections to one port of a pod.
 const CONNECTIONS: usize = 512;
+/// When one of them gives way to another from its own address, if all places are taken. Clients of databases are silent for long.
+const PATIENCE: Patience = Patience { first: Duration::from_secs(300), later: Duration::from_secs(300) };
 /// Pause after a failed pass.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -212,23 +215,27 @@ impl Published {
         let number = listener.local_addr()?.port();
         let (context, ready) = (Arc::clone(&self.context), self.ready.entry(key.0.clone()).or_default().subscribe());
         let serving = async move {
-            let slots = Arc::new(Semaphore::new(CONNECTIONS));
+            let places = Places::new(CONNECTIONS, PATIENCE);
             loop {
-                let Ok(slot) = Arc::clone(&slots).acquire_owned().await else { return };
-                let Ok((mut client, _)) = listener.accept().await else {
+                let Ok((client, from)) = listener.accept().await else {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 };
+                let Some(place) = places.enter(from.ip()).await else { continue };
                 let (context, ready) = (Arc::clone(&context), ready.borrow().clone());
                 tokio::spawn(async move {
-                    let _slot = slot;
                     let _ = client.set_nodelay(true);
+                    let displaced = place.displaced();
+                    let mut client = Seated::new(client, place);
                     let carrying = async {
                         let mut pod = connect(&context, ready).await?;
                         copy_bidirectional(&mut client, &mut pod).await
                     };
-                    if let Err(error) = carrying.await {
-                        tracing::debug!(%error, "a connection to a remote pod failed");
+                    tokio::select! {
+                        () = displaced => {}
+                        carried = carrying => if let Err(error) = carried {
+                            tracing::debug!(%error, "a connection to a remote pod failed");
+                        }
                     }
                 });
             }

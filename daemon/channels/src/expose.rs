@@ -23,7 +23,7 @@ mod udp;
 
 use std::{
     collections::BTreeMap,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, SocketAddr},
     sync::{Arc, Mutex, Once, PoisonError},
     time::Duration,
 };
@@ -31,6 +31,7 @@ use std::{
 use daemon_host::host::AgentHandle;
 use kernel::RequestId;
 use orchestrator::{intent::Protocol, services::Backend};
+use places::{Patience, Place, Seated};
 use rear_proto::local::{LocalPort, Placement};
 use runtime::Stream;
 use tokio::{io, net::TcpListener, sync::watch};
@@ -43,15 +44,18 @@ use self::{
     handover::{Destination, OpenPort, OpenPorts, Owner, Replicas, ServedPort},
 };
 
-/// Connections to one port that may be open at once, including those that wait for their workload; the system's backlog
-/// holds further ones.
+/// Connections to one port that may be open at once, including those that wait for their workload.
 const MAX_CONNECTIONS: usize = 2048;
+/// When they count as idle. Clients of databases and terminals are silent for long.
+const PATIENCE: Patience = Patience { first: Duration::from_secs(300), later: Duration::from_secs(300) };
+/// A contract has fewer connections than a port. A client that waits so long for one displaces a connection of another address,
+/// if that has more than `SHARE`.
+const DISPLACE_AFTER: Duration = Duration::from_secs(1);
+const SHARE: usize = 256;
 /// How long a connection waits for its workload.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a sender of datagrams waits for its workload. It holds a slot meanwhile, and its next datagram tries again.
 const UDP_OPEN_TIMEOUT: Duration = Duration::from_secs(1);
-/// Buffer for each direction between a local connection and its stream.
-const BUFFER: usize = 32 * 1024;
 /// Pause after a connection could not be accepted.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -76,6 +80,11 @@ pub trait PortListener: Send + 'static {
 
     /// Accepts the next connection. Cancel-safe.
     async fn accept(&mut self) -> io::Result<Box<dyn Stream>>;
+
+    /// Accepts it in the same way, with the client's address. By default, all clients are on this machine.
+    async fn accept_from(&mut self) -> io::Result<(Box<dyn Stream>, IpAddr)> {
+        Ok((self.accept().await?, Ipv4Addr::LOCALHOST.into()))
+    }
 }
 
 /// The ports of this machine at one address.
@@ -100,10 +109,14 @@ impl PortListener for TcpListener {
     }
 
     async fn accept(&mut self) -> io::Result<Box<dyn Stream>> {
-        let (local, _) = Self::accept(self).await?;
+        Ok(self.accept_from().await?.0)
+    }
+
+    async fn accept_from(&mut self) -> io::Result<(Box<dyn Stream>, IpAddr)> {
+        let (local, from) = Self::accept(self).await?;
         // Without this, small requests and responses would wait to be combined into larger packets.
         let _ = local.set_nodelay(true);
-        Ok(Box::new(local))
+        Ok((Box::new(local), from.ip()))
     }
 }
 
@@ -233,10 +246,14 @@ impl Expose {
         let warning = Arc::new(Once::new());
         loop {
             let accepting = async {
-                let permit = Arc::clone(&port.connections).acquire_owned().await;
-                (permit, port.listener.accept().await)
+                let from = match &port.waiting {
+                    Some((_, from)) => *from,
+                    None => port.waiting.insert(port.listener.accept_from().await?).1,
+                };
+                let place = port.places.enter(from).await;
+                io::Result::Ok(port.waiting.take().zip(place))
             };
-            let (permit, accepted) = tokio::select! {
+            let accepted = tokio::select! {
                 biased;
                 decided = served.claimed() => match decided.await {
                     Ok(successor) => {
@@ -251,8 +268,9 @@ impl Expose {
                 () = stop.cancelled() => return port.cut.cancel(),
                 accepted = accepting => accepted,
             };
-            let local = match accepted {
-                Ok(local) => local,
+            let (local, place) = match accepted {
+                Ok(Some(((local, _), place))) => (local, Arc::new(place)),
+                Ok(None) => continue,
                 Err(error) => {
                     // Usually too many files are open, which lasts a while: an immediate retry would only keep a
                     // processor busy.
@@ -265,16 +283,19 @@ impl Expose {
                 (Arc::clone(&self.opener), port.destination.subscribe(), port.cut.clone());
             let (host, warning) = (host.clone(), Arc::clone(&warning));
             self.tasks.spawn(async move {
-                let _permit = permit;
+                let local: Box<dyn Stream> = Box::new(Seated::new(local, Arc::clone(&place)));
                 let carrying = async {
                     match protocol {
-                        Protocol::Tcp => carry(&*opener, destinations, Client::new(local).with_host(host)).await,
+                        Protocol::Tcp => {
+                            carry(&*opener, destinations, Client::new(local).with_host(host), &place).await
+                        }
                         Protocol::Udp => udp::carry(&*opener, destinations, local, &warning).await,
                     }
                 };
                 tokio::select! {
                     biased;
                     () = cut.cancelled() => {}
+                    () = place.displaced() => {}
                     carried = carrying => if let Err(error) = carried {
                         tracing::debug!(%error, "connection to a workload failed");
                     }
@@ -306,16 +327,25 @@ async fn carry(
     opener: &dyn Opener,
     destinations: watch::Receiver<Destination>,
     mut client: Client<Box<dyn Stream>>,
+    place: &Place,
 ) -> io::Result<()> {
-    let mut remote = match connect(opener, destinations).await {
+    let mut connecting = std::pin::pin!(connect(opener, destinations));
+    let connected = match tokio::time::timeout(DISPLACE_AFTER, &mut connecting).await {
+        Ok(connected) => connected,
+        Err(_) => {
+            place.make_room(SHARE);
+            connecting.await
+        }
+    };
+    let mut remote = match connected {
         Ok(remote) => remote,
         Err(error) => {
             tracing::debug!(%error, "workload unreachable for a client");
             return client.fail(WorkloadError::Unavailable, &error.to_string()).await;
         }
     };
-    match io::copy_bidirectional_with_sizes(&mut client, &mut remote, BUFFER, BUFFER).await {
-        Ok(_) => Ok(()),
+    match crate::copy::both_ways(&mut client, &mut remote).await {
+        Ok(()) => Ok(()),
         Err(error) => {
             drop(remote);
             if client.is_redirected() {

@@ -11,6 +11,7 @@
 
 pub mod accounts;
 pub mod bundles;
+mod copy;
 pub mod expose;
 pub mod modules;
 pub mod net;

@@ -11,8 +11,9 @@
 //!
 //! Where a contract is backed by others, the stream passes the virtual router of each relay, which replaces the
 //! contract's id with the one that the next hop knows. Only the two ends can read the data; they detect truncation and
-//! tampering by any node between them. Flow control is that of the underlying stream: a slow reader slows its writer.
-//! The tunnel decides nothing: the agent says which contracts exist, and with which keys.
+//! tampering by any node between them. Flow control is that of the underlying stream: a slow reader slows its writer, and the
+//! streams of a contract share one budget for unread data. The tunnel decides nothing: the agent says which contracts exist, and with
+//! which keys.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -50,6 +51,7 @@ mod liqo;
 pub(crate) mod messages;
 mod meter;
 mod metered;
+mod module_slots;
 pub(crate) mod more_ports;
 mod networks;
 mod pods;
@@ -85,14 +87,16 @@ use rear_proto::{
 use runtime::Stream;
 use tokio::{sync::Semaphore, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use transport::Grouping;
 use virtual_node::ClusterServices;
 
 pub use self::usage::PodPlace;
 use self::{
     environment::Environment,
     failure::Failure,
-    limits::{MODULES_AT_ONCE, SPARES, Timeouts},
+    limits::{SPARES, Timeouts},
     meter::MeterReporter,
+    module_slots::ModuleSlots,
     retry::retry,
     router::{Router, Routers},
     services::Rotation,
@@ -106,7 +110,7 @@ pub struct Tunnels(Arc<TunnelState>);
 struct TunnelState {
     environment: Arc<dyn Environment>,
     routers: Routers,
-    modules: Semaphore,
+    modules: ModuleSlots,
     /// Limits the spare streams.
     spares: Arc<Semaphore>,
     timeouts: Timeouts,
@@ -141,7 +145,7 @@ impl Tunnels {
         Self(Arc::new(TunnelState {
             environment,
             routers,
-            modules: Semaphore::new(MODULES_AT_ONCE),
+            modules: ModuleSlots::of_node(),
             spares: Arc::new(Semaphore::new(SPARES)),
             timeouts,
             rotation: Rotation::default(),
@@ -252,15 +256,20 @@ impl Tunnels {
         });
     }
 
-    /// Serves one stream opened by a peer, in its own task.
+    /// Serves one stream that has no budget.
     fn accept(&self, peer: NodeId, stream: Box<dyn Stream>) {
+        self.accept_grouped(peer, Grouping::default(), stream);
+    }
+
+    /// Serves one stream opened by a peer, in its own task.
+    fn accept_grouped(&self, peer: NodeId, grouping: Grouping, stream: Box<dyn Stream>) {
         let state = Arc::clone(&self.0);
         self.0.tasks.spawn(async move {
             let stop = state.stop.clone();
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}
-                served = serve::serve(&state, peer, stream) => if let Err(failure) = served {
+                served = serve::serve(&state, peer, grouping, stream) => if let Err(failure) = served {
                     tracing::debug!(%peer, %failure, "stream of a contract failed");
                 }
             }

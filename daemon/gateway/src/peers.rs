@@ -160,5 +160,6 @@ fn request(caller: &Caller, body: &[u8]) -> Result<HttpRequest, String> {
     let Address { authority, base, .. } = url.parse().map_err(|error| format!("{error}, as 'apiUrl' in the body"))?;
     let id = federation_id.unwrap_or_else(|| DomainKey(caller.fingerprint).to_string());
     id.parse::<FederatorId>().map_err(|error| error.to_string())?;
-    Ok(HttpRequest { name, message, address: format!("https://{authority}{base}"), id, certificate })
+    let source = caller.stranger.as_ref().map(|stranger| stranger.address);
+    Ok(HttpRequest { name, message, address: format!("https://{authority}{base}"), id, certificate, source })
 }

@@ -7,21 +7,22 @@ use std::{
     io::{self, IoSlice},
     net::SocketAddr,
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use axum::serve::Listener;
+use places::{Patience, Places, Seated};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpStream},
-    sync::{OwnedSemaphorePermit, Semaphore},
     time::Sleep,
 };
 
-/// Maximum number of open connections; further ones wait to be accepted.
+/// Maximum number of open connections.
 const CONNECTIONS: usize = 256;
+/// When a connection gives way to a newcomer, if all places are taken. A client speaks at once, and the daemon within 30 s.
+const PATIENCE: Patience = Patience { first: Duration::from_secs(1), later: Duration::from_secs(35) };
 /// How long a connection may stay open without a byte from the daemon. A longer silence means that the client sends no
 /// request or reads no response: the daemon delays responses by 30 s at most, and its event streams send more often.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -31,7 +32,7 @@ const UPLOAD: usize = 1 << 20;
 /// A listener that limits its connections.
 pub struct Bounded {
     listener: TcpListener,
-    slots: Arc<Semaphore>,
+    places: Places,
     idle_timeout: Duration,
 }
 
@@ -41,7 +42,7 @@ impl Bounded {
     }
 
     pub(crate) fn with(listener: TcpListener, connections: usize, idle_timeout: Duration) -> Self {
-        Self { listener, slots: Arc::new(Semaphore::new(connections)), idle_timeout }
+        Self { listener, places: Places::new(connections, PATIENCE), idle_timeout }
     }
 }
 
@@ -50,23 +51,13 @@ impl Listener for Bounded {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Connection, SocketAddr) {
-        let Ok(permit) = Arc::clone(&self.slots).acquire_owned().await else {
-            // The semaphore is never closed.
-            return std::future::pending().await;
-        };
-        let (stream, peer) = Listener::accept(&mut self.listener).await;
-        let idle = Box::pin(tokio::time::sleep(self.idle_timeout));
-        (
-            Connection {
-                stream,
-                idle,
-                idle_timeout: self.idle_timeout,
-                received: 0,
-                is_ending: false,
-                _permit: permit,
-            },
-            peer,
-        )
+        loop {
+            let (stream, peer) = Listener::accept(&mut self.listener).await;
+            let Some(place) = self.places.enter(peer.ip()).await else { continue };
+            let (stream, idle_timeout) = (Seated::new(stream, place), self.idle_timeout);
+            let idle = Box::pin(tokio::time::sleep(idle_timeout));
+            return (Connection { stream, idle, idle_timeout, received: 0, is_ending: false }, peer);
+        }
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -76,14 +67,13 @@ impl Listener for Bounded {
 
 /// A connection that ends when nothing was written to it for too long, except during an upload.
 pub struct Connection {
-    stream: TcpStream,
+    stream: Seated<TcpStream>,
     idle: Pin<Box<Sleep>>,
     idle_timeout: Duration,
     /// The number of bytes since the timer has started.
     received: usize,
     /// Whether nothing restarts the timer any more.
     is_ending: bool,
-    _permit: OwnedSemaphorePermit,
 }
 
 impl Connection {
@@ -186,13 +176,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connections_over_the_limit_wait_until_one_is_gone() {
+    async fn a_connection_without_a_request_gives_way_to_one_over_the_limit() {
         let (mut listener, address) = bounded(2, IDLE_TIMEOUT).await;
         let _clients = [(); 3].map(|()| std::net::TcpStream::connect(address).unwrap());
-        let (first, _second) = (soon(listener.accept()).await, soon(listener.accept()).await);
-        assert!(futures::FutureExt::now_or_never(listener.accept()).is_none(), "a connection over the limit must wait");
-        drop(first);
-        soon(listener.accept()).await;
+        let ((mut used, _), (mut mute, _)) = (soon(listener.accept()).await, soon(listener.accept()).await);
+        used.write_all(b"response").await.unwrap();
+        let _third = soon(listener.accept()).await;
+        assert_eq!(soon(mute.read_u8()).await.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
+        used.write_all(b"more").await.unwrap();
     }
 
     #[tokio::test]
@@ -218,7 +209,7 @@ mod tests {
         let mut client = TcpStream::connect(address).await.unwrap();
         let (mut connection, _) = soon(listener.accept()).await;
         client.write_all(b"request").await.unwrap();
-        connection.stream.writable().await.unwrap();
+        connection.write_all(b"first").await.unwrap();
         connection.end_after(Duration::ZERO);
         connection.write_all(b"response").await.unwrap();
         assert_eq!(soon(connection.read_to_end(&mut Vec::new())).await.unwrap_err().kind(), io::ErrorKind::TimedOut);

@@ -84,6 +84,8 @@ pub struct HttpRequest {
     /// Its federation id.
     pub id: String,
     pub certificate: PresentedCertificate,
+    /// The address from which the request came.
+    pub source: Option<core::net::IpAddr>,
 }
 
 impl std::fmt::Debug for HttpPartner {

@@ -46,6 +46,7 @@ impl Manager {
         self.timers.cancel(&Timer::Hello(*node));
         self.timers.cancel(&Timer::ShareWith(*node));
         self.visitors.forget(node);
+        self.partner_requests.sources.remove(node);
         let peer = self.peers.remove(node);
         if peer.is_some()
             && let Some(member) = self.members.get_mut(node)

@@ -8,7 +8,8 @@ use rear_proto::{Code, Refusal, flavour::Domain, limits::MAX_TEXT};
 
 use super::{
     Manager,
-    partner_requests::{MAX_REQUESTS, PartnerRequestView},
+    partner_requests::PartnerRequestView,
+    request_places::{self, MAX_REQUESTS, Occupant},
 };
 use crate::{
     interconnect::{HttpPartner, HttpRequest},
@@ -27,7 +28,7 @@ kernel::rebase!(WaitingPlatform: since);
 
 impl WaitingPlatform {
     pub(super) fn view(&self) -> PartnerRequestView {
-        let HttpRequest { name, message, address, id, certificate } = &self.request;
+        let HttpRequest { name, message, address, id, certificate, source: _ } = &self.request;
         PartnerRequestView {
             domain: Domain { key: DomainKey(certificate.fingerprint), name: name.clone() },
             message: format!("uses HTTP at {address}, with the id {id}. {message}").trim_end().to_owned(),
@@ -62,11 +63,16 @@ impl Manager {
             return Err(Refusal::new(Code::Closed, format!("Already registered as {state}")));
         }
         if waiting.len() >= MAX_REQUESTS {
-            let rejected = waiting.iter().filter(|(_, it)| it.is_rejected).min_by_key(|(_, it)| it.since);
-            let Some(oldest) = rejected.map(|(key, _)| *key) else {
+            let all = waiting.iter().map(|(key, it)| Occupant {
+                key: *key,
+                from: it.request.source,
+                since: it.since,
+                is_rejected: it.is_rejected,
+            });
+            let Some(displaced) = request_places::displaced(all, request.source) else {
                 return Err(Refusal::new(Code::Overloaded, "too many partnership requests are waiting for approval"));
             };
-            waiting.remove(&oldest);
+            waiting.remove(&displaced);
         }
         request.message = request.message.chars().take(MAX_TEXT / 8).collect();
         waiting.insert(key, WaitingPlatform { request, since: now, is_rejected: false });

@@ -7,6 +7,7 @@
 //! The other domain stores no request on disk: if it forgets one, the request is repeated. An approval grants the same
 //! as a token.
 
+use core::net::IpAddr;
 use std::collections::BTreeMap;
 
 use kernel::{DomainKey, NodeId, Span, Ticket, Time};
@@ -14,7 +15,13 @@ use rear_proto::{
     Code, Refusal, flavour::Domain, limits::MAX_TEXT, membership::Credentials, message::Accept, partner::PartnerToken,
 };
 
-use super::{Manager, http_requests::WaitingPlatform, partnerships::PendingAcceptance, peer::limit_addresses};
+use super::{
+    Manager,
+    http_requests::WaitingPlatform,
+    partnerships::PendingAcceptance,
+    peer::limit_addresses,
+    request_places::{self, MAX_REQUESTS, Occupant},
+};
 use crate::{
     authorise::not_a_member,
     commands::CommandResult,
@@ -29,9 +36,6 @@ use crate::{
 const MESSAGE: u16 = 1;
 /// How often a pending request is repeated.
 const REPEAT_INTERVAL: Span = Span::secs(15);
-/// Maximum number of requests to remember. Above it, a new one replaces the oldest rejected one, or is refused if none
-/// was rejected.
-pub(super) const MAX_REQUESTS: usize = 64;
 
 /// Requests to this domain, and results of this domain's requests to others.
 #[derive(Debug, Default)]
@@ -39,6 +43,8 @@ pub(super) struct PartnerRequests {
     waiting: BTreeMap<DomainKey, PartnerRequest>,
     /// Requests of platforms that speak HTTP, by the fingerprint of their certificate.
     pub(super) platforms: BTreeMap<DomainKey, WaitingPlatform>,
+    /// The addresses of connected nodes.
+    pub(super) sources: BTreeMap<NodeId, IpAddr>,
     /// Domains that have rejected this one, with the reason.
     rejections: BTreeMap<DomainKey, String>,
 }
@@ -50,6 +56,7 @@ kernel::rebase!(PartnerRequests: waiting, platforms);
 struct PartnerRequest {
     trust: DomainTrust,
     from: NodeId,
+    source: Option<IpAddr>,
     credentials: Credentials,
     addresses: Vec<String>,
     message: String,
@@ -183,18 +190,23 @@ impl Manager {
         if !self.config.requests {
             return Err(not_a_member());
         }
+        let source = self.partner_requests.sources.get(&from).copied();
         let waiting = &mut self.partner_requests.waiting;
         if waiting.get(&domain).is_some_and(|known| known.is_rejected) {
             return Err(Refusal::new(Code::Closed, "the operator has rejected the partnership request"));
         }
         if !waiting.contains_key(&domain) && waiting.len() >= MAX_REQUESTS {
-            // New requests replace rejected ones.
-            let rejected = waiting.iter().filter(|(_, it)| it.is_rejected).min_by_key(|(_, it)| it.since);
-            let Some(oldest) = rejected.map(|(domain, _)| *domain) else {
+            let all = waiting.iter().map(|(key, it)| Occupant {
+                key: *key,
+                from: it.source,
+                since: it.since,
+                is_rejected: it.is_rejected,
+            });
+            let Some(displaced) = request_places::displaced(all, source) else {
                 let text = "too many partnership requests are waiting for approval";
                 return Err(Refusal::new(Code::Overloaded, text).retry_after(REPEAT_INTERVAL));
             };
-            waiting.remove(&oldest);
+            waiting.remove(&displaced);
         }
         let known = waiting.get(&domain);
         let message = accept.extensions.get(&MESSAGE).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
@@ -202,7 +214,7 @@ impl Manager {
         let (credentials, addresses) = (accept.credentials.clone(), limit_addresses(accept.addresses.clone()));
         let since = known.map_or(now, |known| known.since);
         let is_rejected = false;
-        let request = PartnerRequest { trust, from, credentials, addresses, message, since, is_rejected };
+        let request = PartnerRequest { trust, from, source, credentials, addresses, message, since, is_rejected };
         self.partner_requests.waiting.insert(domain, request);
         Err(Refusal::new(Code::Unavailable, "the partnership request is waiting for approval")
             .retry_after(REPEAT_INTERVAL))

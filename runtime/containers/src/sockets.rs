@@ -10,8 +10,10 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
 
+use driver::turns::{Turn, Turns};
 use rear_proto::wire::codec;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
@@ -21,6 +23,9 @@ use serde::{Deserialize, Serialize};
 
 use super::seeds::Seed;
 
+/// Buffer for data that a pod has not read. Linux would let it grow to 4 MiB, so that one pod which doesn't read could use up the
+/// machine's memory for TCP. Loopback needs no more.
+const SEND_BUFFER: usize = 128 << 10;
 /// Name of the Unix socket in the folder that both sides see.
 pub(super) const SOCKET: &str = "socket";
 /// Most bytes of a request: volumes may have many files.
@@ -29,6 +34,10 @@ const MAX_REQUEST: u32 = 64 << 20;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time until the response to a request that reads or writes many files.
 const FILES_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A dial blocks a thread of the whole node, for a second if the pod's server accepts no connections. With fewer for each pod, a
+/// busy server would idle while all of them wait.
+static DIALS: LazyLock<Turns> = LazyLock::new(|| Turns::new(1024, 64));
 
 /// The address and port in [`Command::Listen`] for all ports of the names that have them.
 pub(super) const ALL_PORTS: (Ipv4Addr, u16) = (Ipv4Addr::UNSPECIFIED, 0);
@@ -182,10 +191,12 @@ pub(super) fn respond(line: &UnixStream, response: &Reply, socket: Option<Borrow
 /// # Errors
 /// `ConnectionRefused` if nothing listens on the port.
 pub(super) async fn dial(folder: &Path, port: u16) -> io::Result<tokio::net::TcpStream> {
-    let socket = passed(folder, Command::Dial(port)).await?;
+    let turn = DIALS.take(&folder.to_string_lossy()).await.map_err(io::Error::other)?;
+    let socket = passed_holding(folder, Command::Dial(port), Some(turn)).await?;
     let stream = TcpStream::from(socket);
     stream.set_nonblocking(true)?;
     stream.set_nodelay(true)?;
+    rustix::net::sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER)?;
     tokio::net::TcpStream::from_std(stream)
 }
 
@@ -193,6 +204,8 @@ pub(super) async fn dial(folder: &Path, port: u16) -> io::Result<tokio::net::Tcp
 pub(super) async fn listen(folder: &Path, address: Ipv4Addr, port: u16) -> io::Result<tokio::net::TcpListener> {
     let listener = TcpListener::from(passed(folder, Command::Listen(address, port)).await?);
     listener.set_nonblocking(true)?;
+    // Its connections inherit this.
+    rustix::net::sockopt::set_socket_send_buffer_size(&listener, SEND_BUFFER)?;
     tokio::net::TcpListener::from_std(listener)
 }
 
@@ -228,8 +241,17 @@ pub(super) async fn send_if_known(folder: &Path, command: Command) -> io::Result
 }
 
 async fn passed(folder: &Path, command: Command) -> io::Result<OwnedFd> {
+    passed_holding(folder, command, None).await
+}
+
+/// The thread keeps the turn, also when nobody waits for it any more.
+async fn passed_holding(folder: &Path, command: Command, turn: Option<Turn>) -> io::Result<OwnedFd> {
     let folder = folder.to_owned();
-    let passed = tokio::task::spawn_blocking(move || request(&folder, &command)).await.map_err(io::Error::other)?;
+    let requesting = move || {
+        let _turn = turn;
+        request(&folder, &command)
+    };
+    let passed = tokio::task::spawn_blocking(requesting).await.map_err(io::Error::other)?;
     passed?.1.ok_or_else(|| io::Error::other("the program in the namespace passed no socket"))
 }
 
@@ -274,6 +296,22 @@ mod tests {
         });
         let near = dial(&folder, 80).await.unwrap();
         assert_eq!(listener.accept().unwrap().1, near.local_addr().unwrap());
+    }
+
+    #[test]
+    fn dials_to_a_pod_that_hangs_leave_threads_for_other_pods() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(65).build();
+        runtime.unwrap().block_on(async {
+            let hung = tempfile::tempdir().unwrap();
+            let _listener = UnixListener::bind(hung.path().join(SOCKET)).unwrap();
+            let mut dials: futures::stream::FuturesUnordered<_> = (0..100).map(|_| dial(hung.path(), 80)).collect();
+            let (_root, folder) = serve(|line, _| respond(line, &Reply::Refused, None).unwrap());
+            tokio::select! {
+                biased;
+                _ = futures::StreamExt::next(&mut dials) => panic!("the other pod has waited for a timeout"),
+                refused = dial(&folder, 80) => assert_eq!(refused.unwrap_err().kind(), io::ErrorKind::ConnectionRefused),
+            }
+        });
     }
 
     #[tokio::test]

@@ -15,7 +15,8 @@ use libp2p::{
     swarm::{ConnectionId, ListenError, SwarmEvent},
     upnp,
 };
-use tokio_util::sync::CancellationToken;
+use places::Origin;
+use tokio_util::{compat::FuturesAsyncReadCompatExt as _, sync::CancellationToken};
 
 use super::{Connection, Driver, Peer, check::Check, duplicate_self::duplicate_error};
 use crate::{
@@ -251,15 +252,21 @@ impl Driver {
         }
     }
 
-    /// Closes the oldest connections of untrusted peers if there are too many. Keys are free, so a party with many keys
-    /// must not lock out trusted peers, nor other untrusted ones, which may be new nodes.
+    /// Closes connections of untrusted peers if there are too many: the oldest of the address with the most. Keys are free, so a party
+    /// with many keys must not lock out trusted peers, nor other untrusted ones, which may be new nodes.
     fn limit_untrusted(&mut self) {
         let is_untrusted = |link: &Connection| !link.dialled && !self.trusted.contains(&link.peer);
-        let untrusted: Vec<_> =
-            self.links.iter().filter(|(_, link)| is_untrusted(link)).map(|(connection, _)| *connection).collect();
-        let most = self.shared.config.limits.untrusted_connections();
-        for connection in &untrusted[..untrusted.len().saturating_sub(most)] {
-            self.swarm.close_connection(*connection);
+        let mut newer = BTreeMap::<_, usize>::new();
+        let untrusted = self.links.iter().rev().filter(|(_, link)| is_untrusted(link)).map(|(connection, link)| {
+            let of_origin = newer.entry(listen::ip(&link.address).map(Origin::of)).or_default();
+            *of_origin += 1;
+            (*of_origin, *connection)
+        });
+        let mut untrusted: Vec<_> = untrusted.collect();
+        // The newest connection of each address comes first, then the second newest of each, and so on.
+        untrusted.sort_by_key(|(of_origin, _)| *of_origin);
+        for (_, connection) in untrusted.into_iter().skip(self.shared.config.limits.untrusted_connections()) {
+            self.swarm.close_connection(connection);
         }
     }
 
@@ -343,7 +350,7 @@ impl Driver {
 
     /// Accepts a stream that a peer has opened, or refuses it immediately.
     pub(super) fn handle_stream(&mut self, connection: ConnectionId, incoming: Incoming) {
-        let Some(Incoming { peer, kind, stream }) = self.admit(connection, incoming) else { return };
+        let Some(Incoming { peer, kind, stream, flow }) = self.admit(connection, incoming) else { return };
         let Some(state) = self.peers.get(&peer) else { return };
         match kind {
             StreamKind::Instance => {}
@@ -389,7 +396,7 @@ impl Driver {
                     return tracing::debug!(%peer, "refused a tunnel: too many are open");
                 };
                 if let Some(queue) = self.outbox.queue() {
-                    let tunnel = Tunnel::new(stream, permit);
+                    let tunnel = Tunnel::new(stream.compat(), permit, peer, flow, &self.shared.unread);
                     let _ = queue.try_send(match kind {
                         StreamKind::Library => Event::OpenedLibrary { peer, stream: tunnel },
                         _ => Event::Opened { peer, tunnel },

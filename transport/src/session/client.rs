@@ -170,7 +170,7 @@ impl Sessions {
 
     /// Runs a session on a new stream until it is idle or breaks.
     pub(crate) async fn run(&self, peer: NodeId, number: u64, opened: Result<Outgoing, OpenError>, config: &Config) {
-        let Ok(Outgoing { stream, permit: _permit }) = opened else { return self.replace(peer, number, None) };
+        let Ok(Outgoing { stream, permit: _permit, .. }) = opened else { return self.replace(peer, number, None) };
         let within = config.transfer_within.to_std();
         let (reader, mut writer) = stream.split();
         let mut reader = BufReader::new(reader);

@@ -6,16 +6,19 @@
 
 use std::{
     collections::BTreeMap,
+    net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use kernel::{IntentId, RequestId};
 use orchestrator::intent::Protocol;
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use places::Places;
+use runtime::Stream;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use vfabric::messages::Target;
 
-use super::{MAX_CONNECTIONS, PortListener, spread::Spread};
+use super::{MAX_CONNECTIONS, PATIENCE, PortListener, spread::Spread};
 
 /// Maximum number of undecided claims of one port. Further claimants open the port themselves.
 const CLAIMS: usize = 4;
@@ -75,7 +78,9 @@ pub(super) struct OpenPort {
     /// The replicas that get new connections.
     pub(super) destination: watch::Sender<Destination>,
     /// Limits the connections.
-    pub(super) connections: Arc<Semaphore>,
+    pub(super) places: Places,
+    /// A client that waits for a place, with its address.
+    pub(super) waiting: Option<(Box<dyn Stream>, IpAddr)>,
     /// Cancelled when the port closes for good. Until then, connections to an old replica last as long as that.
     pub(super) cut: CancellationToken,
 }
@@ -97,8 +102,14 @@ pub(super) struct Destination {
 
 impl OpenPort {
     pub(super) fn new(listener: Box<dyn PortListener>, destination: Destination) -> Self {
-        let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        Self { listener, destination: watch::Sender::new(destination), connections, cut: CancellationToken::new() }
+        let places = Places::new(MAX_CONNECTIONS, PATIENCE);
+        Self {
+            listener,
+            destination: watch::Sender::new(destination),
+            places,
+            waiting: None,
+            cut: CancellationToken::new(),
+        }
     }
 }
 

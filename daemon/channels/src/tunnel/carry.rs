@@ -3,15 +3,12 @@
 use std::io;
 
 use tokio::{
-    io::{AsyncRead, AsyncWrite, copy_bidirectional_with_sizes},
+    io::{AsyncRead, AsyncWrite},
     time::timeout,
 };
 
-use super::{
-    limits::TRANSFER_TIMEOUT,
-    secure::{MAX_SEALED, Secure},
-};
-use crate::expose::Client;
+use super::{limits::TRANSFER_TIMEOUT, secure::Secure};
+use crate::{copy, expose::Client};
 
 /// Copies data until both directions have ended, or one has failed.
 pub(super) async fn carry(
@@ -19,10 +16,10 @@ pub(super) async fn carry(
     workload: &mut (impl AsyncRead + AsyncWrite + Unpin + ?Sized),
 ) -> io::Result<()> {
     let mut stream = stream.into_connection();
-    let copied = copy_bidirectional_with_sizes(&mut Client::new(&mut stream), workload, MAX_SEALED, MAX_SEALED).await;
+    let copied = copy::both_ways(&mut Client::new(&mut stream), workload).await;
     // The end of a response may still be on its way to a slow client, and must not be lost.
     if stream.has_sent_all() {
         let _ = timeout(TRANSFER_TIMEOUT, stream.close()).await;
     }
-    copied.map(drop)
+    copied
 }

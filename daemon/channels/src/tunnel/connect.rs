@@ -20,7 +20,7 @@ pub(super) async fn open(
     router: &Router,
     permit: Option<Arc<OwnedSemaphorePermit>>,
 ) -> Result<MeteredStream, Failure> {
-    Ok(router.metered(state.environment.dial(&router.peer).await?, permit))
+    Ok(router.metered(state.environment.dial_for(&router.peer, router.contract).await?, permit))
 }
 
 /// Proves the keys of both ends.

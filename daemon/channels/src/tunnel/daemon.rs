@@ -29,6 +29,7 @@ use super::{
     failure::Failure,
     limits::Timeouts,
     messages::RunNumber,
+    networks::NO_CONTRACT,
     retry::retry,
     standby::SPARE_LIFETIME,
 };
@@ -110,7 +111,7 @@ impl Tunnels {
 
 impl TunnelAcceptor for Tunnels {
     fn admit(&self, peer: NodeId, stream: Tunnel) {
-        self.accept(peer, Box::new(stream));
+        self.accept_grouped(peer, stream.grouping(), Box::new(stream));
     }
 }
 
@@ -147,8 +148,15 @@ impl Environment for Daemon {
     }
 
     async fn dial(&self, peer: &NodeId) -> Result<Box<dyn Stream>, Failure> {
+        self.dial_for(peer, NO_CONTRACT).await
+    }
+
+    async fn dial_for(&self, peer: &NodeId, contract: ContractId) -> Result<Box<dyn Stream>, Failure> {
         match self.handle.open(*peer).await {
-            Ok(stream) => Ok(Box::new(stream)),
+            Ok(stream) => {
+                stream.grouping().join(contract.0);
+                Ok(Box::new(stream))
+            }
             Err(OpenError::Timeout(_)) => Err(Failure::Timeout),
             Err(OpenError::Busy(_)) => Err(Failure::Busy),
             Err(error) => Err(Failure::Unreachable(error.to_string())),

@@ -36,6 +36,11 @@ pub(super) trait Environment: Send + Sync + 'static {
     /// Opens a stream to a peer.
     async fn dial(&self, peer: &NodeId) -> Result<Box<dyn Stream>, Failure>;
 
+    /// Opens a stream whose unread data counts towards the budget of a contract. By default, there are no budgets.
+    async fn dial_for(&self, peer: &NodeId, _contract: ContractId) -> Result<Box<dyn Stream>, Failure> {
+        self.dial(peer).await
+    }
+
     /// Passes a request of the remote end to the agent.
     async fn handle_request(
         &self,

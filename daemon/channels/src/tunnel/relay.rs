@@ -18,10 +18,7 @@ use kernel::{ContractId, NodeId};
 use network::messages::RelayRoute;
 use rear_proto::local::Side;
 use runtime::Stream;
-use tokio::{
-    io::{AsyncWriteExt as _, copy_bidirectional_with_sizes},
-    sync::Semaphore,
-};
+use tokio::{io::AsyncWriteExt as _, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -31,13 +28,10 @@ use super::{
     limits::{INBOUND, STANDBY},
     meter::Meter,
     metered::MeteredStream,
-    secure::{self, MAX_SEALED},
+    secure,
     shares::{StreamShares, StreamSlot},
 };
-
-/// Buffer for each direction of a stream: about one record. A smaller one would split every record, and a larger one
-/// would only hold more data of stalled streams.
-const HELD: usize = MAX_SEALED;
+use crate::copy;
 
 /// Two contracts that are joined at a relay.
 pub(super) struct RelayRouter {
@@ -146,7 +140,7 @@ impl NextHop {
         let inbound = MeteredStream::new(&relay.meter, side, &relay.stop, inbound, Some(Arc::new(permit)));
         inbound.has_read(secure::HEADER);
         let opening = async {
-            let mut outbound = state.environment.dial(&to.peer).await?;
+            let mut outbound = state.environment.dial_for(&to.peer, to.contract).await?;
             outbound.write_all(&secure::header(&to.contract)).await?;
             // Lets the remote end time out an initiator that sends nothing after the header.
             outbound.flush().await?;
@@ -171,7 +165,7 @@ impl RelayedStream {
             biased;
             // `MeteredStream` checks this only during I/O, and a stalled stream has none.
             () = stop.cancelled() => Err(Failure::NoRouter),
-            passed = copy_bidirectional_with_sizes(&mut inbound, &mut outbound, HELD, HELD) => {
+            passed = copy::both_ways(&mut inbound, &mut outbound) => {
                 passed?;
                 Ok(())
             }

@@ -11,8 +11,8 @@
 //! relay forwards a stream to the end of another contract, the handshake fails.
 //!
 //! Each direction numbers its records, so none can be dropped, repeated or reordered. The 64-bit counter never
-//! overflows, so keys are not renewed. An idle stream holds 48 KiB at most: one outgoing record, one incoming, and one
-//! decrypted.
+//! overflows, so keys are not renewed. A stream holds memory only for the records that are on their way: one
+//! outgoing, and one incoming.
 
 use std::{
     io,
@@ -200,7 +200,7 @@ impl<S> Secure<S> {
     /// Encrypts a record; the previous one must have been sent.
     fn seal(&mut self, plain: &[u8]) -> io::Result<()> {
         let Writing { count, record, start, end, .. } = &mut self.writing;
-        record.resize(HEAD + MAX_RECORD, 0);
+        *record = vec![0; HEAD + plain.len() + TAG];
         let (head, body) = record.split_at_mut(HEAD);
         let sealed = self.noise.write_message(*count, plain, body).map_err(io::Error::other)?;
         head.copy_from_slice(&u16::try_from(sealed).map_err(io::Error::other)?.to_be_bytes());
@@ -214,7 +214,6 @@ impl<S: AsyncRead + Unpin> Secure<S> {
     /// Reads one record, and returns where it ends in the buffer.
     fn poll_sealed(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let Reading { record, filled, .. } = &mut self.reading;
-        record.resize(HEAD + MAX_RECORD, 0);
         loop {
             let wanted = match *record.as_slice() {
                 [high, low, ..] if *filled >= HEAD => HEAD + usize::from(u16::from_be_bytes([high, low])),
@@ -226,6 +225,7 @@ impl<S: AsyncRead + Unpin> Secure<S> {
             if *filled == wanted && wanted > HEAD {
                 return Poll::Ready(Ok(wanted));
             }
+            record.resize(wanted, 0);
             let mut buffer = ReadBuf::new(&mut record[*filled..wanted]);
             ready!(Pin::new(&mut self.io).poll_read(cx, &mut buffer))?;
             match buffer.filled().len() {
@@ -243,13 +243,13 @@ impl<S: AsyncRead + Unpin> Secure<S> {
         let out = if is_direct {
             buf.initialize_unfilled_to(MAX_SEALED)
         } else {
-            plain.resize(MAX_SEALED, 0);
+            *plain = vec![0; sealed - HEAD];
             plain.as_mut_slice()
         };
         let opened = self.noise.read_message(*count, &record[HEAD..sealed], out);
         let length = opened.map_err(|_| invalid("cannot decrypt a record: it was changed on its way"))?;
         *count += 1;
-        *filled = 0;
+        (*record, *filled) = (Vec::new(), 0);
         if length == 0 {
             *state = State::Ended;
         } else if is_direct {
@@ -271,6 +271,7 @@ impl<S: AsyncWrite + Unpin> Secure<S> {
                 sent => *start += sent,
             }
         }
+        *record = Vec::new();
         Poll::Ready(Ok(()))
     }
 
@@ -310,6 +311,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secure<S> {
                 let taken = buf.remaining().min(*end - *start);
                 buf.put_slice(&plain[*start..*start + taken]);
                 *start += taken;
+                if *start == *end {
+                    *plain = Vec::new();
+                }
                 return Poll::Ready(Ok(()));
             }
             match state {

@@ -17,6 +17,7 @@ use tokio::{
     sync::{AcquireError, OwnedSemaphorePermit},
     time::timeout,
 };
+use transport::Grouping;
 
 use super::{
     TunnelState, Tunnels,
@@ -45,9 +46,15 @@ const RETRY_AFTER: Span = Span::secs(1);
 
 /// Serves one stream until it ends; the transport has authenticated `peer`. Closes the stream without an answer unless
 /// the peer is the other party of the contract in the header, and the initiator has the contract's key.
-pub(super) async fn serve(state: &Arc<TunnelState>, peer: NodeId, mut stream: Box<dyn Stream>) -> Result<(), Failure> {
+pub(super) async fn serve(
+    state: &Arc<TunnelState>,
+    peer: NodeId,
+    grouping: Grouping,
+    mut stream: Box<dyn Stream>,
+) -> Result<(), Failure> {
     let opening = async {
         let contract = secure::read_header(&mut stream).await?;
+        grouping.join(contract.0);
         if contract == NO_CONTRACT {
             return Ok(Open::Network(stream));
         }
@@ -257,7 +264,8 @@ async fn receive(
         return Err(Failure::Refused(Refusal::new(Code::TooLarge, text)));
     }
     // Take the peer's slot first: a component that waits for it must not occupy one of the node's slots.
-    let slots = async { Ok::<_, AcquireError>((router.module.acquire().await?, state.modules.acquire().await?)) };
+    let (of_peer, of_node) = (router.module.for_size(size), state.modules.for_size(size));
+    let slots = async { Ok::<_, AcquireError>((of_peer.acquire().await?, of_node.acquire().await?)) };
     let Ok(Ok(_slots)) = timeout(MODULE_SLOT_TIMEOUT, slots).await else {
         return Err(Failure::Refused(Refusal::from(Code::Overloaded).retry_after(RETRY_AFTER)));
     };

@@ -16,6 +16,7 @@ use axum::{
 };
 use federation::interconnect::{GatewayReport, PresentedCertificate};
 use kernel::Time;
+use places::Origin;
 use tokio::{
     net::TcpListener,
     sync::{Notify, mpsc},
@@ -64,6 +65,8 @@ pub struct Caller {
 pub struct Stranger {
     /// Its certificate, if that is readable.
     pub certificate: Option<PresentedCertificate>,
+    /// The address from which it calls.
+    pub address: IpAddr,
     /// Anybody can create a certificate, so its connection counts like a handshake until it ends.
     _slot: HandshakeSlot,
 }
@@ -99,7 +102,7 @@ pub fn listen(
                 () = ended.cancelled() => return,
                 accepted = listener.accept() => accepted,
             };
-            let Some(slot) = Handshakes::admit(&handshakes, from.ip()) else { continue };
+            let Some(slot) = Handshakes::admit(&handshakes, Origin::of(from.ip())) else { continue };
             let (acceptor, authenticated, partners) = (acceptor.clone(), authenticated.clone(), partners.clone());
             let unknown = Arc::clone(&unknown);
             handshake_tasks.spawn(async move {
@@ -112,7 +115,11 @@ pub fn listen(
                 if let Err(refused) = partners.recognise(chain, None).await {
                     report_caller(&partners, refused).await;
                     unknown.notify_one();
-                    stranger = Some(Arc::new(Stranger { certificate: renewal::presented(chain), _slot: slot }));
+                    stranger = Some(Arc::new(Stranger {
+                        certificate: renewal::presented(chain),
+                        address: from.ip(),
+                        _slot: slot,
+                    }));
                     stream.get_mut().0.end_after(STRANGER_TIMEOUT);
                 }
                 // Fails only when the gateway has ended.
@@ -142,18 +149,18 @@ async fn report_caller(partners: &Recognition, refused: Unrecognised) {
 
 /// Number of handshakes in progress from each address.
 #[derive(Debug, Default)]
-struct Handshakes(Mutex<BTreeMap<IpAddr, usize>>);
+struct Handshakes(Mutex<BTreeMap<Origin, usize>>);
 
 /// One handshake in progress.
 #[derive(Debug)]
 struct HandshakeSlot {
     all: Arc<Handshakes>,
-    from: IpAddr,
+    from: Origin,
 }
 
 impl Handshakes {
     /// Counts another handshake; returns `None` if its address has reached the limit.
-    fn admit(all: &Arc<Self>, from: IpAddr) -> Option<HandshakeSlot> {
+    fn admit(all: &Arc<Self>, from: Origin) -> Option<HandshakeSlot> {
         let mut counts = all.0.lock().unwrap_or_else(PoisonError::into_inner);
         let count = counts.entry(from).or_default();
         (*count < MAX_HANDSHAKES).then(|| {
@@ -235,5 +242,23 @@ impl ClientCertVerifier for AnyClientCertificate {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.0.signature_verification_algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_has_a_limited_number_of_handshakes() {
+        let all = Arc::default();
+        // The addresses of one network belong to one machine.
+        let admit =
+            |network, host| Handshakes::admit(&all, Origin::of([0x2001, 0xdb8, 0, network, 0, 0, 0, host].into()));
+        let mut slots: Vec<_> = (0..100).filter_map(|host| admit(1, host)).collect();
+        assert_eq!(slots.len(), MAX_HANDSHAKES);
+        assert!(admit(2, 1).is_some());
+        slots.pop();
+        assert!(admit(1, 1).is_some());
     }
 }

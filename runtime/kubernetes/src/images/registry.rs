@@ -6,6 +6,7 @@ use std::fs::File;
 use std::io::{self, Read as _, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use driver::library::StoredImage;
 use futures::TryStreamExt as _;
@@ -16,6 +17,7 @@ use hyper::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, HeaderValue, RA
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use places::{Patience, Places, Seated};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
@@ -29,6 +31,8 @@ use super::Images;
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 /// The most open connections.
 const MAX_CONNECTIONS: usize = 256;
+/// When one of them gives way to another from its own address, if all places are taken. A layer may take long to arrive.
+const PATIENCE: Patience = Patience { first: Duration::from_secs(1), later: Duration::from_secs(300) };
 /// Bytes that are read from a file at once.
 const BLOCK: usize = 64 << 10;
 
@@ -87,14 +91,16 @@ fn compression(layer: &Path) -> io::Result<&'static str> {
 
 /// Answers requests for ever.
 pub(super) async fn serve(listener: TcpListener, images: Arc<Images>) {
-    let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-    driver::links::serve(listener, connections, move |stream| {
+    let places = Places::new(MAX_CONNECTIONS, PATIENCE);
+    driver::links::serve(listener, Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)), move |stream| {
+        let place = stream.peer_addr().ok().and_then(|from| places.try_enter(from.ip()));
         let images = Arc::clone(&images);
         let answering = service_fn(move |request| {
             let images = Arc::clone(&images);
             async move { Ok::<_, Infallible>(answer(&images, &request).await) }
         });
         async move {
+            let stream = Seated::new(stream, place.ok_or_else(|| io::Error::other("too many connections are open"))?);
             let serving = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), answering);
             serving.await.map_err(io::Error::other)
         }

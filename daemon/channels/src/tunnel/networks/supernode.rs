@@ -5,7 +5,7 @@ use futures::future::join_all;
 use kernel::{NodeId, Time};
 use rear_proto::{Code, Refusal, membership::Role};
 use runtime::Stream;
-use tokio::{io::copy_bidirectional_with_sizes, time::sleep};
+use tokio::time::sleep;
 
 use super::{
     Networks, RIGHTS_INTERVAL, finish, lock,
@@ -14,7 +14,7 @@ use super::{
     not_shared, respond,
     slots::Slot,
 };
-use crate::tunnel::{failure::Failure, joint_end, secure::MAX_SEALED};
+use crate::tunnel::{failure::Failure, joint_end};
 
 impl Networks {
     /// Records the names that a node of this domain shares.
@@ -91,7 +91,7 @@ impl Networks {
         tokio::select! {
             biased;
             failure = checking => Err(failure),
-            passed = copy_bidirectional_with_sizes(&mut inbound, &mut outbound, MAX_SEALED, MAX_SEALED) => Ok(passed.map(drop)?),
+            passed = crate::copy::both_ways(&mut inbound, &mut outbound) => Ok(passed?),
         }
     }
 
