@@ -11,12 +11,15 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use orchestrator::intent::{ALL_PORTS, UDP};
 use rear_proto::{Signer, gpu::Device, library, pod::COMPOSE, tasks::WORKERS};
 use runtime::{
-    ClusterError, Containers, ContainersConfig, Driver, Drivers, Event, Kubernetes, KubernetesConfig, Library, Network,
-    RelayConfig,
+    ClusterError, Containers, ContainersConfig, DiskFloor, Driver, Drivers, Event, Kubernetes, KubernetesConfig,
+    Library, Network, RelayConfig,
 };
 use tokio::sync::{mpsc, watch};
+use vfabric::messages::RuntimeEvent;
 
 pub use daemon_files::config::RUNTIME;
+
+use crate::node::MIB;
 
 /// The command with which this program connects a cluster's pods with a node elsewhere.
 const SERVE_RELAY: &str = "serve-relay";
@@ -56,6 +59,26 @@ pub(crate) struct Runtimes {
     pub(crate) cluster: Option<Arc<Kubernetes>>,
     /// The GPUs of this machine, if containers run here.
     pub(crate) gpus: Option<watch::Receiver<Vec<Device>>>,
+    /// Whether the disk of their engine has room.
+    pub(crate) engine_room: Option<watch::Receiver<bool>>,
+}
+
+/// Returns the free space that the disk of the container engine must keep.
+pub fn engine_floor(config: &Config) -> DiskFloor {
+    match config.runtime.engine_floor_mib {
+        0 => DiskFloor::AtLeast(config.storage.floor_mib.saturating_mul(MIB)),
+        mib => DiskFloor::Fixed(mib.saturating_mul(MIB)),
+    }
+}
+
+/// Tells the agent whether the disk of the container engine has room, now and after each change, until the agent ends.
+pub(crate) async fn report_engine_room(mut room: watch::Receiver<bool>, agent: AgentHandle) {
+    loop {
+        let event = RuntimeEvent::EngineDisk { has_room: *room.borrow_and_update() };
+        if agent.send_event(agent::Event::Runtime(event)).await.is_err() || room.changed().await.is_err() {
+            return;
+        }
+    }
 }
 
 /// Passes each check of the GPUs to the agent, until that ends.
@@ -82,17 +105,19 @@ pub(crate) async fn add_driver(
     Environment { network, library }: Environment,
 ) -> anyhow::Result<Runtimes> {
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
-        return Ok(Runtimes { driver: components, cluster: None, gpus: None });
+        return Ok(Runtimes { driver: components, cluster: None, gpus: None, engine_room: None });
     }
     let (owner, clock) = (signer.id().to_string(), Arc::clone(clock));
     let clock: runtime::Clock = Arc::new(move || clock.read().0);
     let unusable = "this node is configured to run containers; to run without them, remove \"oci\" from vfabric.runtimes and from the offers";
+    let grace = config.vfabric.grace.to_std();
     if config.runtime.containers == ContainerEngine::Kubernetes {
         let containers = connect_cluster(&config.runtime, owner, Some(clock), network, events);
         let images = Some(config.runtime.kube_image_port).filter(|port| *port > 0);
-        let containers = Arc::new(containers.await.context(unusable)?.with_library(library).with_images(images));
+        let containers = containers.await.context(unusable)?.with_longest_grace(grace);
+        let containers = Arc::new(containers.with_library(library).with_images(images));
         let driver = Arc::new(Drivers { components, containers: Arc::clone(&containers) as _ });
-        return Ok(Runtimes { driver, cluster: Some(containers), gpus: None });
+        return Ok(Runtimes { driver, cluster: Some(containers), gpus: None, engine_room: None });
     }
     let settings = ContainersConfig {
         owner,
@@ -109,9 +134,11 @@ pub(crate) async fn add_driver(
     let containers = Containers::connect(settings, events).await.context(unusable)?.with_library(library);
     let config::Runtime { max_image_gib, cdi_dirs, check_gpus_every, .. } = &config.runtime;
     let containers = containers.with_image_limit(max_image_gib.saturating_mul(1 << 30));
+    let containers = containers.with_longest_grace(grace).with_disk_floor(engine_floor(config));
     let containers = containers.with_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
-    let gpus = Some(containers.gpus());
-    Ok(Runtimes { driver: Arc::new(Drivers { components, containers: Arc::new(containers) }), cluster: None, gpus })
+    let (gpus, engine_room) = (Some(containers.gpus()), Some(containers.has_room()));
+    let driver = Arc::new(Drivers { components, containers: Arc::new(containers) });
+    Ok(Runtimes { driver, cluster: None, gpus, engine_room })
 }
 
 /// Connects to a Kubernetes cluster.

@@ -58,6 +58,16 @@ pub struct Programs {
     pub gpus: Vec<Device>,
 }
 
+impl Programs {
+    /// Returns the free bytes on the disk of the container engine, if the node uses one and can measure it.
+    pub async fn engine_free(&self) -> Option<u64> {
+        if self.containers != ContainerEngine::Docker || !self.runtimes.iter().any(|runtime| runtime == RUNTIME) {
+            return None;
+        }
+        Some(runtime::describe_engine().await?.space()?.free)
+    }
+}
+
 /// A newly created node.
 #[derive(Debug)]
 pub struct CreatedNode {
@@ -94,7 +104,8 @@ pub fn init<'a>(
         if programs.containers == ContainerEngine::Kubernetes {
             cluster::check().await?;
         }
-        let prepared = begin(lock, data, &domain, role, offer, programs).inspect_err(|_| {
+        let engine_free = programs.engine_free().await;
+        let prepared = begin(lock, data, &domain, role, offer, programs, engine_free).inspect_err(|_| {
             if is_new {
                 let _ = fs::remove_dir_all(data.path());
             }
@@ -156,6 +167,7 @@ fn begin(
     role: Option<Role>,
     offer: bool,
     programs: Programs,
+    engine_free: Option<u64>,
 ) -> anyhow::Result<PreparedNode> {
     let secret = data.stage_key()?;
     let role_is_default = role.is_none() && matches!(domain, Domain::Found(_));
@@ -177,7 +189,7 @@ fn begin(
     let (of_cluster, here): (Vec<_>, Vec<_>) =
         runtimes.iter().cloned().partition(|runtime| containers == ContainerEngine::Kubernetes && runtime == RUNTIME);
     if offer && !here.is_empty() {
-        for offer in measure::machine(data.path())?.offers(&here, &gpus) {
+        for offer in measure::machine(data.path(), engine_free)?.offers(&here, &gpus) {
             offer.check().context("this machine has too little free capacity for an offer: use --no-offer")?;
             config.offer.push(offer);
         }

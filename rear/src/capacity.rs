@@ -6,9 +6,12 @@
 //! take ──► an allocation, and a new epoch: "the old flavour is deleted, the reduced one created"
 //! free ──► no allocation, and a new epoch: the flavour is the same as without the allocation
 //! ```
-//! This module knows neither the purpose of an allocation nor when it ends.
+//! This module knows neither the purpose of an allocation nor when it ends. Allocations that yield (`unused.rs`) count as
+//! available; `take` frees them if it needs their room.
 
 mod devices;
+mod engine_disk;
+mod unused;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -25,6 +28,7 @@ use rear_proto::{
     price::{Money, Rate},
     record::decode,
     story::Action,
+    unused::UnusedSales,
     wire::codec,
 };
 use serde::{Deserialize, Serialize};
@@ -46,10 +50,14 @@ pub(crate) struct Capacity {
     allocations: BTreeMap<AllocationId, Allocation>,
     /// The allocations of each own flavour, whether it is still offered or not.
     parts: BTreeSet<(FlavourId, AllocationId)>,
+    /// The allocations that are unused after their firm time; Contract names them again after a restart.
+    unused: UnusedSales<FlavourId>,
     /// The GPUs of this machine; `None` if offers are not checked against them.
     devices: Option<Vec<Device>>,
     /// Whether nothing is offered for now, not even to this node's own intents.
     draining: bool,
+    /// Whether the disk of the container engine is below its floor, so that offers with containers pause.
+    is_engine_full: bool,
     /// Recently freed allocations, oldest first; only for display.
     released: VecDeque<Allocation>,
     released_shown: usize,
@@ -147,7 +155,7 @@ pub struct Account {
     pub base: Resources,
     /// Capacity that is allocated and not freed. Exceeds `base` only after the operator has reduced that.
     pub taken: Resources,
-    /// Capacity that is available.
+    /// Capacity that is available, with that of unused sales that yield.
     pub available: Resources,
 }
 
@@ -160,8 +168,10 @@ impl Capacity {
             own: BTreeMap::new(),
             allocations: BTreeMap::new(),
             parts: BTreeSet::new(),
+            unused: UnusedSales::default(),
             devices,
             draining: false,
+            is_engine_full: false,
             released: VecDeque::new(),
             released_shown,
             epoch: Epoch::default(),
@@ -172,12 +182,12 @@ impl Capacity {
 
     /// Returns the current state of an own flavour, if it is offered.
     pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
-        let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining)?;
+        let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining && !self.lacks_disk(own))?;
         let Some(devices) = self.devices_for(&own.offer) else {
             return Some(self.as_flavour(id, &own.offer, own.epoch));
         };
         let mut flavour = self.as_flavour(id, &own.offer.fitted(devices), own.epoch);
-        let free = self.free_devices(&own.offer).unwrap_or_default().len();
+        let free = self.free_devices(&own.offer, |it| self.unused.yields(&it.id, id)).unwrap_or_default().len();
         flavour.available.gpu = flavour.available.gpu.min(Quantity::units(free as u64));
         // Without the GPUs that the machine lacks, nothing may be left to buy.
         let least = flavour.policies.partitionable.map(|rule| rule.min).unwrap_or_default();
@@ -194,7 +204,7 @@ impl Capacity {
             provider: Party { node: self.me, addresses: self.addresses.clone() },
             kind: offer.kind.clone(),
             base: offer.base,
-            available: offer.base.saturating_sub(&self.taken(id)),
+            available: self.available(id, &offer.base),
             properties: offer.properties.clone(),
             policies: offer.policies.clone(),
             price: offer.price.clone(),
@@ -243,9 +253,14 @@ impl Capacity {
 
     pub(crate) fn books(&self) -> impl Iterator<Item = Account> {
         self.own.iter().filter(|(_, own)| !own.withdrawn).map(|(id, own)| {
-            let base = self.devices_for(&own.offer).map_or(own.offer.base, |devices| own.offer.fitted(devices).base);
-            let taken = self.taken(id);
-            Account { flavour: *id, epoch: own.epoch, base, taken, available: base.saturating_sub(&taken) }
+            let base = self.base(&own.offer);
+            Account {
+                flavour: *id,
+                epoch: own.epoch,
+                base,
+                taken: self.taken(id),
+                available: self.available(id, &base),
+            }
         })
     }
 
@@ -261,6 +276,15 @@ impl Capacity {
 
     pub(crate) fn allocation(&self, id: &AllocationId) -> Option<&Allocation> {
         self.allocations.get(id)
+    }
+
+    /// Returns the part of an offer that this machine can supply.
+    fn base(&self, offer: &Offer) -> Resources {
+        self.devices_for(offer).map_or(offer.base, |devices| offer.fitted(devices).base)
+    }
+
+    fn available(&self, id: &FlavourId, base: &Resources) -> Resources {
+        base.saturating_sub(&self.taken(id).saturating_sub(&self.unused.yielding(id)))
     }
 
     /// Returns the capacity of a flavour that is allocated and not freed.
@@ -296,15 +320,20 @@ impl Capacity {
         };
         let kept_here = kept.as_ref().filter(|kept| kept.role.flavour() == Some(flavour));
         let own_storage = kept_here.map(|kept| kept.resources).unwrap_or_default();
+        if self.own.get(&flavour).is_some_and(|own| !own.withdrawn && self.lacks_disk(own)) {
+            return Err(Refusal::new(Code::Unavailable, format!("flavour {flavour}: its disk is nearly full")));
+        }
         let offered = self
             .flavour(&flavour)
             .ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))?;
         let price = price_for(&offered, &part, consumer)?;
-        if let Err(shortage) = offered.available.saturating_add(&own_storage).holds(&part)
+        let available = offered.available.saturating_add(&own_storage);
+        if let Err(shortage) = available.holds(&part)
             && !planted::is(Bug::SkipHoldCheck)
         {
             return Err(Refusal::new(Code::Unavailable, format!("flavour {flavour}: {shortage}")));
         }
+        self.displace(cx, flavour, &available, &part, consumer)?;
         let epoch = self.next_epoch();
         let (role, status) = match consumer {
             Consumer::Remote { buyer, .. } => (Role::Node { flavour, buyer, price, granted: epoch }, Status::Inactive),
@@ -336,6 +365,7 @@ impl Capacity {
     /// Frees an allocation of any type; returns `None` if there is no such allocation.
     pub(crate) fn free(&mut self, cx: &mut Context<'_>, id: &AllocationId) -> Option<Allocation> {
         let mut freed = self.allocations.remove(id)?;
+        self.unused.remove(id);
         cx.emit(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
         if let Some(flavour) = freed.role.flavour() {
             self.parts.remove(&(flavour, *id));

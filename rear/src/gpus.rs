@@ -74,7 +74,7 @@ impl Offer {
         !self.base.gpu.is_zero() && matches!(self.kind, Kind::K8Slice(_)) && !self.properties.is_from_cluster()
     }
 
-    fn runs_containers(&self) -> bool {
+    pub(crate) fn runs_containers(&self) -> bool {
         matches!(&self.kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|runtime| runtime == CONTAINERS))
     }
 

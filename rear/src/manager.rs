@@ -7,6 +7,7 @@
 mod acquire;
 mod custody;
 mod drain;
+mod faults;
 mod forward;
 mod gpus;
 mod operator_orders;
@@ -40,6 +41,7 @@ use crate::{
     rank::Ranked,
     rating::{Rating, Ratings},
     request::Request,
+    setbacks::{Setbacks, Source},
 };
 
 /// The REAR Manager.
@@ -51,6 +53,7 @@ pub struct Manager {
     pub(crate) starts: u32,
     pub(crate) capacity: Capacity,
     pub(crate) ratings: Ratings,
+    pub(crate) setbacks: Setbacks,
     pub(crate) requests: BTreeMap<RequestId, Request>,
     /// The requests that use each allocation.
     pub(crate) users: BTreeSet<(AllocationId, RequestId)>,
@@ -95,6 +98,7 @@ impl Manager {
             starts: 0,
             capacity: Capacity::new(me, domain, config.released_shown, config.gpus.clone()),
             ratings: Ratings::new(&config),
+            setbacks: Setbacks::default(),
             config,
             requests: BTreeMap::new(),
             users: BTreeSet::new(),
@@ -223,6 +227,11 @@ impl Manager {
         self.ratings.all()
     }
 
+    /// Returns whether an offer of another node comes after all others, because its seller has not kept its word.
+    pub fn is_tried_last(&self, now: Time, offer: &Flavour) -> bool {
+        self.setbacks.is_last(now, Source::of(offer, self.capacity.is_of_domain(offer)))
+    }
+
     /// Ranks candidates as a request would, best first; leaves out those that don't match the selector.
     pub fn rank(&self, selector: &Selector, candidates: Vec<Candidate>) -> Vec<Ranked> {
         self.ranked(selector, candidates)
@@ -275,9 +284,9 @@ impl Manager {
                 self.adopt_remote(cx, request, contract, origin);
             }
             ToRear::Purchase { request } => self.purchase(cx, request),
-            ToRear::Avoid { request } => self.avoid(request),
+            ToRear::Avoid { request } => self.avoid(cx.now, request),
             ToRear::Release { request } => self.release(cx, request, EndReason::Released),
-            ToRear::GiveUp { request } => self.release(cx, request, EndReason::Lost),
+            ToRear::GiveUp { request } => self.give_up(cx, request),
 
             ToRear::Found { request, candidates } => self.found(cx, request, candidates),
             ToRear::Discovered { request, partial: _, silent } => self.discovered(cx, request, silent),
@@ -328,6 +337,8 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
+            Input::Unused(sale) => self.capacity.mark_unused(cx, sale),
+            Input::NotUnused(allocation) => self.capacity.unmark_unused(cx, &allocation),
             Input::Offer { ticket, offer } => self.offer_for_operator(cx, ticket, *offer),
             Input::Withdraw { ticket, flavour } => self.withdraw_for_operator(cx, ticket, flavour),
             Input::Drain { ticket, on } => self.drain(cx, ticket, on),
@@ -340,6 +351,7 @@ impl kernel::Manager for Manager {
                 self.release_for_operator(cx, ticket, id, deletes_data);
             }
             Input::Storage { ok } => self.disk_changed(cx, !ok),
+            Input::EngineDisk { has_room } => self.capacity.engine_disk_changed(cx, has_room),
             Input::Gpus(devices) => self.gpus_found(cx, devices),
 
             Input::Named { domain, addresses } => self.capacity.name(cx, domain, addresses),
@@ -351,6 +363,7 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(set.after, out);
         self.requests.rebase(set);
         self.operator_orders.rebase(set);
+        self.setbacks.rebase(set);
         self.settles_at.rebase(set);
         self.custody_counted.rebase(set);
         self.removed_early.rebase(set);

@@ -1,6 +1,6 @@
 //! Inputs and effects of the REAR Manager.
 
-use kernel::{ContractId, FlavourId, Key, NodeId, Resources, Span, Ticket};
+use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Ticket};
 use rear_proto::{
     Mode, Refusal, Row, Trace,
     flavour::Domain,
@@ -8,6 +8,7 @@ use rear_proto::{
     local::{ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric},
     price::Rate,
     story::Action,
+    unused::UnusedSale,
 };
 
 use crate::offer::Offer;
@@ -20,6 +21,10 @@ pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 pub enum Input {
     /// A message from another manager of this node.
     Manager(ToRear),
+    /// From Contract: a sale is still unused after its firm time.
+    Unused(UnusedSale),
+    /// From Contract: the sale of this allocation is no longer unused, or has ended.
+    NotUnused(AllocationId),
     // -- from the operator ------------------------------------------------------------------------------
     /// Offer a flavour in addition to the configured ones.
     Offer {
@@ -80,6 +85,8 @@ pub enum Input {
         /// Whether it has.
         ok: bool,
     },
+    /// The disk of the container engine has fallen below its floor, or has room again.
+    EngineDisk { has_room: bool },
     /// The GPUs of this machine were checked.
     Gpus(Vec<Device>),
     // -- from other parties -----------------------------------------------------------------------------

@@ -3,6 +3,7 @@
 
 mod consume;
 mod custody;
+mod engine_disk;
 mod gpus;
 mod operator_orders;
 mod paths;

@@ -191,6 +191,7 @@ impl kernel::Manager for Manager {
             Input::Runtime(RuntimeEvent::Missing { instance, digest }) => self.instance_missing(cx, &instance, digest),
             Input::Runtime(RuntimeEvent::Gone { instance, data }) => self.instance_gone(cx, &instance, data),
             Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
+            Input::Runtime(RuntimeEvent::EngineDisk { .. }) => {}
             Input::Exposed { request, port, url } => self.exposed(cx, request, port, url),
         }
     }

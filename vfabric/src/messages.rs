@@ -142,6 +142,8 @@ pub enum RuntimeEvent {
         /// The number of the next line to request.
         next: u64,
     },
+    /// The disk of the container engine has fallen below its floor, or has room again. The agent passes this to REAR.
+    EngineDisk { has_room: bool },
 }
 
 /// A command for the runtime.

@@ -219,6 +219,35 @@ fn deploy_response_requests_missing_component() {
 }
 
 #[test]
+fn data_of_stopped_workloads_takes_storage_of_the_partition() {
+    use rear_proto::pod::{Container, Pod, Volume, VolumeSource};
+
+    let storage = kernel::Quantity::bytes(600 << 20);
+    let mut test = ManagerTest::with(Config { runtimes: vec!["oci".to_owned()], ..config() });
+    test.effects_of_request(peering_request());
+    let partition = kernel::Resources { storage, ..resources(2) };
+    let found = test.looked_up(Some(FoundContract { partition, ..signed() }));
+    test.effects_of(found);
+    let kept_for = Span::secs(60);
+    test.effects_of(Input::Manager(ToVfabric::Activated { allocation: ALLOCATION, trace: Trace::None, kept_for }));
+    let deploy = |test: &mut ManagerTest, name: &str| {
+        let mut pod = Pod::single(Container { name: "db".to_owned(), image: "db".to_owned(), ..Container::default() });
+        pod.volumes.push(Volume { name: "data".to_owned(), source: VolumeSource::Kept { size: 600 << 20 } });
+        let resources = kernel::Resources { storage, ..resources(1) };
+        let workload = Workload { image: Image::Pod(pod.to_json()), resources, ..workload(name) };
+        test.effects_of_request(FabricRequest::Deploy(workload)).concat()
+    };
+    assert!(deploy(&mut test, "first").contains("start first"));
+    // The extension asks the provider to keep the data.
+    let undeploy = test.request_input(undeploy_request("first"), Extensions::from([(5, Vec::new())]));
+    test.effects_of(undeploy);
+    test.effects_of(Input::Runtime(RuntimeEvent::Gone { instance: instance("first"), data: Some(500 << 20) }));
+    let refused = deploy(&mut test, "second");
+    assert!(refused.contains("storage: 600Mi wanted, 100Mi available"), "{refused}");
+    assert!(deploy(&mut test, "first").contains("start first"));
+}
+
+#[test]
 fn a_partition_is_never_exceeded() {
     let mut test = ManagerTest::hosting();
     let mut big = workload("big");

@@ -8,7 +8,7 @@ mod cgroup;
 use std::path::Path;
 
 use kernel::{Quantity, Resource, Resources};
-use ledger::commit::free_space;
+pub use ledger::commit::free_space;
 use rear::{
     gpus::{by_kind, description},
     offer::{EXPIRES_IN, Offer},
@@ -21,6 +21,7 @@ use rear_proto::{
 use sysinfo::System;
 
 use self::cgroup::Limits;
+use crate::config::RUNTIME;
 
 /// The share of free capacity kept for the machine and the node itself: one in this many parts.
 const RESERVE_PARTS: u64 = 4;
@@ -30,6 +31,8 @@ const PODS_PER_CORE: u64 = 32;
 const CPU_STEP_MILLIS: u64 = 100;
 const MEMORY_STEP: u64 = 64 << 20;
 const STORAGE_STEP: u64 = 1 << 30;
+/// The step for storage of less than one usual step.
+const SMALL_STORAGE_STEP: u64 = 64 << 20;
 /// Step sizes for partitions of memory and storage: the needs of the smallest workloads.
 const PART_MEMORY: u64 = 16 << 20;
 const PART_STORAGE: u64 = 1 << 20;
@@ -60,11 +63,12 @@ pub fn host_name() -> String {
     if name == "localhost" || !federation::is_node_name(&name) { String::new() } else { name }
 }
 
-/// Measures this machine; storage is that of the disk with `data_dir`.
+/// Measures this machine. Storage is the free space of the disk with `data_dir`, or that of the container engine's disk if
+/// `engine_free` is less.
 ///
 /// # Errors
 /// When the system doesn't provide a value.
-pub fn machine(data_dir: &Path) -> Result<Machine, MeasureError> {
+pub fn machine(data_dir: &Path, engine_free: Option<u64>) -> Result<Machine, MeasureError> {
     let error = |what| move |source: sysinfo::Error| MeasureError { what, source: source.into() };
     let mut system = System::new().map_err(error("memory"))?;
     system.refresh_memory();
@@ -73,6 +77,7 @@ pub fn machine(data_dir: &Path) -> Result<Machine, MeasureError> {
     let cpu = (cores * 1000).min(limits.cpu.unwrap_or(u64::MAX));
     let memory = system.available_memory().min(limits.free_memory.unwrap_or(u64::MAX));
     let storage = free_space(data_dir).map_err(|source| MeasureError { what: "storage", source: source.into() })?;
+    let storage = storage.min(engine_free.unwrap_or(u64::MAX));
     let less = |amount: u64| amount - amount / RESERVE_PARTS;
     let free = Resources {
         // Programs ask for whole cores, and the system still gets its share of the time.
@@ -91,10 +96,15 @@ pub fn rounded(free: &Resources) -> Resources {
     Resources {
         cpu: Quantity::millis(down(free.cpu.to_millis(), CPU_STEP_MILLIS)),
         memory: Quantity::bytes(down(free.memory.to_units(), MEMORY_STEP)),
-        storage: Quantity::bytes(down(free.storage.to_units(), STORAGE_STEP)),
+        storage: rounded_storage(free.storage.to_units()),
         pods: Quantity::units(free.pods.to_units()),
         gpu: Quantity::units(free.gpu.to_units()),
     }
+}
+
+fn rounded_storage(bytes: u64) -> Quantity {
+    let step = if bytes < STORAGE_STEP { SMALL_STORAGE_STEP } else { STORAGE_STEP };
+    Quantity::bytes(bytes / step * step)
 }
 
 /// Returns the number of processors that this process may use.
@@ -128,6 +138,18 @@ pub fn oversold_storage(offers: &[Offer], data_dir: &Path) -> Option<String> {
     let sum = slices.map(|offer| offer.base.storage).fold(Quantity::ZERO, Quantity::saturating_add);
     (sum > disk && !disk.is_zero())
         .then(|| format!("the flavours of this node have storage {sum}, but the disk of its data directory has {disk}"))
+}
+
+/// Returns a warning if the offers with containers have more storage than the whole disk of the container engine.
+pub fn oversold_engine(offers: &[Offer], disk_bytes: u64) -> Option<String> {
+    let has_containers =
+        |kind: &Kind| matches!(kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|it| it == RUNTIME));
+    let storage = offers.iter().filter(|offer| has_containers(&offer.kind)).map(|offer| offer.base.storage);
+    let sum = storage.fold(Quantity::ZERO, Quantity::saturating_add);
+    (sum > Quantity::bytes(disk_bytes)).then(|| {
+        let disk = rounded_storage(disk_bytes);
+        format!("the flavours of this node have storage {sum}, but the disk of its container engine has {disk}")
+    })
 }
 
 /// Returns the processors and the memory that this process may use.

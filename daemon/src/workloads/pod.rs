@@ -66,7 +66,9 @@ pub(crate) fn pod(
 ) -> Result<PodSpec, String> {
     let asked_gpus = workload.resources.gpu;
     let gpus = asked_gpus.min(within.gpu).to_units();
-    let limits = limits(&workload, within);
+    // Pods without a request share the storage, so the driver must know them.
+    let storage_bytes = workload.resources.storage.min(within.storage).to_units();
+    let limits = runtime::Limits { storage_bytes, ..limits(&workload, within) };
     let Workload { name, image, ports, args, env, restart, reach, .. } = workload;
     let mut pod = match image {
         Image::Pod(text) => Pod::from_json(&text).map_err(|refusal| refusal.text())?,
@@ -124,7 +126,7 @@ fn is_host_name(entry: &str) -> bool {
 /// A sentence for the customer.
 fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String> {
     let is_plain = image.chars().all(|it| it.is_ascii_alphanumeric() || "._-/:@".contains(it));
-    if !is_plain || image.contains("..") || image.starts_with(['/', '.', '-']) {
+    if !is_plain || image.contains("..") || image.starts_with(['/', '.', '-']) || names_transport(image) {
         return Err("invalid reference of an image: use [REGISTRY/]NAME[:TAG][@DIGEST]".to_owned());
     }
     // The library checks that the customer has it.
@@ -141,6 +143,25 @@ fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String>
         return Err(format!("this node gets images of other domains only from {sources}"));
     }
     Ok(())
+}
+
+/// Returns whether Podman could read a reference as a place on this machine, such as `dir:/srv/image`.
+fn names_transport(image: &str) -> bool {
+    const LOCAL: [&str; 9] = [
+        "containers-storage",
+        "dir",
+        "docker-archive",
+        "docker-daemon",
+        "oci",
+        "oci-archive",
+        "ostree",
+        "sif",
+        "tarball",
+    ];
+    image.split_once(':').is_some_and(|(first, rest)| {
+        let is_port = rest.split_once('/').is_some_and(|(port, _)| port.parse::<u16>().is_ok());
+        LOCAL.contains(&first) && !is_port
+    })
 }
 
 #[cfg(test)]
@@ -171,7 +192,8 @@ mod tests {
             (check_image("10.0.0.5:5000/x", false, &policy), check_image("lan:5000/y", true, &policy)),
             (Ok(()), Ok(()))
         );
-        for invalid in ["../containers/x", "/x", "a b", "x?y=1", "a/../b"] {
+        assert_eq!(["docker:dind", "oci:5000/x"].map(|image| check_image(image, false, &policy)), [Ok(()), Ok(())]);
+        for invalid in ["../containers/x", "/x", "a b", "x?y=1", "a/../b", "dir:/srv/x", "docker-daemon:x"] {
             assert!(check_image(invalid, false, &policy).is_err(), "{invalid}");
         }
     }

@@ -21,6 +21,14 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         let text = "the disk of this node is nearly full, so it refuses new contracts, and commands wait";
         Warning::new(WarningKind::Disk, text, "free space, or lower storage.floor-mib")
     };
+    let engine = || {
+        let text = "the disk of the container engine is nearly full, so this node sells no containers, and stops pods that fill it";
+        Warning::new(
+            WarningKind::Disk,
+            text,
+            "free space there (`docker system df`), or lower runtime.engine-floor-mib",
+        )
+    };
     let drain = || {
         let text = "this node is being drained: it offers nothing until its next start";
         Warning::new(WarningKind::Draining, text, "`tombolo node drain --end` ends that now")
@@ -39,6 +47,7 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     };
     let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
+    let warnings = warnings.chain(managers.rear.is_engine_full().then(engine));
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
     let warnings = warnings.chain(managers.rear.removed_early().filter(|it| now.since(it.at) < DAY).map(data));
     let warnings =

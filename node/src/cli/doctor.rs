@@ -4,12 +4,14 @@
 //! |---|---|
 //! | `machine.rs`, `engine.rs`, `cluster.rs` | checks of the data directory, the machine, its container engine and its cluster, which need no
 //! daemon |
+//! | `engine_disk.rs` | checks of the container engine's disk and rights |
 //! | `gpus.rs` | checks of this machine's GPUs, with and without the daemon |
 //! | `daemon.rs`, `network.rs`, `limits.rs` | checks of the running daemon: its warnings, its domain and partners; its connections; its limits |
 
 mod cluster;
 mod daemon;
 mod engine;
+pub(super) mod engine_disk;
 mod gpus;
 mod limits;
 mod machine;
@@ -38,11 +40,13 @@ pub(crate) struct DoctorArgs {
 /// Runs all checks.
 async fn all(global: &Global) -> Vec<Check> {
     let (mut checks, config) = machine::checks(global);
-    let (of_gpus, of_cluster, of_daemon) = tokio::join!(
+    let (of_engine, of_gpus, of_cluster, of_daemon) = tokio::join!(
+        engine_disk::checks(config.as_ref()),
         gpus::devices(config.as_ref()),
         cluster::checks(config.as_ref()),
         daemon::checks(global, config.as_ref())
     );
+    checks.extend(of_engine);
     checks.extend(of_gpus);
     checks.extend(of_cluster);
     checks.extend(of_daemon);

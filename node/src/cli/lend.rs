@@ -178,7 +178,8 @@ async fn offer_machine(settings: &mut Settings, data: &DataDir, client: &Client)
         || config.offer.iter().any(|offer| matches!(offer.kind, Kind::K8Slice(_)));
     if !has_offer {
         let programs = setup::programs(engine.is_ok(), &config).await;
-        let offers = measure::machine(data.path())?.offers(&programs.runtimes, &programs.gpus);
+        let machine = measure::machine(data.path(), programs.engine_free().await)?;
+        let offers = machine.offers(&programs.runtimes, &programs.gpus);
         settings.change("offer", |text| with_offers(text, &offers))?;
     }
     if engine.is_ok() && !runs_containers(&config) {

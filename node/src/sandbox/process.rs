@@ -49,6 +49,8 @@ pub struct Node {
     umask: Option<u32>,
     /// The kubeconfig of its programs, if it is not that of this process.
     kubeconfig: Option<PathBuf>,
+    /// The address of its container engine, if it is not that of this process.
+    engine: Option<String>,
 }
 
 /// A running daemon.
@@ -96,6 +98,7 @@ impl Node {
             disk: None,
             umask: None,
             kubeconfig: None,
+            engine: None,
         }
     }
 
@@ -118,6 +121,11 @@ impl Node {
     /// Returns the node's own file system, if it has one.
     pub const fn disk(&self) -> Option<&PrivateDisk> {
         self.disk.as_ref()
+    }
+
+    /// Gives the node's programs a container engine, as `DOCKER_HOST` names one, from their next start on.
+    pub fn use_engine(&mut self, address: String) {
+        self.engine = Some(address);
     }
 
     /// Gives the node's programs a cluster, from their next start on.
@@ -203,6 +211,7 @@ impl Node {
         };
         command.arg("--data-dir").arg(&self.inner_dir).env_remove("TOMBOLO_DATA_DIR");
         command.envs(self.kubeconfig.iter().map(|file| ("KUBECONFIG", file)));
+        command.envs(self.engine.iter().map(|address| ("DOCKER_HOST", address)));
         command.stdin(Stdio::null()).kill_on_drop(true);
         command
     }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bollard::errors::Error;
@@ -19,6 +20,7 @@ use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
+use super::disk::{Disk, EngineFacts};
 use super::errors::{NO_DEVICES, is_missing};
 use super::finding;
 use super::images::Images;
@@ -43,6 +45,7 @@ const LOOKS: u32 = 30;
 pub(super) struct Engine {
     pub(super) docker: Docker,
     pub(super) images: Images,
+    pub(super) disk: Arc<Disk>,
     owner: String,
     /// Thousandths of all processors of the machine.
     pub(super) cpu_millis: u64,
@@ -65,9 +68,11 @@ impl Engine {
         if let Some(problem) = finding::judge(&info) {
             return Err(Error::DockerStreamError { error: problem.to_string() });
         }
-        let images = Images::open(docker.clone(), folder);
+        let disk = Arc::new(Disk::new(EngineFacts::read(&info)));
+        let images = Images::open(docker.clone(), Arc::clone(&disk), folder);
         let processors = info.ncpu.and_then(|count| u64::try_from(count).ok()).filter(|count| *count > 0);
-        Ok(Self { docker, images, owner, cpu_millis: processors.map_or(u64::MAX, |count| count.saturating_mul(1000)) })
+        let cpu_millis = processors.map_or(u64::MAX, |count| count.saturating_mul(1000));
+        Ok(Self { docker, images, disk, owner, cpu_millis })
     }
 
     /// Returns the start of the names of a workload's containers and volumes. It is unique on this machine, also if
@@ -91,10 +96,17 @@ impl Engine {
     pub(super) async fn start(&self, name: &str, body: ContainerCreateBody) -> Result<Option<String>, Error> {
         self.remove(name).await?;
         // Podman waits this long when it removes a running container; `stop` names its own time.
-        let body = ContainerCreateBody { stop_timeout: Some(0), ..body };
+        let mut body = ContainerCreateBody { stop_timeout: Some(0), ..body };
         let options = CreateContainerOptionsBuilder::default().name(name).build();
         let needs_devices = body.host_config.as_ref().is_some_and(|host| host.device_requests.is_some());
-        self.docker.create_container(Some(options), body).await?;
+        if let Err(error) = self.docker.create_container(Some(options.clone()), body.clone()).await {
+            // An engine may lack the rights for the quotas of its file system.
+            if body.host_config.as_mut().and_then(|host| host.storage_opt.take()).is_none() {
+                return Err(error);
+            }
+            self.docker.create_container(Some(options), body).await?;
+            tracing::warn!(name, %error, "the container engine has refused a quota for the layer of a container");
+        }
         self.docker.start_container(name, None).await?;
         if needs_devices && !self.has_devices(name).await? {
             self.remove(name).await?;

@@ -2,12 +2,15 @@
 
 use bollard::errors::Error;
 use driver::lifecycle::Ended;
+use driver::pod::PodSpec;
 use driver::{Cause, Reason};
 
 use super::registry::registry_of;
 
 /// The message for an image over the limit of this node.
 pub(super) const TOO_LARGE: &str = "the image is too large for this node";
+/// The message for an image that would take the engine's disk below its floor.
+pub(super) const NO_ROOM: &str = "the provider's disk has too little free space for it";
 /// The message for a container that the engine has created without its GPUs.
 pub(super) const NO_DEVICES: &str = "the container engine of the node has ignored the request for GPUs";
 
@@ -27,6 +30,8 @@ pub(super) enum PullFailure {
     OtherPlatform,
     /// The image exceeds the limit of this node.
     TooLarge,
+    /// The engine's disk has no room for the image now.
+    NoRoom,
     /// The registry can't be reached.
     Unreachable,
     /// Another failure. It may pass: new engines don't continue a download after a lost connection.
@@ -36,8 +41,10 @@ pub(super) enum PullFailure {
 impl PullFailure {
     /// Returns the kind of an error.
     pub(super) fn of(error: &Error) -> Self {
-        const WORDS: [(&str, PullFailure); 15] = [
+        const WORDS: [(&str, PullFailure); 17] = [
             (TOO_LARGE, PullFailure::TooLarge),
+            (NO_ROOM, PullFailure::NoRoom),
+            ("no space left on device", PullFailure::NoRoom),
             ("no matching manifest", PullFailure::OtherPlatform),
             // Registries also refuse an image that doesn't exist.
             ("no basic auth credentials", PullFailure::Login),
@@ -64,6 +71,17 @@ impl PullFailure {
         matches!(self, Self::Missing | Self::Login | Self::OtherPlatform | Self::TooLarge)
     }
 
+    /// Returns the end of a pod's attempt to start.
+    pub(super) fn end(self, image: &str, spec: &PodSpec) -> Ended {
+        let reason = self.reason(image);
+        if self.is_final() {
+            return Ended::Final(reason);
+        }
+        // Another provider may have the room, but not the data.
+        let should_move = self == Self::NoRoom && !spec.pod.keeps_data();
+        Ended::Failure(Reason::new(if should_move { Cause::TooLarge } else { Cause::NotStarted }, reason))
+    }
+
     /// Returns the reason for the owner of the workload, with a remedy.
     pub(super) fn reason(self, image: &str) -> String {
         let registry = registry_of(image);
@@ -75,6 +93,7 @@ impl PullFailure {
             ),
             Self::OtherPlatform => format!("{registry} has it only for other processors"),
             Self::TooLarge => format!("{TOO_LARGE}, whose operator sets the limit in `runtime.max-image-gib`"),
+            Self::NoRoom => NO_ROOM.to_owned(),
             Self::Unreachable => format!("the provider's machine doesn't have it, and can't reach {registry}"),
             Self::Other => "the container engine of the node refused it".to_owned(),
         };

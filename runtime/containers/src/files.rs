@@ -1,7 +1,8 @@
 //! Copies files from and into containers with the engine's archive calls, so that images need no `tar`.
 //!
 //! Archives wait in a temporary file: Docker locks a container during these calls, so a slow customer could otherwise prevent the
-//! measurement and the removal of its pod. Each pod has one such file at a time, within its limit on the disk.
+//! measurement and the removal of its pod. Each pod has one such file at a time, within its limit on the disk; pods that share
+//! the storage of their contract have one together. No file takes a disk below its floor.
 //!
 //! The provider's stream begins with one line: [`COPIED`], or the reason of a failure. The archive of a read follows that line, and
 //! the customer sends the archive of a write before it.
@@ -9,7 +10,6 @@
 use std::io::{self, Seek as _};
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bollard::errors::Error;
@@ -33,6 +33,8 @@ use super::workload::Workload;
 /// The line with which a provider confirms a copy.
 pub const COPIED: &str = "copied";
 
+/// The reason for a copy that would take a disk below its floor.
+const NO_ROOM: &str = "the provider's disk has too little free space for the files";
 /// Bytes that are passed on at once.
 const PIECE: usize = 256 << 10;
 /// Time limit for the engine to unpack an archive.
@@ -92,8 +94,12 @@ impl Workload {
         (PodAnswer { status, headers: Vec::new() }, Box::new(near))
     }
 
+    fn temporary_folder(&self) -> &Path {
+        self.folder.parent().unwrap_or(&self.folder)
+    }
+
     fn temporary_file(&self) -> Result<std::fs::File, String> {
-        tempfile::tempfile_in(self.folder.parent().unwrap_or(&self.folder)).map_err(|error| not_stored(&error))
+        tempfile::tempfile_in(self.temporary_folder()).map_err(|error| not_stored(&error))
     }
 
     async fn download(&self, name: &str, path: &Path) -> Result<File, String> {
@@ -104,6 +110,9 @@ impl Workload {
             if size > limit {
                 let limit = Quantity::bytes(limit);
                 return Err(format!("the files exceed the workload's storage of {limit}: copy them in parts"));
+            }
+            if self.engine.disk.spare_at(self.temporary_folder()) < piece.len() as u64 {
+                return Err(NO_ROOM.to_owned());
             }
             file.write_all(&piece).await.map_err(|error| not_stored(&error))?;
         }
@@ -125,8 +134,10 @@ impl Workload {
     }
 
     async fn upload(&self, name: &str, to: Destination, stream: &mut DuplexStream) -> Result<(), String> {
-        let used = self.engine.disk_use(name).await.unwrap_or_default().max(self.disk_use.load(Ordering::Relaxed));
-        let room = self.spec.disk_bytes().saturating_sub(used);
+        let disk = &self.engine.disk;
+        let room = self.spec.disk_bytes().saturating_sub(self.engine.disk_use(name).await.unwrap_or_default());
+        let room = room.min(disk.accounts().headroom(&self.spec.id).unwrap_or(u64::MAX));
+        let room = room.min(disk.spare_at(self.temporary_folder()));
         let (mut file, mount) = (self.temporary_file()?, to.mount().to_string_lossy().into_owned());
         let (mut feed, fed) = duplex(PIECE);
         let runtime = tokio::runtime::Handle::current();
@@ -142,6 +153,9 @@ impl Workload {
             _ = feeding => checking.await,
         };
         let Some(file) = checked.map_err(|error| not_stored(&error.into()))?? else { return Ok(()) };
+        if file.metadata().is_ok_and(|archive| archive.len() > disk.spare()) {
+            return Err(NO_ROOM.to_owned());
+        }
         // Podman enters the mounts of a container only while that runs.
         if !self.engine.runs(name).await {
             return Err("the container doesn't run".to_owned());

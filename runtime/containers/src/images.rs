@@ -1,10 +1,9 @@
 //! Images: gets them from registries, and removes those that this node has pulled a while after their last use.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
@@ -13,13 +12,15 @@ use bollard::{Docker, models::ImageInspect};
 use driver::library::StoredImage;
 use driver::logs::Logs;
 use driver::pod::Pull;
+use durable::SmallFile;
 use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 use rear_proto::pod::Probe;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::copying::without_digest;
-use super::errors::{PullFailure, TOO_LARGE, is_missing};
+use super::disk::{Disk, LOOK_INTERVAL};
+use super::errors::{NO_ROOM, PullFailure, TOO_LARGE, is_missing};
 use super::finding::{connect, find_engine};
 use super::image_check;
 use super::library_images::{self, name_in_engine};
@@ -33,13 +34,16 @@ const FILE: &str = "pulled-images";
 /// The images of the engine, as one node uses them.
 pub(super) struct Images {
     docker: Docker,
-    /// Most bytes of a pulled image, compressed.
+    disk: Arc<Disk>,
+    /// Most bytes of a pulled or loaded image, compressed.
     pub(super) limit: AtomicU64,
     /// The images that this node has pulled, by reference. A file has them, too, so that they are also removed after a
     /// crash.
     pulled: Mutex<List>,
-    file: PathBuf,
-    /// The references that are being pulled or loaded.
+    file: SmallFile,
+    /// Whether the file lacks a change, as after a full disk.
+    is_unsaved: AtomicBool,
+    /// The references that are being pulled, loaded or removed.
     turns: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
 }
 
@@ -73,11 +77,12 @@ impl Image {
 
 impl Images {
     /// Reads the images that earlier runs have pulled.
-    pub(super) fn open(docker: Docker, folder: &Path) -> Self {
-        let file = folder.join(FILE);
-        let stored = pulled::read(&fs::read_to_string(&file).unwrap_or_default());
+    pub(super) fn open(docker: Docker, disk: Arc<Disk>, folder: &Path) -> Self {
+        let file = SmallFile::new(folder.join(FILE));
+        let stored = file.read(pulled::parse).ok().flatten().unwrap_or_default();
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
-        Self { docker, limit: AtomicU64::new(DEFAULT_LIMIT), pulled, file, turns: Mutex::default() }
+        let (limit, is_unsaved) = (AtomicU64::new(DEFAULT_LIMIT), AtomicBool::new(false));
+        Self { docker, disk, limit, pulled, file, is_unsaved, turns: Mutex::default() }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
@@ -113,7 +118,7 @@ impl Images {
             && known.ids.contains(&present.id)
         {
             // A tag that is used every hour never expires.
-            self.remove_former(image, known, Some(&present.id)).await;
+            self.remove_former(image, &known.ids, Some(&present.id)).await;
             known.ids = [present.id].into();
         } else {
             return;
@@ -124,33 +129,75 @@ impl Images {
     /// Removes the images that no workload has used for a while, also those of earlier runs. `now` is in milliseconds.
     pub(super) async fn remove_unused(&self, now: u64) {
         let mut pulled = self.pulled.lock().await;
-        if pulled::mark_unused(&mut pulled, now) {
+        if pulled::mark_unused(&mut pulled, now) || self.is_unsaved.load(Ordering::Relaxed) {
             self.save(&pulled);
         }
-        for image in pulled::expired(&pulled, now) {
-            self.remove(&image, &mut pulled).await;
+        let expired = pulled::expired(&pulled, now);
+        drop(pulled);
+        for image in expired {
+            self.remove(&image).await;
         }
     }
 
-    async fn remove(&self, image: &str, pulled: &mut List) {
-        let (Some(known), Ok(present)) = (pulled.get(image), self.find(image).await) else { return };
+    /// Removes unused images, the oldest first, until the disk can spare so many bytes.
+    ///
+    /// # Errors
+    /// If it still can't.
+    pub(super) async fn make_room(&self, bytes: u64) -> Result<(), Error> {
+        let has_room = || self.disk.spare() >= bytes;
+        if has_room() {
+            return Ok(());
+        }
+        let unused = pulled::unused(&*self.pulled.lock().await);
+        for image in unused {
+            self.remove(&image).await;
+            if has_room() {
+                return Ok(());
+            }
+        }
+        Err(refused(NO_ROOM))
+    }
+
+    /// Returns an image that has just arrived, unless it has taken the last room: its unpacked size is unknown before.
+    async fn accept(&self, image: &str, is_new: bool) -> Result<Image, Error> {
+        let found = Image::from(self.docker.inspect_image(image).await?);
+        self.note(image, &found.id).await;
+        if is_new && let Err(error) = self.make_room(1).await {
+            self.docker.remove_image(image, None::<RemoveImageOptions>, None).await?;
+            return Err(error);
+        }
+        Ok(found)
+    }
+
+    /// Removes an image unless a workload has come for it. Only later workloads with this image wait meanwhile.
+    async fn remove(&self, image: &str) {
+        let Ok(_turn) = self.turn_of(image).await.try_lock_owned() else { return };
+        let mut pulled = self.pulled.lock().await;
+        let Some(known) = pulled.get_mut(image).filter(|known| known.users == 0) else { return };
+        known.is_stale = true;
+        let ids = known.ids.clone();
+        drop(pulled);
+        let Ok(present) = self.find(image).await else { return };
         let present = present.map(|found| found.id);
         // The operator may have given the name to an image of its own.
-        let is_ours = known.ids.is_empty() || present.as_ref().is_none_or(|id| known.ids.contains(id));
-        self.remove_former(image, known, present.as_ref()).await;
+        let is_ours = ids.is_empty() || present.as_ref().is_none_or(|id| ids.contains(id));
+        self.remove_former(image, &ids, present.as_ref()).await;
         if is_ours
             && let Err(error) = self.docker.remove_image(image, None::<RemoveImageOptions>, None).await
             && !is_missing(&error)
         {
             return tracing::debug!(image, %error, "cannot remove an image");
         }
-        pulled.remove(image);
-        self.save(pulled);
+        let mut pulled = self.pulled.lock().await;
+        if pulled.get(image).is_some_and(|known| known.users == 0) {
+            pulled.remove(image);
+            self.save(&pulled);
+        }
     }
 
     /// Removes the images that a tag no longer means.
-    async fn remove_former(&self, image: &str, known: &Pulled, present: Option<&String>) {
-        for id in known.ids.iter().filter(|id| present != Some(id)) {
+    async fn remove_former(&self, image: &str, ids: &BTreeSet<String>, present: Option<&String>) {
+        for id in ids.iter().filter(|id| present != Some(id)) {
             if let Err(error) = self.docker.remove_image(id, None::<RemoveImageOptions>, None).await {
                 tracing::debug!(image, id, %error, "cannot remove a former image of a tag");
             }
@@ -167,20 +214,21 @@ impl Images {
         }
     }
 
-    /// Waits until no other workload pulls or loads an image. The next one waits until the result is dropped.
+    /// Waits until nobody else pulls, loads or removes an image. The next one waits until the result is dropped.
     async fn turn(&self, image: &str) -> OwnedMutexGuard<()> {
+        self.turn_of(image).await.lock_owned().await
+    }
+
+    async fn turn_of(&self, image: &str) -> Arc<Mutex<()>> {
         let mut turns = self.turns.lock().await;
         turns.retain(|_, turn| Arc::strong_count(turn) > 1);
-        let turn = Arc::clone(turns.entry(listed_name(image)).or_default());
-        drop(turns);
-        turn.lock_owned().await
+        Arc::clone(turns.entry(listed_name(image)).or_default())
     }
 
     fn save(&self, pulled: &List) {
-        let names = pulled::write(pulled);
-        // The first pod creates the folder, and may have none yet.
-        let folder = self.file.parent().map_or(Ok(()), fs::create_dir_all);
-        if let Err(error) = folder.and_then(|()| fs::write(&self.file, names)) {
+        let saved = self.file.update(pulled::write(pulled).as_bytes());
+        let has_warned = self.is_unsaved.swap(saved.is_err(), Ordering::Relaxed);
+        if let (Err(error), false) = (saved, has_warned) {
             tracing::warn!(%error, "cannot store the names of pulled images; after a crash, they would stay");
         }
     }
@@ -196,19 +244,21 @@ impl Images {
 
     /// Loads an image of a library, unless it is there.
     pub(super) async fn load(&self, reference: &str, stored: StoredImage, logs: &Logs) -> Result<Image, Error> {
-        if let Some(found) = self.find(reference).await? {
-            return Ok(found);
-        }
-        logs.note(&format!("unpacking {}", without_digest(reference)));
         let name = name_in_engine(reference);
         let _turn = self.turn(&name).await;
         if let Some(found) = self.find(reference).await? {
             return Ok(found);
         }
+        logs.note(&format!("unpacking {}", without_digest(reference)));
+        let sizes = stored.layers.iter().filter_map(|layer| Some(layer.metadata().ok()?.len()));
+        let bytes = sizes.fold(0, u64::saturating_add);
+        if bytes > self.limit.load(Ordering::Relaxed) {
+            return Err(refused(TOO_LARGE));
+        }
+        // The engine stores the archive before it unpacks it.
+        self.make_room(bytes.saturating_mul(2)).await?;
         library_images::load(&self.docker, &name, stored).await?;
-        let found = Image::from(self.docker.inspect_image(&name).await?);
-        self.note(&name, &found.id).await;
-        Ok(found)
+        self.accept(&name, true).await
     }
 
     /// Returns an image that a workload may use without asking its registry.
@@ -249,6 +299,27 @@ impl Images {
     }
 
     async fn pull(&self, image: &str, credentials: Option<DockerCredentials>, logs: &Logs) -> Result<Image, Error> {
+        // Asking the registry about an image that is there takes no room.
+        let is_new = self.find(image).await?.is_none();
+        if is_new {
+            self.make_room(1).await?;
+        }
+        // Podman reports no sizes. Engines end a pull when their client leaves.
+        let shortage = async {
+            loop {
+                self.disk.until(false).await;
+                self.make_room(1).await?;
+                tokio::time::sleep(LOOK_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            downloaded = self.download(image, credentials, logs) => downloaded?,
+            refusal = shortage, if is_new => return refusal,
+        }
+        self.accept(image, is_new).await
+    }
+
+    async fn download(&self, image: &str, credentials: Option<DockerCredentials>, logs: &Logs) -> Result<(), Error> {
         let options = CreateImageOptionsBuilder::default().from_image(&with_tag(image)).build();
         let mut layers = BTreeMap::new();
         let mut progress = std::pin::pin!(self.docker.create_image(Some(options), None, credentials));
@@ -261,8 +332,9 @@ impl Images {
             let sum = |of: fn(&(i64, i64)) -> i64| layers.values().map(of).fold(0_i64, i64::saturating_add);
             let (current, total) = (sum(|layer| layer.0), sum(|layer| layer.1));
             if total.unsigned_abs() > self.limit.load(Ordering::Relaxed) {
-                return Err(Error::DockerStreamError { error: TOO_LARGE.to_owned() });
+                return Err(refused(TOO_LARGE));
             }
+            self.make_room(u64::try_from(total.saturating_sub(current)).unwrap_or_default()).await?;
             // Each quarter, so that a large image fills no log.
             let quarters = current.saturating_mul(4) / total.max(1);
             if quarters > shown {
@@ -270,10 +342,12 @@ impl Images {
                 logs.note(&format!("pulling {image}: {} of {} MB", current / 1_000_000, total / 1_000_000));
             }
         }
-        let found = Image::from(self.docker.inspect_image(image).await?);
-        self.note(image, &found.id).await;
-        Ok(found)
+        Ok(())
     }
+}
+
+fn refused(reason: &str) -> Error {
+    Error::DockerStreamError { error: reason.to_owned() }
 }
 
 impl From<ImageInspect> for Image {

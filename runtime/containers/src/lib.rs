@@ -18,8 +18,10 @@
 //! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
 //! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
 //! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
+//! | `pod_folder.rs` | damage to the folder that the node shares with that program |
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
 //! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
+//! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
 //! | `usage.rs` | the processor time and memory that a pod uses |
 //! | `own_image.rs` | images that consist of this program |
 //! | `leftovers.rs` | removes the containers and volumes of earlier runs, or of deleted nodes |
@@ -29,6 +31,7 @@ mod calls;
 mod copying;
 mod credentials;
 mod devices;
+mod disk;
 mod engine;
 mod errors;
 mod files;
@@ -42,6 +45,7 @@ mod more_ports;
 mod names;
 mod namespace;
 mod own_image;
+mod pod_folder;
 mod probes;
 mod program;
 mod pulled;
@@ -70,7 +74,7 @@ use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Lifecycle, Registry, Reports, stop_all};
 use driver::logs::{Clock, LogChunk, Logs};
 use driver::network::Network;
-use driver::pod::PodSpec;
+use driver::pod::{LEAST_DISK, PodSpec};
 use driver::spec::Spec;
 use driver::{CallError, ConnectError, Driver, Event, StartError, Status, Stream, Usage};
 use futures::future::BoxFuture;
@@ -89,6 +93,7 @@ use self::workload::Workload;
 
 pub use pod_streams::client as command_client;
 
+pub use self::disk::{DiskFloor, DiskSpace, EngineFacts, describe_engine};
 pub use self::files::COPIED;
 pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
 pub use self::gpu_watch::find_gpus;
@@ -156,6 +161,8 @@ pub struct Containers {
     /// The GPUs of this machine, with their latest readings.
     gpus: watch::Receiver<Vec<Device>>,
     claims: Arc<Claims>,
+    /// The longest time that any pod gets to stop.
+    longest_grace: Duration,
     workloads: Arc<Registry<Workload>>,
     reports: Reports,
     tasks: TaskTracker,
@@ -178,6 +185,11 @@ impl Containers {
             let engine = Engine::connect(&path, config.owner.clone(), &config.folder).await;
             let engine = Arc::new(engine.map_err(|error| unusable(errors::message(&error)))?);
             let program = Arc::new(Program::current().map_err(EngineError::Program)?);
+            if engine.disk.facts.space().is_none() {
+                let folder = engine.disk.facts.folder.display();
+                tracing::warn!("cannot measure the disk of the container engine at {folder}, so no floor protects it");
+            }
+            tokio::spawn(disk::watch(Arc::downgrade(&engine)));
             let reports = Reports { events, closing: CancellationToken::new() };
             Ok(Self {
                 config,
@@ -186,6 +198,7 @@ impl Containers {
                 library: Arc::new(NoLibrary),
                 gpus: watch::channel(Vec::new()).1,
                 claims: Arc::default(),
+                longest_grace: Duration::MAX,
                 workloads: Arc::default(),
                 reports,
                 tasks: TaskTracker::new(),
@@ -206,6 +219,25 @@ impl Containers {
         self
     }
 
+    /// Gives no pod more time to stop, also when it ends by a limit or a probe.
+    #[must_use]
+    pub fn with_longest_grace(self, longest_grace: Duration) -> Self {
+        Self { longest_grace, ..self }
+    }
+
+    /// Keeps space free on the engine's disk: below the floor, the driver removes unused images, and then stops the pods that fill
+    /// the disk, one after the other. It never removes their kept volumes.
+    #[must_use]
+    pub fn with_disk_floor(self, floor: DiskFloor) -> Self {
+        self.engine.disk.keep_free(floor);
+        self
+    }
+
+    /// Returns whether the engine's disk has room above its floor, with each later change.
+    pub fn has_room(&self) -> watch::Receiver<bool> {
+        self.engine.disk.has_room.subscribe()
+    }
+
     /// Checks the GPUs of this machine now, and again after each `interval`. `folders` have the CDI files, unless the engine names
     /// its own.
     pub fn with_gpus(self, folders: Vec<PathBuf>, interval: Duration) -> BoxFuture<'static, Self> {
@@ -224,6 +256,14 @@ impl Containers {
     /// Returns the GPUs that pods can have, with the result of each later check.
     pub fn gpus(&self) -> watch::Receiver<Vec<Device>> {
         self.gpus.clone()
+    }
+
+    /// Returns the turn for the copies of a pod. Pods that share the storage of their contract also share this.
+    fn copy_turn(&self, pod: &PodSpec) -> Arc<tokio::sync::Mutex<()>> {
+        let shares = |spec: &PodSpec| spec.limits.storage_bytes == 0 && spec.disk_bytes() > LEAST_DISK;
+        let is_beside = |id: &str| disk::contract_of(id) == disk::contract_of(&pod.id);
+        let sharing = self.workloads.select(|id, other| is_beside(id) && shares(pod) && shares(&other.spec));
+        sharing.first().map(|other| Arc::clone(&other.copying)).unwrap_or_default()
     }
 
     /// Returns a pod that accepts streams now, if it `has` the port.
@@ -265,6 +305,8 @@ impl Driver for Containers {
             folder: self.config.folder.join(self.engine.name(&id)),
             engine: Arc::clone(&self.engine),
             program: Arc::clone(&self.program),
+            grace: pod.grace().min(self.longest_grace),
+            copying: self.copy_turn(&pod),
             spec: Arc::new(pod),
             claims: Arc::clone(&self.claims),
             gpus: self.gpus.clone(),
@@ -273,9 +315,8 @@ impl Driver for Containers {
             kept_volumes: OnceLock::new(),
             keeps_data: AtomicBool::new(false),
             kept_bytes: AtomicU64::new(0),
-            disk_use: AtomicU64::new(0),
+            needs_room: AtomicBool::new(false),
             seeding: Arc::default(),
-            copying: tokio::sync::Mutex::default(),
         });
         self.workloads.insert(&id, &workload)?;
         let task = PodTask {
@@ -297,6 +338,7 @@ impl Driver for Containers {
                 workload.lifecycle.report(Status::Stopped).await;
             }
             workload.claims.release(&id).await;
+            workload.engine.disk.accounts().remove(&id);
             workloads.remove(&id);
             workload.lifecycle.gone.cancel();
         });

@@ -25,8 +25,22 @@ pub(super) struct Pulled {
 /// The pulled images by reference.
 pub(super) type List = BTreeMap<String, Pulled>;
 
+/// Reads the file of the list.
+///
+/// # Errors
+/// If it has another content, whose words must not be taken for images to remove.
+pub(super) fn parse(bytes: &[u8]) -> Result<List, &'static str> {
+    let is_name =
+        |word: &str| !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "._-/:@".contains(it));
+    let is_id = |word: &str| word.trim_start_matches("sha256:").chars().all(|it| it.is_ascii_hexdigit());
+    let list = str::from_utf8(bytes).ok().map(read);
+    let is_valid =
+        |list: &List| list.iter().all(|(image, known)| is_name(image) && known.ids.iter().all(|id| is_id(id)));
+    list.filter(is_valid).ok_or("it is no list of images")
+}
+
 /// Reads the text of [`write`].
-pub(super) fn read(text: &str) -> List {
+fn read(text: &str) -> List {
     let line = |line: &str| {
         let mut words = line.split(' ');
         let image = words.next()?.to_owned();
@@ -58,6 +72,13 @@ pub(super) fn mark_unused(list: &mut List, now: u64) -> bool {
     has_changed
 }
 
+/// Returns all images without a workload, the oldest first.
+pub(super) fn unused(list: &List) -> Vec<String> {
+    let unused = list.iter().filter(|(_, known)| known.users == 0);
+    let oldest_first: BTreeSet<_> = unused.map(|(image, it)| (it.unused_since.unwrap_or(u64::MAX), image)).collect();
+    oldest_first.into_iter().map(|(_, image)| image.clone()).collect()
+}
+
 /// Returns the images that must leave the engine.
 pub(super) fn expired(list: &List, now: u64) -> Vec<String> {
     let unused = list.iter().filter_map(|(image, known)| Some((now.saturating_sub(known.unused_since?), image)));
@@ -86,6 +107,21 @@ mod tests {
     fn oldest_images_beyond_the_limit_leave_early() {
         let text: String = (0..=MAX_UNUSED).map(|number| format!("image-{number} {UNUSED}{number}\n")).collect();
         assert_eq!(expired(&read(&text), 100), ["image-0"]);
+    }
+
+    #[test]
+    fn unused_images_give_way_from_the_oldest_on() {
+        let mut list = read(&format!("just-ended\nnew {UNUSED}9\nold {UNUSED}1\nused\n"));
+        list.get_mut("used").unwrap().users = 1;
+        assert_eq!(unused(&list), ["old", "new", "just-ended"]);
+    }
+
+    #[test]
+    fn other_files_are_no_list() {
+        assert_eq!(parse(b"ghcr.io/a/web:1 sha256:0f unused-since=5\n").map(|list| list.len()), Ok(1));
+        for other in [&b"{\"tokens\": []}"[..], b"nginx is a server", b"\0\0\0", b"\xff"] {
+            assert!(parse(other).is_err());
+        }
     }
 
     #[test]

@@ -35,6 +35,8 @@ const PROCESSES_PER_CORE: u64 = 1024;
 const MAX_PROCESSES: u64 = 16_384;
 /// Size at which the engine drops the oldest lines of a container's log: the driver has its own copy.
 const ENGINE_LOG: &str = "4m";
+/// Bytes by which the quota of a container's layer exceeds the pod's limit, so that a measurement can still name that limit.
+const QUOTA_MARGIN: u64 = 16 << 20;
 /// Most processes and threads of the program that serves a namespace.
 const MAX_HELPERS: i64 = 256;
 
@@ -151,7 +153,10 @@ impl Engine {
         let processors = limits.cpu_millis.min(self.cpu_millis).max(LEAST_CPU);
         let memory = i64::try_from(limits.memory_bytes).unwrap_or(i64::MAX);
         let log = HashMap::from([("max-size".to_owned(), ENGINE_LOG.to_owned())]);
+        // Unlike measurements, a quota includes deleted files that are still open.
+        let quota = ("size".to_owned(), spec.disk_bytes().saturating_add(QUOTA_MARGIN).to_string());
         let host = HostConfig {
+            storage_opt: self.disk.facts.has_quotas.then(|| HashMap::from([quota])),
             network_mode: Some(format!("container:{}", self.namespace(&spec.id))),
             pid_mode: spec.pod.share_processes.then(|| format!("container:{}", self.namespace(&spec.id))),
             nano_cpus: Some(i64::try_from(processors.saturating_mul(1_000_000)).unwrap_or(i64::MAX)),

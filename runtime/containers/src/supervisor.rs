@@ -122,7 +122,7 @@ impl Supervisor<'_> {
             let result = match probed {
                 Ok(exit) => ended_by(exit, *limits),
                 Err(reason) => {
-                    stop(engine, name, &self.member.container, self.workload.spec.grace()).await;
+                    stop(engine, name, &self.member.container, self.workload.grace).await;
                     let _ = exit.await;
                     Ended::Failure(Reason::new(Cause::Unhealthy, reason))
                 }

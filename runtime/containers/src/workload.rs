@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use driver::lifecycle::Lifecycle;
 use driver::logs::Logs;
@@ -18,6 +19,8 @@ use super::program::Program;
 /// State shared between the driver and a pod's task.
 pub(super) struct Workload {
     pub(super) spec: Arc<PodSpec>,
+    /// The time that its containers get to stop: its own wish, within the limit of this node.
+    pub(super) grace: Duration,
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
     pub(super) engine: Arc<Engine>,
@@ -36,12 +39,12 @@ pub(super) struct Workload {
     pub(super) kept_volumes: OnceLock<Vec<usize>>,
     /// Whether these stay when the pod is stopped.
     pub(super) keeps_data: AtomicBool,
-    /// Their bytes when the pod ended.
+    /// Their bytes when the pod last started or ended.
     pub(super) kept_bytes: AtomicU64,
-    /// The bytes of all its containers and volumes at their latest measurement.
-    pub(super) disk_use: AtomicU64,
+    /// Whether it was stopped to make room on the engine's disk, and waits for room.
+    pub(super) needs_room: AtomicBool,
     /// Held while a container starts whose image may fill a kept volume.
     pub(super) seeding: Arc<Mutex<()>>,
     /// Held while files are copied from or into a container.
-    pub(super) copying: Mutex<()>,
+    pub(super) copying: Arc<Mutex<()>>,
 }

@@ -1,5 +1,6 @@
 //! Specification of a pod for its driver.
 
+mod disk;
 mod division;
 mod gpu_kind;
 mod sample;
@@ -13,6 +14,7 @@ use rear_proto::pod::{Bundle, CAPABILITIES, Container, Pod, Value};
 use rear_proto::tasks::WORKER_PORT;
 use sha2::{Digest as _, Sha256};
 
+pub use self::disk::{LEAST_DISK, contract_disk_bytes};
 pub use self::division::{limits, memory_of};
 pub use self::gpu_kind::GpuKind;
 pub use self::sample::sample;
@@ -23,8 +25,6 @@ use crate::spec::{Limits, Restart};
 pub const POD_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 /// Time for containers to stop if the pod sets none, as in Kubernetes.
 const DEFAULT_GRACE: Duration = Duration::from_secs(30);
-/// Disk space of a pod whose contract has no storage: enough for log and process files.
-const LEAST_DISK: u64 = 256 << 20;
 
 /// Fields of later versions with their defaults. The digest leaves them out, so that pods run on when their node is upgraded.
 const LATER_FIELDS: [&str; 9] = [
@@ -56,7 +56,7 @@ pub struct PodSpec {
     pub local_images: Vec<String>,
     /// Ports that [`Driver::connect`](crate::Driver::connect) accepts.
     pub ports: Vec<u16>,
-    /// Resource limits of all containers together.
+    /// Resource limits of all containers together. Without storage there, the pod shares that of its contract.
     pub limits: Limits,
     /// The contract's resources, for all its workloads together.
     pub within: Resources,
@@ -104,11 +104,6 @@ impl PodSpec {
         self.pod.grace_seconds.map_or(DEFAULT_GRACE, |seconds| Duration::from_secs(seconds.into()))
     }
 
-    /// Returns the most bytes that the pod may write to the disk.
-    pub fn disk_bytes(&self) -> u64 {
-        self.limits.storage_bytes.max(LEAST_DISK)
-    }
-
     /// Returns a digest that changes with any part of the specification that needs new containers. A running pod can get other hosts.
     pub fn digest(&self) -> String {
         Self { reach: Vec::new(), ..self.clone() }.digest_with_hosts()
@@ -121,7 +116,9 @@ impl PodSpec {
 
     fn digest_with_hosts(&self) -> String {
         // A pod that was moved stays the same.
-        let anywhere = Self { place: Place::default(), ..self.clone() };
+        let mut anywhere = Self { place: Place::default(), ..self.clone() };
+        // Earlier versions gave a pod without a request all storage of its contract as its limit.
+        anywhere.limits.storage_bytes = self.storage_bytes();
         // The text has no secrets: bundles print only their size, and the pod contains the bundle's digest.
         let text = format!("{anywhere:?}").replace("gpus: 0, devices: [] }", "gpus: 0 }");
         hex::encode(Sha256::digest(LATER_FIELDS.iter().fold(text, |text, field| text.replace(field, ""))))

@@ -158,6 +158,8 @@ pub struct Kubernetes {
     cluster: Arc<Cluster>,
     library: Arc<dyn Library>,
     images: Option<Arc<Images>>,
+    /// The longest time that any pod gets to stop.
+    longest_grace: Duration,
     workloads: Arc<Registry<Workload>>,
     reports: Reports,
     tasks: TaskTracker,
@@ -214,6 +216,7 @@ impl Kubernetes {
                 cluster,
                 library: Arc::new(NoLibrary),
                 images: None,
+                longest_grace: Duration::MAX,
                 workloads: Arc::default(),
                 reports,
                 tasks: TaskTracker::new(),
@@ -222,6 +225,12 @@ impl Kubernetes {
                 _watching: watching.into_iter().map(AbortOnDropHandle::new).collect(),
             })
         })
+    }
+
+    /// Gives no pod more time to stop, also when the cluster ends it for a limit or a probe.
+    #[must_use]
+    pub fn with_longest_grace(self, longest_grace: Duration) -> Self {
+        Self { longest_grace, ..self }
     }
 
     /// Lets pods mount files from the libraries of their customers.
@@ -299,7 +308,7 @@ impl Kubernetes {
                     let used = Resources {
                         cpu: Quantity::millis(spec.limits.cpu_millis),
                         memory: Quantity::bytes(spec.limits.memory_bytes),
-                        storage: Quantity::bytes(spec.limits.storage_bytes),
+                        storage: Quantity::bytes(spec.storage_share()),
                         gpu: Quantity::units(spec.place.gpus),
                         ..Resources::default()
                     };
@@ -408,6 +417,7 @@ impl Driver for Kubernetes {
             key: self.cluster.key(&id, &pod.name),
             report: watch::Sender::default(),
             cluster: Arc::clone(&self.cluster),
+            grace: pod.grace().min(self.longest_grace),
             spec: Arc::new(pod),
             keeps_data: AtomicBool::new(false),
         });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use driver::pod::{PodSpec, Pull, capabilities, content, limits, memory_of};
+use driver::pod::{LEAST_DISK, PodSpec, Pull, capabilities, content, limits, memory_of};
 use driver::spec::Restart;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{
@@ -60,7 +60,7 @@ impl Objects {
         }
         if let Some(first) = main.first_mut().and_then(|it| it.resources.as_mut()) {
             // The kubelet adds the limits of all containers up to that of the pod.
-            let disk = quantity(spec.disk_bytes());
+            let disk = quantity(spec.storage_share().max(LEAST_DISK));
             first.limits.get_or_insert_default().insert("ephemeral-storage".to_owned(), disk);
         }
         let volumes = spec.pod.volumes.iter().enumerate();

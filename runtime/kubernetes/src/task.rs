@@ -47,6 +47,8 @@ const PLACEHOLDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// State shared between the driver and the task.
 pub(super) struct Workload {
     pub(super) spec: Arc<PodSpec>,
+    /// The time that its containers get to stop: its own wish, within the limit of this node.
+    pub(super) grace: Duration,
     pub(super) lifecycle: Lifecycle,
     pub(super) logs: Arc<Logs>,
     pub(super) cluster: Arc<Cluster>,
@@ -185,6 +187,11 @@ impl PodTask {
         let owners = Some(vec![owner]);
         let Objects { mut pod, secrets, claims } = objects;
         self.place(pod.spec.get_or_insert_default())?;
+        // The kubelet grants this time after the pod's deadline, too.
+        if self.workload.grace < spec.grace() {
+            let seconds = i64::try_from(self.workload.grace.as_secs()).ok();
+            pod.spec.get_or_insert_default().termination_grace_period_seconds = seconds;
+        }
         for mut secret in secrets {
             secret.metadata.owner_references.clone_from(&owners);
             cluster.replace::<Secret>(&key.0, secret).await.map_err(refusal)?;
@@ -325,7 +332,7 @@ impl PodTask {
     /// Deletes the pod, and returns when it is gone, or the node stops. The grace period may become shorter meanwhile.
     async fn remove_pod(&self) {
         let Workload { spec, lifecycle, cluster, key, .. } = &*self.workload;
-        let own = spec.grace();
+        let own = self.workload.grace;
         let (pods, mut order) = (cluster.api::<Pod>(&key.0), lifecycle.stop_order());
         let mut is_late = false;
         loop {

@@ -178,6 +178,7 @@ impl World {
         let correction = correction.map(|correction| agent.handle(clock_time, correction));
         let batch = agent.start(clock_time, run);
         it.agent = Some(Box::new(agent));
+        self.start_misbehaving(node);
         self.note(|world| format!("{} starts", world.name(node)));
         self.trace.record(Mark::Life, now, [node, run], &[]);
         self.notify_observers(&WorldEvent::Born { node, run });
@@ -214,6 +215,7 @@ const fn name(event: &Event) -> &'static str {
         Event::Runtime(RuntimeEvent::Missing { .. }) => "instance missing",
         Event::Runtime(RuntimeEvent::Gone { .. }) => "instance gone",
         Event::Runtime(RuntimeEvent::LogsRead { .. }) => "logs read",
+        Event::Runtime(RuntimeEvent::EngineDisk { .. }) => "engine's disk",
         Event::Exposed { .. } => "exposed",
         Event::NotExposed { .. } => "not exposed",
         Event::AccountOpened { .. } => "account opened",

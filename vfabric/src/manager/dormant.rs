@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::AllocationId;
+use kernel::{AllocationId, Quantity, Resources};
 use rear_proto::{
     Row, Table,
     local::{Keep, ToRear},
@@ -119,6 +119,15 @@ impl Manager {
         let left = on(&self.dormant, allocation).into_iter().filter_map(|instance| self.dormant.get(&instance));
         let left = left.map(|dormant| dormant.record.data.unwrap_or_default()).reduce(u64::saturating_add);
         cx.emit(Effect::Rear(ToRear::Cleared { allocation, left }));
+    }
+
+    /// Returns the storage that the data of an allocation's stopped workloads takes from a new workload. One that returns to its
+    /// own data always gets in, so that its owner can delete files.
+    pub(crate) fn data_beside(&self, allocation: AllocationId, name: &str) -> Resources {
+        let all = on(&self.dormant, allocation);
+        let is_new = all.iter().all(|instance| instance.workload != name);
+        let sizes = all.iter().filter(|_| is_new).filter_map(|instance| self.dormant.get(instance)?.record.data);
+        Resources { storage: Quantity::bytes(sizes.fold(0, u64::saturating_add)), ..Resources::default() }
     }
 
     /// Returns whether an allocation has data from before.

@@ -209,6 +209,7 @@ impl Manager {
         check::well_formed(&workload)?;
         self.check_runtime(&workload)?;
         let (most, grace) = (self.config.workloads_per_contract, self.config.grace);
+        let kept = self.data_beside(allocation, &workload.name);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
         let (partition, abroad, name) = (tenant.partition, tenant.abroad, workload.name.clone());
@@ -233,7 +234,8 @@ impl Manager {
             }
             return Ok(());
         }
-        check::fits(&workload, hosted_allocation.others(&name), &partition, most).map_err(|refusal| {
+        let free = partition.saturating_sub(&kept);
+        check::fits(&workload, hosted_allocation.others(&name), &free, most).map_err(|refusal| {
             // Room will soon be free, so a retry is worthwhile.
             let stopping = hosted_allocation.workloads.values().any(|hosted| hosted.stopping.is_some());
             if stopping { refusal.retry_after(grace.divided(10)) } else { refusal }

@@ -27,7 +27,12 @@ async fn quota_and_limit_range_are_those_of_the_contract() {
     let (provider, pod) = Provider::running(web()).await;
     assert_eq!(
         provider.object(&beside(&pod, "resourcequotas/tombolo.contract"))["spec"]["hard"],
-        json!({"limits.cpu": "1000m", "limits.memory": "134217728", "requests.storage": "1073741824"})
+        json!({
+            "limits.cpu": "1000m",
+            "limits.memory": "134217728",
+            "limits.ephemeral-storage": "1610612736",
+            "requests.storage": "1073741824",
+        })
     );
     assert_eq!(
         provider.object(&beside(&pod, "limitranges/tombolo.contract"))["spec"]["limits"],
@@ -54,6 +59,27 @@ async fn workload_beyond_the_quota_waits_until_another_one_stops() {
     assert_eq!((reason.cause, provider.pod_of("shop/third")), (Some(Cause::NotStarted), None));
     provider.stop(WEB).await;
     provider.scheduled("shop/third").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn pods_without_a_request_divide_the_storage_and_the_quota_holds_the_sum() {
+    let provider = Provider::new().await;
+    let small = |name: &str, storage_bytes| {
+        let mut spec = workload(&format!("shop/{name}"));
+        (spec.limits.cpu_millis, spec.limits.memory_bytes, spec.limits.storage_bytes) = (100, 16 << 20, storage_bytes);
+        (spec.within.storage, spec.within.pods) = (kernel::Quantity::bytes(4 << 30), kernel::Quantity::units(4));
+        spec
+    };
+    for name in ["a", "b", "c"] {
+        let pod = provider.object(&provider.run(small(name, 0)).await);
+        assert_eq!(pod["spec"]["containers"][0]["resources"]["limits"]["ephemeral-storage"], "1073741824");
+    }
+    provider.start(small("large", 3 << 30)).await;
+    assert_eq!(
+        provider.back_off("shop/large").await.text(),
+        "the cluster of the node refuses the pod (exceeded quota)"
+    );
+    provider.run(small("d", 0)).await;
 }
 
 #[tokio::test(start_paused = true)]

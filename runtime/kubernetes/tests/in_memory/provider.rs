@@ -32,6 +32,7 @@ pub(crate) struct Setup {
     pub(crate) config: KubernetesConfig,
     pub(crate) library: Option<Arc<dyn Library>>,
     pub(crate) image_port: Option<u16>,
+    pub(crate) longest_grace: Duration,
     /// The name of the driver's pod, if it runs in the cluster.
     own_pod: Option<String>,
 }
@@ -76,7 +77,7 @@ impl Setup {
             clock: None,
             network: Arc::new(Isolated),
         };
-        Self { api, config, library: None, image_port: None, own_pod: None }
+        Self { api, config, library: None, image_port: None, longest_grace: Duration::MAX, own_pod: None }
     }
 
     /// Returns a cluster in which the driver runs as a pod.
@@ -108,7 +109,7 @@ impl Setup {
     ) -> Result<(Kubernetes, watch::Receiver<BTreeMap<String, Vec<Status>>>), ClusterError> {
         let (sender, mut events) = mpsc::channel(16);
         let driver = Kubernetes::with_access(self.access().await.unwrap(), self.config.clone(), sender).await?;
-        let mut driver = driver.with_images(self.image_port);
+        let mut driver = driver.with_images(self.image_port).with_longest_grace(self.longest_grace);
         if let Some(library) = &self.library {
             driver = driver.with_library(Arc::clone(library));
         }

@@ -125,3 +125,14 @@ async fn start_and_stop_of_a_workload_are_changes() {
     provider.stop(WEB).await;
     assert!(changes.has_changed().unwrap());
 }
+
+#[tokio::test(start_paused = true)]
+async fn own_grace_period_extends_no_limit_beyond_that_of_the_provider() {
+    for (own, expected) in [(Some(3600), 10), (None, 10), (Some(3), 3)] {
+        let mut setup = crate::provider::Setup::new();
+        setup.longest_grace = Duration::from_secs(10);
+        let provider = setup.start().await;
+        let pod = provider.run(web_with(|spec| spec.pod.grace_seconds = own)).await;
+        assert_eq!(provider.object(&pod)["spec"]["terminationGracePeriodSeconds"], expected);
+    }
+}

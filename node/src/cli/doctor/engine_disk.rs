@@ -1,0 +1,80 @@
+//! Checks of the container engine's disk, and of the protection that the engine gives this machine.
+
+use daemon::{
+    config::{Config, ContainerEngine},
+    containers::{RUNTIME, engine_floor},
+    measure,
+};
+use runtime::{DiskSpace, EngineFacts};
+
+use super::Check;
+
+const ID: &str = "engine-disk";
+const MIB: u64 = 1 << 20;
+
+/// Returns no checks for a node without a working engine: another check names that.
+pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
+    let has_engine = |config: &&Config| {
+        config.runtime.containers == ContainerEngine::Docker && config.vfabric.runtimes.iter().any(|it| it == RUNTIME)
+    };
+    let Some(config) = config.filter(has_engine) else { return Vec::new() };
+    let Some(facts) = runtime::describe_engine().await else { return Vec::new() };
+    let disk = match facts.space() {
+        Some(space) => judge(space, config),
+        None => {
+            let found = format!("cannot measure the disk of {}, so no floor protects it", facts.folder.display());
+            Check::warning(ID, found, "let the node's user enter the folders above it")
+        }
+    };
+    vec![disk, quotas(&facts), rights(&facts)]
+}
+
+fn judge(space: DiskSpace, config: &Config) -> Check {
+    let (free, floor) = (space.free / MIB, engine_floor(config).bytes(space) / MIB);
+    let remedy = "free space there (`docker system df`), or lower runtime.engine-floor-mib in config.toml";
+    if free < floor {
+        let found = format!("{free} MiB free, below the floor of {floor} MiB: this node sells no containers");
+        Check::failed(ID, found, remedy)
+    } else if let Some(warning) = measure::oversold_engine(&config.offer, space.size) {
+        Check::warning(ID, warning, "lower the storage in [[offer]] of config.toml")
+    } else if free < floor.saturating_mul(2) {
+        Check::warning(ID, format!("only {free} MiB free"), remedy)
+    } else {
+        Check::ok(ID, format!("{free} MiB free"))
+    }
+}
+
+/// The usual engine has no quotas, so their lack is no warning.
+fn quotas(facts: &EngineFacts) -> Check {
+    let found = if facts.has_quotas {
+        "the file system limits the layer of each container"
+    } else {
+        "deleted files that are still open count towards no limit: for containers of strangers, give the engine a file \
+         system of its own, XFS with the option prjquota"
+    };
+    Check::ok("engine-quotas", found)
+}
+
+fn rights(facts: &EngineFacts) -> Check {
+    Check::ok("engine-rights", if facts.is_rootless { "the engine runs without the rights of root" } else { ROOT })
+}
+
+/// The sentence about an engine of root.
+pub(in crate::cli) const ROOT: &str =
+    "the engine runs as root, and gives this node the same rights; rootless Podman or Docker doesn't";
+
+#[cfg(test)]
+mod tests {
+    use super::{super::Outcome, *};
+
+    #[test]
+    fn disk_of_the_engine_needs_room_and_the_size_of_the_offers() {
+        let result = |config: &Config, free: u64| judge(DiskSpace { free: free * MIB, size: 400 * MIB }, config).result;
+        let mut config = Config::default();
+        assert_eq!([63, 64, 128].map(|free| result(&config, free)), [Outcome::Failed, Outcome::Warning, Outcome::Ok]);
+
+        let free = kernel::Resources { storage: kernel::Quantity::bytes(37 << 30), ..Default::default() };
+        config.offer.push(measure::Machine { architecture: "amd64".to_owned(), free }.offer(vec![RUNTIME.to_owned()]));
+        assert_eq!(result(&config, 300), Outcome::Warning);
+    }
+}

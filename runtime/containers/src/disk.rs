@@ -1,0 +1,134 @@
+//! The engine's disk: watches its free space, and keeps the accounts of the pods on it.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `facts.rs` | the engine's folder, its free space, and whether it has quotas |
+//! | `floor.rs` | the space that must stay free, and the stages of a shortage |
+//! | `accounts.rs` | decides which pod must stop |
+//! | `meter.rs` | measures one pod |
+
+mod accounts;
+mod facts;
+mod floor;
+mod meter;
+
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, Weak};
+use std::time::{Duration, Instant};
+
+use driver::clock::now;
+use driver::logs::lock;
+use tokio::sync::watch;
+
+use self::accounts::Accounts;
+pub(crate) use self::accounts::{Excess, contract_of};
+pub use self::facts::{DiskSpace, EngineFacts, describe_engine};
+pub use self::floor::DiskFloor;
+use self::floor::Level;
+use crate::engine::Engine;
+
+/// Time between two looks at the free space, which cost one system call.
+pub(crate) const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest time for the removal of unused images before pods give way.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The disk of an engine. One that this process can't see always has room.
+pub(crate) struct Disk {
+    pub(crate) facts: EngineFacts,
+    floor: Mutex<DiskFloor>,
+    accounts: Mutex<Accounts>,
+    readings: watch::Sender<Reading>,
+    /// Whether there is no shortage.
+    pub(crate) has_room: watch::Sender<bool>,
+    since: Instant,
+}
+
+/// The result of a look at the free space.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Reading {
+    level: Level,
+    free: u64,
+    /// The sum of all decreases of the free space so far.
+    taken: u64,
+}
+
+impl Disk {
+    pub(crate) fn new(facts: EngineFacts) -> Self {
+        let (floor, has_room) = (Mutex::new(DiskFloor::Fixed(0)), watch::Sender::new(true));
+        Self { facts, floor, accounts: Mutex::default(), readings: watch::Sender::default(), has_room, since: now() }
+    }
+
+    /// Applies a floor from now on.
+    pub(crate) fn keep_free(&self, floor: DiskFloor) {
+        *lock(&self.floor) = floor;
+        self.look();
+    }
+
+    fn floor(&self) -> DiskFloor {
+        *lock(&self.floor)
+    }
+
+    pub(crate) fn accounts(&self) -> MutexGuard<'_, Accounts> {
+        lock(&self.accounts)
+    }
+
+    fn age(&self) -> Duration {
+        now() - self.since
+    }
+
+    /// Returns the bytes that images and copies may still take.
+    pub(crate) fn spare(&self) -> u64 {
+        self.facts.space().map_or(u64::MAX, |space| self.floor().spare(space))
+    }
+
+    /// Returns the same for the disk of another folder.
+    pub(crate) fn spare_at(&self, folder: &Path) -> u64 {
+        let Some(space) = DiskSpace::of(folder) else { return u64::MAX };
+        let is_same = self.facts.space().is_some_and(|own| own.size == space.size);
+        match self.floor() {
+            // An amount that suits the engine's disk may exceed the other one.
+            DiskFloor::Fixed(_) if !is_same => DiskFloor::AtLeast(0).spare(space),
+            floor @ (DiskFloor::Fixed(_) | DiskFloor::AtLeast(_)) => floor.spare(space),
+        }
+    }
+
+    /// Completes once the disk has room, or once it has none.
+    pub(crate) async fn until(&self, has_room: bool) {
+        drop(self.has_room.subscribe().wait_for(|now| *now == has_room).await);
+    }
+
+    /// Notes a measurement of a pod, and returns the limit for which it must stop.
+    fn judge(&self, id: &str, bytes: u64) -> Option<Excess> {
+        // The stop of another pod may have made room since the last look.
+        let is_short = || self.facts.space().is_some_and(|space| space.free < self.floor().bytes(space));
+        let is_pressing = self.readings.borrow().level == Level::Pressing && is_short();
+        let mut accounts = self.accounts();
+        accounts.measured(id, bytes, self.age());
+        accounts.verdict(id, is_pressing)
+    }
+
+    /// Reads the free space, and returns whether there is no shortage.
+    fn look(&self) -> bool {
+        let (before, space) = (*self.readings.borrow(), self.facts.space());
+        let level = space.map_or(Level::Room, |space| self.floor().next(before.level, space));
+        let free = space.map_or(before.free, |space| space.free);
+        let reading = Reading { level, free, taken: before.taken.saturating_add(before.free.saturating_sub(free)) };
+        self.readings.send_if_modified(|known| std::mem::replace(known, reading) != reading);
+        let has_room = level == Level::Room;
+        if self.has_room.send_if_modified(|known| std::mem::replace(known, has_room) != has_room) {
+            tracing::info!(free, has_room, "the disk of the container engine has crossed its floor");
+        }
+        has_room
+    }
+}
+
+/// Looks at the engine's disk until the driver is gone, and removes unused images during a shortage.
+pub(crate) async fn watch(engine: Weak<Engine>) {
+    loop {
+        tokio::time::sleep(LOOK_INTERVAL).await;
+        let Some(engine) = engine.upgrade() else { return };
+        if !engine.disk.look() {
+            let _ = tokio::time::timeout(REMOVAL_TIMEOUT, engine.images.make_room(1)).await;
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! The disk use of all pods, and the decision which of them must stop.
+//!
+//! Every pod may write [`LEAST_DISK`], or its request if that is more. Pods without a request share the storage of their contract
+//! that the others don't use. Each pod asks for its own verdict after a measurement, so a slow measurement delays no other pod.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use driver::pod::{LEAST_DISK, PodSpec};
+
+/// Growth that is more than that of logs and process files.
+pub(super) const NOTABLE: u64 = 16 << 20;
+/// Growth counts for one to two times this long: a pod that has filled the disk can't grow any more.
+const RECENT: Duration = Duration::from_secs(60);
+/// The most that kept volumes may exceed their limit at a start: more than a fast disk takes between two measurements.
+const MAX_EXCESS: u64 = 16 << 30;
+
+/// The limit for which a pod must stop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Excess {
+    /// Its own, of so many bytes.
+    Own(u64),
+    /// The storage of its contract, together with the other pods there.
+    Contract(u64),
+    /// The floor of the engine's disk.
+    Floor,
+}
+
+/// The disk use of pods, by their ids.
+#[derive(Debug, Default)]
+pub(crate) struct Accounts(BTreeMap<String, Account>);
+
+#[derive(Debug, Default)]
+struct Account {
+    /// The storage that the pod has requested; 0 for none.
+    request: u64,
+    /// The storage of its contract.
+    storage: u64,
+    /// The most that it may write while it is alone.
+    limit: u64,
+    bytes: u64,
+    runs: bool,
+    /// Whether it has grown between its last two measurements.
+    grows: bool,
+    /// Its bytes at two earlier times, and the later of these times; `None` before its first measurement.
+    earlier: Option<([u64; 2], Duration)>,
+    /// The bytes with which it has started beyond its limit, until it is within the limit again.
+    started_with: Option<u64>,
+}
+
+impl Account {
+    /// Returns the bytes that it takes of its contract's storage.
+    fn charge(&self) -> u64 {
+        if self.beyond_request() > 0 && self.request == 0 { self.bytes } else { self.bytes.min(self.request) }
+    }
+
+    fn beyond_request(&self) -> u64 {
+        self.bytes.saturating_sub(self.request.max(LEAST_DISK))
+    }
+
+    fn recent_growth(&self) -> u64 {
+        self.earlier.map_or(0, |([oldest, _], _)| self.bytes.saturating_sub(oldest))
+    }
+}
+
+impl Accounts {
+    /// Notes that the containers of a pod are about to run, and returns whether they may. `kept` has the bytes of its kept volumes,
+    /// or `None` if the pod runs already.
+    ///
+    /// A pod whose volumes exceed its limit starts again, so that it can delete files, unless it has used such starts to write
+    /// more. A worker always deletes the files of its last task.
+    pub(crate) fn start(&mut self, spec: &PodSpec, kept: Option<u64>, now: Duration) -> bool {
+        let before = self.0.get(&spec.id).and_then(|account| account.started_with);
+        let (bytes, limit) = (kept.unwrap_or_default(), spec.disk_bytes());
+        let started_with = (bytes > limit).then(|| before.unwrap_or(bytes).min(bytes));
+        let has_grown = started_with.is_some_and(|first| bytes - first >= NOTABLE) && !spec.pod.has_worker();
+        let runs = !has_grown && bytes.saturating_sub(limit) <= MAX_EXCESS;
+        let (request, storage) = (spec.limits.storage_bytes, spec.within.storage.to_units());
+        let earlier = kept.map(|bytes| ([bytes; 2], now));
+        let account = Account { request, storage, limit, bytes, runs, grows: false, earlier, started_with };
+        self.0.insert(spec.id.clone(), account);
+        runs
+    }
+
+    /// Notes a measurement of a pod.
+    pub(crate) fn measured(&mut self, id: &str, bytes: u64, now: Duration) {
+        let Some(account) = self.0.get_mut(id) else { return };
+        account.grows = account.earlier.is_some() && bytes > account.bytes;
+        account.earlier = match account.earlier {
+            None => Some(([bytes; 2], now)),
+            Some(([_, last], at)) if now.saturating_sub(at) >= RECENT => Some(([last, bytes], now)),
+            recent => recent,
+        };
+        account.bytes = bytes;
+        account.started_with = account.started_with.filter(|_| bytes > account.limit);
+    }
+
+    /// Notes that only the kept volumes of a pod are left.
+    pub(crate) fn stopped(&mut self, id: &str, kept: u64) {
+        if let Some(account) = self.0.get_mut(id) {
+            (account.bytes, account.runs, account.grows) = (kept, false, false);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: &str) {
+        self.0.remove(id);
+    }
+
+    /// Returns the bytes that a pod may still write; `None` before its start.
+    pub(crate) fn headroom(&self, id: &str) -> Option<u64> {
+        let own = self.0.get(id)?;
+        Some(self.limit_beside_others(id, own).saturating_sub(own.bytes))
+    }
+
+    /// Returns the limit for which a pod must stop now; `is_pressing` if pods must make room on the engine's disk.
+    pub(crate) fn verdict(&self, id: &str, is_pressing: bool) -> Option<Excess> {
+        let own = self.0.get(id)?;
+        let is_meant = |found: Option<(&String, &Account)>| found.is_some_and(|(other, _)| other == id);
+        let sharing = self.of_contract(id).filter(|(_, it)| it.runs && it.request == 0 && it.beyond_request() > 0);
+        let filling =
+            self.0.iter().filter(|(_, it)| it.runs && (it.beyond_request() > 0 || it.recent_growth() >= NOTABLE));
+        if own.bytes > own.limit {
+            Some(Excess::Own(own.limit))
+        } else if own.bytes > self.limit_beside_others(id, own)
+            && is_meant(sharing.max_by_key(|(_, it)| (it.grows, it.bytes)))
+        {
+            Some(Excess::Contract(own.storage))
+        } else if is_pressing && is_meant(filling.max_by_key(|(_, it)| (it.beyond_request(), it.recent_growth()))) {
+            Some(Excess::Floor)
+        } else {
+            None
+        }
+    }
+
+    fn limit_beside_others(&self, id: &str, own: &Account) -> u64 {
+        if own.request > 0 {
+            return own.limit;
+        }
+        let others = self.of_contract(id).filter(|(other, _)| *other != id).map(|(_, it)| it.charge());
+        own.storage.saturating_sub(others.fold(0, u64::saturating_add)).max(LEAST_DISK)
+    }
+
+    fn of_contract<'a>(&'a self, id: &'a str) -> impl Iterator<Item = (&'a String, &'a Account)> {
+        self.0.iter().filter(move |(other, _)| contract_of(other) == contract_of(id))
+    }
+}
+
+/// Returns the part of a pod's id that names its contract.
+pub(crate) fn contract_of(id: &str) -> &str {
+    id.split('/').next().unwrap_or(id)
+}
+
+#[cfg(test)]
+mod tests;
