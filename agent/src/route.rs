@@ -165,6 +165,14 @@ pub(crate) fn contract(effect: contract::Effect, out: &mut Vec<Destination>) {
             out.push(ToNetwork::Closed { contract }.into());
             ToVfabric::Closed { contract }.into()
         }
+        E::Unused { order, sale } => {
+            out.push(Destination::Manager(ManagerInput::Rear(rear::Input::Unused(sale))));
+            Destination::Manager(ManagerInput::Federation(federation::Input::Unused { order, sale }))
+        }
+        E::NotUnused { order, allocation } => {
+            out.push(Destination::Manager(ManagerInput::Rear(rear::Input::NotUnused(allocation))));
+            Destination::Manager(ManagerInput::Federation(federation::Input::NotUnused(order)))
+        }
         E::Respond { ticket, result } => {
             Destination::Output(Output::Respond { ticket, result: result.map(|()| CommandResponse::Renewed) })
         }

@@ -75,6 +75,18 @@ kernel::settings! {
         ///
         /// The default is the grace period of 10 s, plus the time that a kill may take.
         pub capacity_back_within: Span,
+        /// How long holds, and contracts that are not active yet, are firm: after it, those beyond `unused-share` end when another
+        /// order needs their room.
+        ///
+        /// An intent activates its contract within that time.
+        pub unused_grace: Span,
+        /// The part of an offer, or of a partner's quota, that holds and contracts keep without use after `unused-grace`, in per
+        /// cent; with 100, all stay firm.
+        pub unused_share: u8,
+        /// The longest pause before the next order of a buyer that repeatedly reserves an offer and doesn't use it; 0s for none.
+        ///
+        /// The third lapse costs `unused-grace`, and each further one twice as much.
+        pub max_pause: Span,
         /// Maximum number of held reservations, and of contracts that are not active yet, of one buyer.
         pub pending_per_buyer: usize,
         /// The same limit for a supernode, of a partner or of this domain, since it buys for many nodes.
@@ -83,9 +95,8 @@ kernel::settings! {
         pub pending: usize,
         /// Maximum number of orders and renewals per hour from one buyer.
         ///
-        /// The ledger keeps contracts and renewals forever, even those that the buyer releases at once. At two
-        /// kilobytes each, a buyer that does nothing else can add three hundred megabytes a day; a busy buyer needs
-        /// less.
+        /// The ledger keeps contracts that were active until `tombolo archive` moves them, with a kilobyte for each. A busy buyer
+        /// needs less than the default.
         pub orders_per_hour: u32,
         /// The same limit for a supernode.
         ///
@@ -103,9 +114,17 @@ kernel::settings! {
         ///
         /// An early RELEASE came before its RESERVE.
         pub max_refusals_per_buyer: usize,
-        /// Maximum number of ended contracts, and of ended reservations, that are shown; the ledger keeps all
-        /// contracts.
+        /// Maximum number of ended contracts, and of ended reservations, that are shown; the ledger has earlier
+        /// contracts, too.
         pub ended_shown: usize,
+        /// How long the ledger keeps a contract that ended without ever being active.
+        ///
+        /// Nobody owes anything for it. For contracts that an earlier version stored, the time counts from the upgrade.
+        pub unused_kept: Span,
+        /// Maximum number of such contracts with one other node; over it, the oldest are dropped early.
+        pub max_unused_per_peer: usize,
+        /// The same limit for all other nodes together.
+        pub max_unused: usize,
     }
 }
 
@@ -138,6 +157,9 @@ impl Default for Config {
             renew_at_percent: 66,
             clock_skew: Span::secs(30),
             capacity_back_within: Span::secs(15),
+            unused_grace: Span::secs(10),
+            unused_share: 50,
+            max_pause: Span::secs(600),
             pending_per_buyer: 32,
             pending_per_partner: 1024,
             pending: 4096,
@@ -147,6 +169,9 @@ impl Default for Config {
             max_keys: 65_536,
             max_refusals_per_buyer: 256,
             ended_shown: 1024,
+            unused_kept: Span::secs(7 * 86_400),
+            max_unused_per_peer: 1024,
+            max_unused: 16_384,
         }
     }
 }
@@ -157,6 +182,11 @@ impl Config {
     pub(crate) fn release_again(&self, is_overdue: bool) -> Backoff {
         let longest = if is_overdue { self.lease.times(10) } else { self.lease.divided(6) };
         Backoff { first: self.repeat_after, longest: self.repeat_after.max(longest) }
+    }
+
+    /// Returns the term that this node grants for an ordered one.
+    pub(crate) fn granted_term(&self, ordered: Span) -> Span {
+        ordered.min(self.max_term).min(self.max_total_term)
     }
 
     /// Returns the interval between keepalives to one peer.

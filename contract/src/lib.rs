@@ -28,19 +28,23 @@
 //! | `contracts.rs`, `contract_entry.rs` | all contracts, and a single one |
 //! | `pending_releases.rs` | RELEASEs to repeat until the other party answers |
 //! | `keys.rs` | keys of closed and refused orders |
+//! | `lapses.rs` | the time for which buyers keep capacity without use, and their pauses |
 //! | `relay.rs` | a relay's orders to the next hop and its own promises; pure functions |
 //! | `pending_requests.rs`, `waiters.rs` | pending requests to other nodes, and callers that wait for this one |
 //! | `timers.rs` | tasks and time limits |
 //! | `record.rs`, `allocation.rs`, `refusals.rs` | stored records, ids of allocations, shared refusals |
+//! | `retention.rs`, `archive.rs` | ended contracts that leave the ledger: unused ones, and those in archives |
 //! | `audit.rs`, `view.rs` | the checks of `tombolo audit`, and the tables for the API |
 
 mod allocation;
+pub mod archive;
 pub mod audit;
 mod config;
 mod contract_entry;
 mod contracts;
 mod holds;
 mod keys;
+mod lapses;
 mod manager;
 pub mod messages;
 mod own_orders;
@@ -49,6 +53,7 @@ mod pending_requests;
 mod record;
 mod refusals;
 mod relay;
+mod retention;
 mod sales;
 mod timers;
 mod view;
@@ -60,5 +65,6 @@ mod tests;
 pub use config::Config;
 pub use manager::Manager;
 pub use messages::{Effect, Input};
+pub use record::is_own_start_row;
 pub use refusals::CLOCK_REMEDY;
 pub use view::{ContractState, ContractView, Part, ReservationState, ReservationView};

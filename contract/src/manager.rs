@@ -7,8 +7,10 @@
 //! | `buyer.rs`, `accept.rs`, `give_up.rs` | this node's own orders: sending, accepting the response, giving up |
 //! | `renew.rs`, `keepalive.rs` | RENEW and KEEPALIVE, on both sides |
 //! | `close.rs`, `end_sale.rs`, `release.rs` | ending contracts, sales and holds; RELEASE |
+//! | `unused.rs` | holds and contracts that nobody uses |
 //! | `relay.rs`, `relay/` | orders that this node forwards to the next hop |
 //! | `restore.rs`, `clock.rs` | restarts; changes of the system clock |
+//! | `past.rs` | ended contracts that leave the ledger |
 //! | `view.rs` | tables and counts for other crates |
 
 mod accept;
@@ -19,18 +21,21 @@ mod close;
 mod end_sale;
 mod give_up;
 mod keepalive;
+mod past;
 mod purchase;
 mod relay;
 mod release;
 mod renew;
 mod restore;
 mod seller;
+mod unused;
 mod view;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::{
-    ClockCorrection, ContractId, DomainKey, NodeId, OutgoingRequestId, RateLimit, Rng, Ticket, Time, Timers, Wake,
+    AllocationId, ClockCorrection, ContractId, DomainKey, NodeId, OutgoingRequestId, RateLimit, Rng, Ticket, Time,
+    Timers, Wake,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -46,12 +51,15 @@ use crate::{
     contracts::Contracts,
     holds::Holds,
     keys::Keys,
+    lapses::Lapses,
     messages::{Context, Effect, Input},
     own_orders::OwnOrders,
     pending_releases::{Notify, PendingReleases},
     pending_requests::{PendingRequests, Purpose},
+    record::OrderName,
     refusals::refuse,
     relay::ForwardedRenewal,
+    retention::Retention,
     sales::Sales,
     timers::{Expiry, Task},
 };
@@ -84,8 +92,12 @@ pub struct Manager {
     pub(crate) renewing: BTreeMap<ContractId, ForwardedRenewal>,
     pending_releases: PendingReleases,
     keys: Keys,
-    /// Counts recent promises per buyer: the ledger keeps a record of each one forever.
+    retention: Retention,
+    /// Counts recent promises per buyer: the ledger has a record of each one.
     promises: RateLimit<NodeId>,
+    lapses: Lapses,
+    /// The sales that are unused after their firm time, with their allocations.
+    past_firm_time: BTreeMap<OrderName, AllocationId>,
 
     pending_requests: PendingRequests,
     /// Tasks that are due at a time.
@@ -117,7 +129,10 @@ impl Manager {
             renewing: BTreeMap::new(),
             pending_releases: PendingReleases::default(),
             keys: Keys::default(),
+            retention: Retention::default(),
             promises: RateLimit::new(HOUR),
+            lapses: Lapses::default(),
+            past_firm_time: BTreeMap::new(),
             pending_requests: PendingRequests::default(),
             tasks: Timers::default(),
             expiries: Timers::default(),
@@ -238,6 +253,7 @@ impl Manager {
             Expiry::ReleaseRetries(_) if planted::is(Bug::TellForEver) => {}
             Expiry::Hold(name) => self.hold_lapsed(cx, name),
             Expiry::Activation(contract) => self.activation_expired(cx, contract),
+            Expiry::Firm(name) => self.firm_time_ended(cx, name),
             Expiry::Lease(contract) => self.close_contract(cx, contract, EndReason::Lost, Notify::Yes),
             Expiry::Term(contract) => self.close_contract(cx, contract, EndReason::Expired, Notify::Yes),
             Expiry::ReleaseRetries(name) => self.stop_release_retries(cx, name),
@@ -297,7 +313,8 @@ impl kernel::Manager for Manager {
         let expiry = self.expiries.next_wake().map(|(at, why)| (at.max(self.no_expiry_before), why));
         let key = self.keys.next_end().map(|at| (at, "key to forget"));
         let hold = self.holds.next_to_forget(self.config.keys_kept).map(|at| (at, "hold to forget"));
-        [self.tasks.next_wake(), expiry, key, hold].into_iter().flatten().min()
+        let past = self.retention.next_round(&self.config).map(|at| (at, "unused contract to drop"));
+        [self.tasks.next_wake(), expiry, key, past, hold].into_iter().flatten().min()
     }
 
     fn wake(&mut self, now: Time, out: &mut Vec<Effect>) {
@@ -310,6 +327,7 @@ impl kernel::Manager for Manager {
                 self.expire(cx, expiry);
             }
         }
+        self.drop_unused(cx);
         cx.emit_all(self.keys.forget_due(now).into_iter().map(Effect::Keep));
         cx.emit_all(self.holds.forget_due(now, self.config.keys_kept).into_iter().map(Effect::Keep));
     }

@@ -1,11 +1,12 @@
 //! The inputs and effects of the Contract Manager.
 
-use kernel::{ContractId, NodeId, OutgoingRequestId, Span, Ticket};
+use kernel::{AllocationId, ContractId, NodeId, OutgoingRequestId, Span, Ticket};
 use rear_proto::{
     Refusal, Request, Response, Row, Trace,
     flavour::Party,
     local::{Caller, ToContract, ToDiscovery, ToFederation, ToNetwork, ToRear, ToVfabric},
     story::Action,
+    unused::UnusedSale,
 };
 
 /// The time of the present input, and its effects so far.
@@ -91,6 +92,10 @@ pub enum Effect {
     },
     /// Tells Network and Virtual Fabric that a contract has ended.
     Closed { contract: ContractId },
+    /// Tells REAR and Federation that the sale of an order is still unused after its firm time.
+    Unused { order: AllocationId, sale: UnusedSale },
+    /// Tells them that this sale is active, was purchased, or has ended.
+    NotUnused { order: AllocationId, allocation: AllocationId },
     // -- to the operator, and for the record ------------------------------------------------------------
     /// Tells the operator whether a renewal succeeded.
     Respond {

@@ -37,6 +37,8 @@ pub(crate) struct Sale {
     pub(crate) phase: Phase,
     /// At a relay: the own order that backs this sale.
     pub(crate) relay: Option<BackOrder>,
+    /// Whether its buyer may be a relay, which has placed the order for another node.
+    pub(crate) is_for_others: bool,
 }
 
 /// The progress of a sale.

@@ -26,6 +26,8 @@ pub(crate) enum Expiry {
     Hold(OrderName),
     /// The time to activate a contract.
     Activation(ContractId),
+    /// The time for which an unused sale is firm.
+    Firm(OrderName),
     /// A contract's lease.
     Lease(ContractId),
     /// A contract's term.
@@ -51,6 +53,7 @@ impl TimerKey for Expiry {
         match self {
             Self::Hold(_) => "time to purchase",
             Self::Activation(_) => "time to activate",
+            Self::Firm(_) => "firm time",
             Self::Lease(_) => "lease",
             Self::Term(_) => "term",
             Self::ReleaseRetries(_) => "end of the retries of a RELEASE",

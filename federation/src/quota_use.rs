@@ -11,6 +11,7 @@ use rear_proto::{
     Code, Refusal,
     local::QuotaOrder,
     operator::{Quota, ZoneId},
+    unused::{UnusedSale, UnusedSales},
 };
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +31,8 @@ pub(crate) struct QuotaTable {
     by_order: BTreeMap<AllocationId, QuotaUse>,
     /// Recent orders, which the known free capacity may not reflect yet.
     recent: VecDeque<(Time, AllocationId)>,
+    /// The orders that are unused after their firm time, by partner and zone.
+    unused: UnusedSales<(DomainKey, ZoneId)>,
 }
 
 kernel::rebase!(QuotaTable: recent);
@@ -47,7 +50,19 @@ impl QuotaTable {
     }
 
     pub(crate) fn remove(&mut self, order: &AllocationId) -> Option<QuotaUse> {
+        self.unused.remove(order);
         self.by_order.remove(order)
+    }
+
+    /// Notes that an order is unused; returns whether it yields its part of the quota.
+    pub(crate) fn mark_unused(&mut self, order: AllocationId, sale: UnusedSale, quota: &Quota) -> bool {
+        let Some(QuotaUse { partner, zone, partition, .. }) = self.by_order.get(&order) else { return false };
+        self.unused.add(order, sale, (*partner, zone.clone()), *partition, &quota.limit)
+    }
+
+    /// Notes that an order is no longer unused; returns whether it yielded.
+    pub(crate) fn unmark_unused(&mut self, order: &AllocationId) -> bool {
+        self.unused.remove(order).is_some()
     }
 
     pub(crate) fn orders(&self) -> impl Iterator<Item = AllocationId> {
@@ -68,8 +83,13 @@ impl QuotaTable {
             .fold(Resources::default(), |sum, (_, quota_use)| sum.saturating_add(&quota_use.partition))
     }
 
-    /// Takes an order's part of a quota. Repeating it changes nothing. `overlaps` returns whether a zone shares nodes
-    /// with the order's zone.
+    /// Returns the same sum without the orders that yield.
+    pub(crate) fn kept(&self, partner: DomainKey, zone: &ZoneId) -> Resources {
+        self.taken(partner, zone).saturating_sub(&self.unused.yielding(&(partner, zone.clone())))
+    }
+
+    /// Takes an order's part of a quota, and removes the unused orders that it displaces; returns both. Repeating it changes
+    /// nothing. `overlaps` returns whether a zone shares nodes with the order's zone.
     ///
     /// # Errors
     /// `QuotaExceeded`, with the quota and its use; `Unavailable` if the free capacity is guaranteed to other partners.
@@ -80,13 +100,13 @@ impl QuotaTable {
         quota_order: QuotaOrder,
         quota: &Quota,
         overlaps: impl Fn(&ZoneId) -> bool,
-    ) -> Result<QuotaUse, Refusal> {
+    ) -> Result<(QuotaUse, Vec<(AllocationId, UnusedSale)>), Refusal> {
         let QuotaOrder { partner, zone, partition, free } = quota_order;
         while self.recent.front().is_some_and(|(since, _)| *since + REPORT_DELAY <= now) {
             self.recent.pop_front();
         }
         let before = self.by_order.remove(&order);
-        let taken = self.taken(partner, &zone);
+        let taken = self.kept(partner, &zone);
         let refusal = if taken.checked_add(&partition).is_none_or(|sum| quota.limit.holds(&sum).is_err())
             && !planted::is(Bug::ExceedQuota)
         {
@@ -106,10 +126,15 @@ impl QuotaTable {
             self.by_order.extend(before.map(|before| (order, before)));
             return Err(refusal);
         }
+        let left = quota.limit.saturating_sub(&taken);
+        let displaced = self.unused.displaced(&(partner, zone.clone()), &left, &partition, None).unwrap_or_default();
+        for (order, _) in &displaced {
+            self.remove(order);
+        }
         let quota_use = QuotaUse { partner, zone, partition, contract: before.and_then(|before| before.contract) };
         self.by_order.insert(order, quota_use.clone());
         self.recent.push_back((now, order));
-        Ok(quota_use)
+        Ok((quota_use, displaced))
     }
 
     fn recently_taken(&self, overlaps: impl Fn(&ZoneId) -> bool) -> Resources {

@@ -8,7 +8,8 @@
 //! | [`Order`] | 3 | for the buyer itself: the term of each renewal, in milliseconds, if it is not that of the order |
 //! | [`Contract`], [`Reserved`] | 1 | the time without contact that the seller grants, in milliseconds |
 //!
-//! Earlier versions ignore these extensions: their contracts end after one lease without contact.
+//! Earlier versions ignore these extensions: their contracts end after one lease without contact. [`unused`](crate::unused) has
+//! the next numbers.
 
 use kernel::{Key, Span};
 

@@ -41,6 +41,7 @@ pub mod signed;
 pub mod story;
 pub mod tasks;
 pub mod tunnel;
+pub mod unused;
 pub mod wire;
 pub mod workload;
 

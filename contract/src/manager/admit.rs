@@ -197,6 +197,6 @@ impl Manager {
 }
 
 /// Returns whether a caller also orders for other nodes.
-const fn orders_for_others(caller: &Caller) -> bool {
+pub(super) const fn orders_for_others(caller: &Caller) -> bool {
     matches!(caller, Caller::Partner { .. } | Caller::Member(Role::Supernode))
 }

@@ -48,11 +48,11 @@ impl Manager {
             activate_within: plan.activate_within.unwrap_or(self.config.activate_within),
             ceiling: plan.ceiling,
             tunnel_key: tunnel::offered(&self.signer, &plan.channel.unwrap_or(key)),
-            extensions: away::of_order(
+            extensions: rear_proto::unused::for_itself(away::of_order(
                 plan.away,
                 plan.channel,
                 Some(plan.renewal).filter(|renewal| *renewal != plan.term),
-            ),
+            )),
         };
         let own_order = OwnOrder {
             request: Some(request),

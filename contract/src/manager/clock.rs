@@ -14,6 +14,7 @@ impl Manager {
         let (holds, contracts) = (self.holds.rebase_times(set), self.contracts.rebase_times(set));
         let rows = holds.into_iter().chain(contracts).chain(self.keys.rebase_times(set));
         cx.emit_all(rows.map(Effect::Keep));
+        cx.emit_all(self.retention.rebase_times(set).map(Effect::Keep));
         self.started.rebase(set);
         self.no_expiry_before.rebase(set);
         self.sales.rebase(set);
@@ -21,6 +22,7 @@ impl Manager {
         self.renewing.rebase(set);
         self.pending_requests.rebase(set);
         self.promises.rebase(set);
+        self.lapses.rebase(set);
         self.tasks.rebase(set);
         self.expiries.rebase(set);
         self.recompute_terms(set);

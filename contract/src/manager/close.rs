@@ -50,6 +50,7 @@ impl Manager {
         cx.emit_all(entry.activate().map(Effect::Keep));
         let (name, link, side) = (entry.name(), entry.record.link, entry.record.side);
         self.sales.activate(&name);
+        self.note_use(cx, &name);
         self.plan_renewal(cx.now, id);
         cx.emit(Effect::Changed { contract: id });
         if let Some(link) = link {
@@ -106,6 +107,7 @@ impl Manager {
         let is_excused = entry.away.is_some()
             && matches!(reason, EndReason::Lost | EndReason::Forgotten)
             && (side == Side::Provider || was_silent);
+        cx.emit_all(self.retention.note_end(now, entry, &self.config).map(Effect::Keep));
         let ended = self.contracts.end(now, &id, notify.end(reason, now), self.config.ended_shown);
         let Some((row, waiters)) = ended else { return };
         cx.emit(Effect::Keep(row));

@@ -4,7 +4,11 @@ use kernel::{
     AllocationId, Ticket,
     planted::{self, Bug},
 };
-use rear_proto::{Code, Party, Refusal, Response, local::ToRear, message::EndReason};
+use rear_proto::{
+    Code, Party, Refusal, Response,
+    local::{PeerOutcome, ToRear},
+    message::EndReason,
+};
 
 use super::Manager;
 use crate::{
@@ -78,6 +82,7 @@ impl Manager {
     /// Returns a sale's capacity to REAR, and closes its key.
     pub(crate) fn return_capacity(&mut self, cx: &mut Context<'_>, name: OrderName, reason: EndReason) {
         self.sales.end(&name);
+        self.note_unused_end(cx, &name);
         let Some(&Sale { order, allocation, relay, .. }) = self.sales.get(&name) else { return };
         let until = cx.now + self.config.keys_kept;
         let rows = self.keys.close(name, order, reason, until, self.config.max_keys);
@@ -88,7 +93,7 @@ impl Manager {
         self.tasks.set(Task::AnswerRelease(name), cx.now + self.config.capacity_back_within);
     }
 
-    /// Ends the hold or contract of an allocation at the operator's request, and tells its buyer.
+    /// Ends the hold or contract of an allocation at the operator's request, or for an order that displaces it, and tells its buyer.
     pub(crate) fn evict(&mut self, cx: &mut Context<'_>, allocation: AllocationId) {
         match self.sales.of_allocation(&allocation) {
             Some(name) => self.end_sale(cx, name, EndReason::Released, Notify::Yes, None),
@@ -132,7 +137,8 @@ impl Manager {
         if name.buyer == self.me {
             self.bought_hold_lapsed(cx, name);
         } else if !planted::is(Bug::KeepLapsedHold) {
-            // The buyer's own timer started earlier, so the buyer knows.
+            // The buyer's own timer started earlier, so the buyer knows, and should have released the hold.
+            cx.emit(Effect::Rear(ToRear::PeerObserved { peer: name.buyer, outcome: PeerOutcome::Silent }));
             self.end_sale(cx, name, EndReason::Expired, Notify::No, None);
         }
     }

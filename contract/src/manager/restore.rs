@@ -8,7 +8,7 @@ use kernel::{
     planted::{self, Bug},
 };
 use rear_proto::{
-    Mode, RecordError, Reserved, Table, Trace,
+    Contract, Mode, RecordError, Reserved, Table, Trace,
     local::{Side, ToRear, ToVfabric},
     message::EndReason,
     record::decode,
@@ -21,7 +21,7 @@ use crate::{
     messages::{Context, Effect},
     own_orders::{OwnOrder, Stage},
     pending_releases::{Notify, ReleaseSubject},
-    record::{ContractRecord, End, HoldRecord, KeyRecord, OrderName, RenewalRecord},
+    record::{ContractRecord, End, HoldRecord, KeyRecord, OrderName, RenewalRecord, is_own_start_row},
     relay::BackOrder,
     sales::{Phase, Sale},
     timers::Expiry,
@@ -42,6 +42,7 @@ impl Manager {
                 if entry.id.as_bytes() != key {
                     return Err(damaged("its key belongs to another contract"));
                 }
+                self.retention.restore(&entry);
                 self.contracts.restore(entry, self.config.ended_shown);
             }
             Table::Renewals => {
@@ -59,6 +60,7 @@ impl Manager {
                 let record: KeyRecord = decode(table, value)?;
                 self.keys.restore(name()?, record);
             }
+            Table::Starts if is_own_start_row(key) => self.retention.restore_record(decode(table, value)?),
             _ => return Err(damaged("the Contract Manager does not use this table")),
         }
         Ok(())
@@ -69,6 +71,8 @@ impl Manager {
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
         self.started = now;
+        let upgraded = self.retention.start(now, |id| self.contracts.restored_renewals(id), &self.config);
+        cx.emit_all(upgraded.map(Effect::Keep));
         for id in self.contracts.restored() {
             self.restore_contract(cx, id);
         }
@@ -96,11 +100,14 @@ impl Manager {
         match side {
             Side::Provider => {
                 let (allocation, relay) = (entry.allocation(), self.restored_relay(&entry));
-                let sale = Sale { order: order.digest(), allocation, phase: Phase::Live(id), relay };
+                let is_for_others = !entry.order.is_for_itself();
+                let sale = Sale { order: order.digest(), allocation, phase: Phase::Live(id), relay, is_for_others };
                 if entry.record.was_active {
                     self.sales.add(name, sale);
                 } else {
                     self.sales.add_pending(name, sale);
+                    let firm_for = entry.record.contract.claimed().and_then(Contract::firm_for);
+                    self.note_unused(cx, name, entry.order.flavour, firm_for.map(|firm| entry.record.since + firm));
                 }
             }
             Side::Consumer => {
@@ -174,8 +181,12 @@ impl Manager {
             Side::Provider => {
                 let relay = hold.link.map(|link| BackOrder::restored(link.other.key, &link, true));
                 let allocation = if relay.is_some() { forwarding(&name) } else { granted(&order, away) };
-                let sale = Sale { order: signed.digest(), allocation, phase: Phase::Held, relay };
+                let firm_until =
+                    hold.reserved.claimed().and_then(|it| Some(lapses - it.purchase_within + it.firm_for()?));
+                let is_for_others = !order.is_for_itself();
+                let sale = Sale { order: signed.digest(), allocation, phase: Phase::Held, relay, is_for_others };
                 self.sales.add_pending(name, sale);
+                self.note_unused(cx, name, order.flavour, firm_until);
             }
             Side::Consumer => {
                 let own_order = OwnOrder {

@@ -12,9 +12,10 @@ use rear_proto::{
     price::Rate,
     story::Action,
     tunnel,
+    unused::with_firm_time,
 };
 
-use super::Manager;
+use super::{Manager, admit::orders_for_others};
 use crate::{
     allocation::{granted, node},
     config::MAX_DEADLINE,
@@ -51,7 +52,11 @@ impl Manager {
         if !planted::is(Bug::ForgetRepeats) && self.handle_repeat(cx, ticket, &name, reserve) {
             return;
         }
+        // A relay counts the lapses of each of its members, so that one of them earns no pause for all.
+        let is_for_others = orders_for_others(&caller) && !order.is_for_itself();
         let within = self.within_limits(now, &caller, order);
+        let within =
+            within.and_then(|()| if is_for_others { Ok(()) } else { self.lapses.check(now, from, order.flavour) });
         if let Err(refusal) = within.and_then(|()| self.count_promise(now, &from, &caller)) {
             return refuse(cx, ticket, refusal);
         }
@@ -73,7 +78,7 @@ impl Manager {
         };
         let order = reserve.order.digest();
         let phase = Phase::Requested(Box::new(pending));
-        self.sales.add_pending(name, Sale { order, allocation, phase, relay: None });
+        self.sales.add_pending(name, Sale { order, allocation, phase, relay: None, is_for_others });
         if resolving {
             cx.emit(Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, partition, caller }));
         } else {
@@ -93,6 +98,7 @@ impl Manager {
             // The buyer has lost contact through its earlier contract, and comes back by another path.
             return self.replace_sale(cx, name, earlier);
         }
+        self.yield_to_members(cx, name);
         cx.emit(Effect::StepDone(trace, Action::ContractDrawn));
         cx.emit(Effect::Rear(ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, returns, trace }));
     }
@@ -134,7 +140,8 @@ impl Manager {
             }
             Mode::Hold => {
                 let purchase_within = self.config.purchase_within;
-                let (term, extensions) = (order.term.min(self.config.max_term), away::granted(self.away_for(&order)));
+                let (term, extensions) = (self.config.granted_term(order.term), away::granted(self.away_for(&order)));
+                let extensions = with_firm_time(extensions, self.firm_time(purchase_within, None));
                 let reserved = Reserved { order: signed, price, term, purchase_within, at: cx.now, extensions };
                 Some(self.sign_hold(cx, name, reserved, abroad))
             }
@@ -185,6 +192,10 @@ impl Manager {
         reserved: Reserved,
         abroad: bool,
     ) -> Response {
+        if let Some(flavour) = reserved.order.claimed().map(|order| order.flavour) {
+            let firm_until = reserved.firm_for().map(|firm| cx.now + firm);
+            self.note_unused(cx, name, flavour, firm_until);
+        }
         let hold = HoldRecord {
             lapses: cx.now + reserved.purchase_within,
             reserved: Signed::new(reserved, &self.signer),
@@ -220,17 +231,18 @@ impl Manager {
         // The id of the allocation depends on it, so a contract keeps that of its hold.
         let of_hold = held.as_ref().and_then(|_| self.holds.get(&name)?.reserved.claimed());
         let away = of_hold.map_or_else(|| self.away_for(&order), |hold| hold.away().unwrap_or_default());
+        let firm_for = self.firm_time(order.activate_within, None);
         let contract = Contract {
             order: signed,
             held,
             price,
             start: now,
-            term: order.term.min(self.config.max_term),
+            term: self.config.granted_term(order.term),
             activate_within: order.activate_within,
             backed_by: None,
             tunnel_key,
             endorsement: self.own_endorsement(tunnel_key)?,
-            extensions: away::granted(away),
+            extensions: with_firm_time(away::granted(away), firm_for),
         };
         let entry = ContractEntry::new(ContractRecord {
             contract: Signed::new(contract, &self.signer),
@@ -254,6 +266,7 @@ impl Manager {
         cx.emit(Effect::Network(entry.deploy_router(trace)));
         let answer = Response::Contract(entry.record.contract.clone());
         self.start_contract(entry, now, activate_by, now);
+        self.note_unused(cx, name, order.flavour, firm_for.map(|firm| now + firm));
         cx.emit(Effect::Changed { contract: id });
         Some(answer)
     }

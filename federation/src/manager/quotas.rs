@@ -9,6 +9,7 @@ use rear_proto::{
     Code, Refusal,
     local::{OpenZone, OrderRoute, QuotaOrder, ToContract, ToDiscovery, ZoneTerms},
     operator::{Quota, ZoneId},
+    unused::UnusedSale,
 };
 
 use super::Manager;
@@ -38,8 +39,12 @@ impl Manager {
             let quota =
                 self.quota(&quota_order.partner, &quota_order.zone).ok_or_else(|| Refusal::from(Code::NotShared))?;
             let overlapping = quota_order.free.map(|_| self.overlapping_zones(&quota_order.zone)).unwrap_or_default();
-            let quota_use =
+            let (quota_use, displaced) =
                 self.links.quota_uses.take(now, order, quota_order, &quota, |zone| overlapping.contains(zone))?;
+            for (order, UnusedSale { allocation, .. }) in displaced {
+                cx.emit(Effect::Keep(record::interconnect::<QuotaUse>(record::QUOTA_USE, order.as_bytes(), None)));
+                cx.emit(Effect::Contract(ToContract::Evict { allocation }));
+            }
             cx.emit(Effect::Keep(record::interconnect(record::QUOTA_USE, order.as_bytes(), Some(&quota_use))));
             Ok(route)
         });
@@ -47,6 +52,20 @@ impl Manager {
             self.update_visible_zones(cx);
         }
         cx.emit(Effect::Contract(ToContract::Resolved { allocation: order, route }));
+    }
+
+    /// Notes that an order is still unused after its firm time. If it yields, the partner sees its part of the quota as free.
+    pub(super) fn mark_unused(&mut self, cx: &mut Context<'_>, order: AllocationId, sale: UnusedSale) {
+        let quota = self.links.quota_uses.get(&order).and_then(|it| self.quota(&it.partner, &it.zone));
+        if quota.is_some_and(|quota| self.links.quota_uses.mark_unused(order, sale, &quota)) {
+            self.update_visible_zones(cx);
+        }
+    }
+
+    pub(super) fn unmark_unused(&mut self, cx: &mut Context<'_>, order: &AllocationId) {
+        if self.links.quota_uses.unmark_unused(order) {
+            self.update_visible_zones(cx);
+        }
     }
 
     /// Returns a partner's quota in a zone that it can see.
@@ -105,7 +124,7 @@ impl Manager {
             let links = interconnect.links().filter(|(_, link)| is_shown(link));
             let viewers: BTreeMap<DomainKey, ZoneTerms> = links
                 .map(|(partner, link)| {
-                    let (quota, taken) = (link.quota(id), quota_uses.taken(*partner, id));
+                    let (quota, taken) = (link.quota(id), quota_uses.kept(*partner, id));
                     (
                         *partner,
                         ZoneTerms {

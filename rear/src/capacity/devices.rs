@@ -32,10 +32,11 @@ impl Capacity {
         offer.gpu_shortage(self.offers(), self.devices_for(offer)?)
     }
 
-    /// Returns the healthy devices of an offer that no allocation has; `None` if it needs none.
-    pub(super) fn free_devices(&self, offer: &Offer) -> Option<Vec<String>> {
+    /// Returns the healthy devices of an offer that no allocation has, except one that `yields`; `None` if it needs none.
+    pub(super) fn free_devices(&self, offer: &Offer, yields: impl Fn(&Allocation) -> bool) -> Option<Vec<String>> {
         let own = offer.devices(self.devices_for(offer)?);
-        let taken: Vec<_> = self.allocations.values().flat_map(|allocation| allocation.devices.clone()).collect();
+        let keeping = self.allocations.values().filter(|allocation| !yields(allocation));
+        let taken: Vec<_> = keeping.flat_map(|allocation| allocation.devices.clone()).collect();
         // A device that an allocation has under an unknown name may be any of them.
         let is_certain = self.devices().iter().filter(|device| device.is_among(&taken)).count() == taken.len();
         let free = own.into_iter().filter(|device| is_certain && device.fault.is_none() && !device.is_among(&taken));
@@ -44,7 +45,8 @@ impl Capacity {
 
     /// Chooses the devices of a new allocation.
     pub(super) fn choose_devices(&self, flavour: &FlavourId, count: Quantity) -> Vec<String> {
-        let free = self.own.get(flavour).filter(|_| !count.is_zero()).and_then(|own| self.free_devices(&own.offer));
+        let free =
+            self.own.get(flavour).filter(|_| !count.is_zero()).and_then(|own| self.free_devices(&own.offer, |_| false));
         free.into_iter().flatten().take(usize::try_from(count.to_units()).unwrap_or(usize::MAX)).collect()
     }
 

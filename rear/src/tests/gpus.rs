@@ -70,6 +70,22 @@ fn each_contract_has_its_own_device_also_after_a_restart() {
 }
 
 #[test]
+fn the_only_device_passes_from_an_unused_sale_to_the_next_order() {
+    let mut n = machine(vec![device("a", "NVIDIA L4")]);
+    n.sell(1, "1");
+    assert!(n.flavour().available.gpu.is_zero());
+    n.handle(Input::Unused(rear_proto::unused::UnusedSale { allocation: allocation(1), buyer: None, share: 50 }));
+    assert_eq!(n.flavour().available.gpu, Quantity::units(1));
+    n.sell(2, "0");
+    assert_eq!(n.devices(1), "a", "an order that fits beside it displaces nothing");
+    let out = n.handle(reserve(3, part("1"), "9EUR/h"));
+    let ends_first =
+        |it: &Effect| matches!(it, Effect::Contract(ToContract::Evict { allocation: of }) if *of == allocation(1));
+    assert!(out.iter().any(ends_first), "{out:?}");
+    assert_eq!([n.devices(1), n.devices(3)], ["", "a"]);
+}
+
+#[test]
 fn device_is_sold_again_only_after_its_workloads_are_gone() {
     let mut n = machine(two_cards());
     n.sell(1, "2");

@@ -24,5 +24,6 @@ mod repeats;
 mod restarts;
 mod subscriptions;
 mod tasks;
+mod unused;
 mod world;
 mod zones;

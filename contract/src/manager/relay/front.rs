@@ -10,6 +10,7 @@ use rear_proto::{
     local::{PeerOutcome, Side, ToRear},
     price::Rate,
     story::Action,
+    unused::with_firm_time,
 };
 
 use crate::{
@@ -83,14 +84,17 @@ impl Manager {
         let price = relay::price(back.price, margin, &order.ceiling)?;
         let nest = NestedTime::new(now.since(since), self.config.nesting_margin, &[back.term, back.activate_within]);
         let reserved = held.as_ref().and_then(|held| held.reserved.claimed());
-        let most = reserved.map_or(order.term, |reserved| reserved.term);
-        let contract = Contract {
+        let most = reserved.map_or(self.config.granted_term(order.term), |reserved| reserved.term);
+        let activate_within = nest.within(back.activate_within)?;
+        let backing = back.record.contract.claimed().and_then(Contract::firm_for).map(|firm| firm.minus(nest.spent));
+        let firm_for = self.firm_time(activate_within, backing);
+        let mut contract = Contract {
             order: signed,
             held,
             price,
             start: now,
             term: nest.within(back.term)?.min(most),
-            activate_within: nest.within(back.activate_within)?,
+            activate_within,
             backed_by: Some(back.digest),
             tunnel_key: back.tunnel_key,
             endorsement: relay::endorse(back.endorsement(), back.tunnel_key, leaves, &credentials, &self.signer),
@@ -98,9 +102,10 @@ impl Manager {
             extensions: away::granted(if planted::is(Bug::OutlastAway) {
                 order.away().unwrap_or_default().times(2)
             } else {
-                back.away.unwrap_or_default().minus(nest.margin)
+                back.away.unwrap_or_default().minus(nest.margin).min(self.config.max_away)
             }),
         };
+        contract.extensions = with_firm_time(contract.extensions, firm_for);
         let front = ContractEntry::new(ContractRecord {
             contract: Signed::new(contract, &self.signer),
             side: Side::Provider,
@@ -114,6 +119,7 @@ impl Manager {
         });
         let Some(front) = front else { return Err(Code::Malformed.into()) };
         back.record.link = Some(RelayLink { other: front.id, margin, leaves });
+        self.note_unused(cx, name, order.flavour, firm_for.map(|firm| now + firm));
         self.store_both(cx, name, front, back, since);
         Ok(())
     }
@@ -189,9 +195,12 @@ impl Manager {
         let times = [inner.term, inner.purchase_within, order.activate_within];
         let nest = NestedTime::new(now.since(since), self.config.nesting_margin, &times);
         // The term begins with the purchase, so none of it has passed yet.
-        let term = NestedTime { spent: Span::ZERO, ..nest }.within(inner.term)?.min(order.term);
+        let term =
+            NestedTime { spent: Span::ZERO, ..nest }.within(inner.term)?.min(self.config.granted_term(order.term));
         let purchase_within = nest.within(inner.purchase_within)?;
-        let reserved = Reserved { order: signed, price, term, purchase_within, at: now, extensions: Extensions::new() };
+        let firm_for = self.firm_time(purchase_within, inner.firm_for().map(|firm| firm.minus(nest.spent)));
+        let extensions = with_firm_time(Extensions::new(), firm_for);
+        let reserved = Reserved { order: signed, price, term, purchase_within, at: now, extensions };
         back.link = Some(RelayLink { other: name, margin, leaves });
         self.report_forwarding(cx, &name, back_order);
         let phase = self.sales.get_mut(&name).map(|sale| std::mem::replace(&mut sale.phase, Phase::Held));

@@ -33,7 +33,7 @@ impl Manager {
     pub(crate) fn restore_ending(&mut self, now: Time, front: OrderName, relay: BackOrder) {
         let Some(order) = self.keys.order(&front) else { return };
         let (allocation, phase) = (forwarding(&front), Phase::Ending(Waiters::default()));
-        self.sales.add(front, Sale { order, allocation, phase, relay: Some(relay) });
+        self.sales.add(front, Sale { order, allocation, phase, relay: Some(relay), is_for_others: true });
         self.tasks.set(Task::AnswerRelease(front), now + self.config.capacity_back_within);
     }
 

@@ -1,0 +1,149 @@
+//! Unused sales: holds, and contracts that were never active. Nobody pays for them, so they can't keep all capacity from others.
+//!
+//! A seller signs how long such a sale is *firm*. After that time, the unused sales of an offer or a quota keep a share of it. The
+//! others *yield*: their capacity counts as available, and they end when an order needs it.
+
+use std::collections::BTreeMap;
+
+use kernel::{AllocationId, NodeId, Quantity, Resource, Resources, Span};
+
+use crate::{
+    contract::{Contract, Order, Reserved},
+    extensions::Extensions,
+};
+
+/// Extension of contracts and holds: the time from the signing for which they are firm, in milliseconds.
+const FIRM: u16 = 2;
+/// Extension of orders: the buyer orders for itself, not as a relay. It carries no bytes.
+const OWN: u16 = 4;
+
+/// A sale that is still unused after its firm time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnusedSale {
+    /// Its allocation.
+    pub allocation: AllocationId,
+    /// Its buyer, whose later orders don't displace it; `None` for a relay, which orders for many nodes.
+    pub buyer: Option<NodeId>,
+    /// The part of the offer or quota that unused sales keep, in per cent.
+    pub share: u8,
+}
+
+/// The unused sales of some pools, such as offers or quotas, by the ids that the pools know them by.
+#[derive(Debug)]
+pub struct UnusedSales<Pool>(BTreeMap<AllocationId, Entry<Pool>>);
+
+#[derive(Debug)]
+struct Entry<Pool> {
+    sale: UnusedSale,
+    pool: Pool,
+    part: Resources,
+    yields: bool,
+}
+
+impl<Pool> Default for UnusedSales<Pool> {
+    fn default() -> Self {
+        Self(BTreeMap::new())
+    }
+}
+
+impl<Pool: PartialEq> UnusedSales<Pool> {
+    /// Adds a sale of `part` of a pool that has `whole`. Returns whether it yields: it does unless it fits into the share beside
+    /// the earlier ones. For a known sale, that decision stays.
+    pub fn add(&mut self, id: AllocationId, sale: UnusedSale, pool: Pool, part: Resources, whole: &Resources) -> bool {
+        if let Some(known) = self.0.get_mut(&id) {
+            known.sale = sale;
+            return known.yields;
+        }
+        let kept = self.sum(&pool, false).saturating_add(&part);
+        let exceeds = |it| percent(kept.of(it), 100) > percent(whole.of(it), sale.share);
+        let yields = Resource::ALL.into_iter().any(exceeds);
+        self.0.insert(id, Entry { sale, pool, part, yields });
+        yields
+    }
+
+    /// Removes a sale that is in use or has ended; returns its pool if it yielded.
+    pub fn remove(&mut self, id: &AllocationId) -> Option<Pool> {
+        self.0.remove(id).filter(|entry| entry.yields).map(|entry| entry.pool)
+    }
+
+    /// Returns whether a sale yields its part of this pool.
+    pub fn yields(&self, id: &AllocationId, pool: &Pool) -> bool {
+        self.0.get(id).is_some_and(|entry| entry.yields && entry.pool == *pool)
+    }
+
+    /// Returns the sum of the sales of a pool that yield.
+    pub fn yielding(&self, pool: &Pool) -> Resources {
+        self.sum(pool, true)
+    }
+
+    /// Returns the sales that must end so that `wanted` fits; `available` includes all that yield. Returns `None` if it fits only
+    /// in place of the buyer's own sales.
+    pub fn displaced(
+        &self,
+        pool: &Pool,
+        available: &Resources,
+        wanted: &Resources,
+        buyer: Option<NodeId>,
+    ) -> Option<Vec<(AllocationId, UnusedSale)>> {
+        let lacks = |staying: &Resources, it: Resource| {
+            let (wanted, staying) = (wanted.of(it), staying.of(it));
+            !wanted.is_zero() && !staying.is_zero() && wanted.saturating_add(staying) > available.of(it)
+        };
+        let (mut staying, mut displaced) = (self.yielding(pool), Vec::new());
+        for (id, entry) in self.0.iter().filter(|(_, entry)| entry.yields && entry.pool == *pool) {
+            let helps = Resource::ALL.into_iter().any(|it| lacks(&staying, it) && !entry.part.of(it).is_zero());
+            if helps && (buyer.is_none() || entry.sale.buyer != buyer) {
+                staying = staying.saturating_sub(&entry.part);
+                displaced.push((*id, entry.sale));
+            }
+        }
+        (!Resource::ALL.into_iter().any(|it| lacks(&staying, it))).then_some(displaced)
+    }
+
+    fn sum(&self, pool: &Pool, yields: bool) -> Resources {
+        let entries = self.0.values().filter(|entry| entry.yields == yields && entry.pool == *pool);
+        entries.fold(Resources::default(), |sum, entry| sum.saturating_add(&entry.part))
+    }
+}
+
+/// Adds the firm time, if there is one, to the extensions of a contract or a hold.
+pub fn with_firm_time(mut extensions: Extensions, firm_for: Option<Span>) -> Extensions {
+    extensions.extend(firm_for.map(|span| (FIRM, span.0.to_le_bytes().to_vec())));
+    extensions
+}
+
+/// Marks the extensions of an order that its buyer places for itself.
+pub fn for_itself(mut extensions: Extensions) -> Extensions {
+    extensions.insert(OWN, Vec::new());
+    extensions
+}
+
+impl Order {
+    /// Returns whether its buyer states that it orders for itself; earlier versions never do.
+    pub fn is_for_itself(&self) -> bool {
+        self.extensions.contains_key(&OWN)
+    }
+}
+
+impl Contract {
+    /// Returns the time from the signing after which it may yield, unless it was active; `None` if it never yields.
+    pub fn firm_for(&self) -> Option<Span> {
+        firm_time(&self.extensions)
+    }
+}
+
+impl Reserved {
+    /// Returns the time from the signing after which it may yield; `None` if it never yields.
+    pub fn firm_for(&self) -> Option<Span> {
+        firm_time(&self.extensions)
+    }
+}
+
+fn firm_time(extensions: &Extensions) -> Option<Span> {
+    Some(Span(u64::from_le_bytes(extensions.get(&FIRM)?.as_slice().try_into().ok()?)))
+}
+
+/// Returns the share of an amount, in hundredths of its smallest unit.
+fn percent(amount: Quantity, share: u8) -> u128 {
+    amount.nanos().saturating_mul(share.into())
+}
