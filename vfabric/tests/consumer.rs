@@ -441,3 +441,18 @@ fn cause_of_a_failure_counts_whatever_its_wording_is() {
         assert_eq!(reported, Some(Some(Cause::NotStarted)), "{text}: {out:?}");
     }
 }
+
+#[test]
+fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
+    let (request, mut test) = (kernel::RequestId(8), running());
+    let second = ToVfabric::Deploy { request, on: THERE, workload: Box::new(workload("web")) };
+    let refused = ["status 8 Failed: another replica 'web' is deployed in the same place", "last lines 8 0"];
+    let keep = rear_proto::local::Keep::Nothing;
+    test.on(Input::Manager(second), &refused)
+        .on(
+            Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload: "web".to_owned(), keep }),
+            &["undeployed 8"],
+        )
+        .quiet_for(Span::secs(3600))
+        .on(undeploy(THERE), &["unexpose 7", "send Undeploy web"]);
+}

@@ -54,10 +54,15 @@ impl Manager {
         workload: String,
         keep: Keep,
     ) {
-        let under_way = self.stopping_replicas.get(&request).is_some_and(|replica| !replica.reported);
-        if !under_way {
-            self.start_stopping(cx, request, on, workload, keep);
+        if self.stopping_replicas.get(&request).is_some_and(|replica| !replica.reported) {
+            return;
         }
+        // An Undeploy names only the workload, so it would stop the replica of the request that has this name.
+        if self.replicas.named(on, &workload).is_some_and(|owner| owner != request) {
+            self.drop_replica(cx, request);
+            return cx.emit(Effect::Orchestrator(ToOrchestrator::Undeployed { request, is_confirmed: true }));
+        }
+        self.start_stopping(cx, request, on, workload, keep);
     }
 
     /// Removes a wanted replica, and has it stopped.
