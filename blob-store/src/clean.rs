@@ -74,15 +74,16 @@ impl Store {
     /// name. Uses before a restart, and those without a time, count as uses at the next cleaning. So call this
     /// regularly, such as every ten minutes. After a failure, the rest is cleaned nevertheless.
     pub fn clean(&self, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
-        self.clean_after(BLOB_GRACE, now, keep)
+        self.clean_after(false, now, keep)
     }
 
-    /// Does the same, but [replaced](Self::note_replaced) blobs only stay for a minute after their last use.
+    /// Does the same, but [replaced](Self::note_replaced) blobs only stay for a minute after their last use, and
+    /// [guests](Self::expect_guests) not at all.
     ///
     /// # Errors
     /// After a failure, the rest is cleaned nevertheless.
     pub fn make_room(&self, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
-        self.clean_after(SHORT_GRACE, now, keep)
+        self.clean_after(true, now, keep)
     }
 
     /// Notes that revisions have named these blobs, and no longer do, so that [`Self::make_room`] may remove them.
@@ -103,14 +104,19 @@ impl Store {
         state.free().min(state.free_on_disk()) < size.max(state.used / NEARLY_FULL)
     }
 
-    fn clean_after(&self, grace: Span, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
+    fn clean_after(&self, needs_room: bool, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
         let mut removal = Removal { folders: &self.folders, taken: Vec::new(), failure: Ok(()) };
         let mut state = lock(&self.state);
         let used = state.used;
-        let (uploads, copies) =
-            (clean_uploads(&mut state, &mut removal, now), clean_copies(&mut state, &mut removal, now, keep));
+        let (grace, leaving) =
+            if needs_room { (SHORT_GRACE, &state.guests - keep) } else { (BLOB_GRACE, BTreeSet::new()) };
+        let uploads = clean_uploads(&mut state, &mut removal, now);
+        let copies = clean_copies(&mut state, &mut removal, now, keep, &leaving);
         let transfers = uploads.removed + copies.removed;
-        let blobs = clean_blobs(&mut state, &mut removal, now, keep, grace, uploads.is_busy || copies.is_busy);
+        let blobs =
+            clean_blobs(&mut state, &mut removal, now, keep, grace, uploads.is_busy || copies.is_busy, &leaving);
+        let State { guests, blobs: stored, copies: arriving, .. } = &mut *state;
+        guests.retain(|guest| stored.contains_key(guest) || arriving.contains_key(guest) || keep.contains(guest));
         let cleaned = Cleaned { blobs, transfers, bytes: used.saturating_sub(state.used) };
         drop(state);
 
@@ -164,6 +170,7 @@ fn clean_copies(
     removal: &mut Removal<'_>,
     now: Time,
     keep: &BTreeSet<Digest>,
+    leaving: &BTreeSet<Digest>,
 ) -> Transfers<Arc<Transfer>> {
     let mut result = Transfers { removed: 0, is_busy: false, noted: Vec::new() };
     let mut freed = 0;
@@ -173,7 +180,7 @@ fn clean_copies(
         result.is_busy |= idle < BLOB_GRACE;
         // No subscription and no workload needs the rest of other copies.
         let grace = if keep.contains(digest) { TRANSFER_GRACE } else { BLOB_GRACE };
-        let has_ended = idle >= grace && known.callers == 0;
+        let has_ended = (idle >= grace || leaving.contains(digest)) && known.callers == 0;
         if has_ended && removal.take_transfer(removal.folders.copy(*digest)) {
             freed += known.size();
             result.removed += 1;
@@ -194,12 +201,13 @@ fn clean_blobs(
     keep: &BTreeSet<Digest>,
     grace: Span,
     is_busy: bool,
+    leaving: &BTreeSet<Digest>,
 ) -> usize {
     let linked = state.linked();
     let mut unused = Vec::new();
     for (digest, known) in &mut state.blobs {
         let grace = if known.is_replaced { grace } else { BLOB_GRACE };
-        if idle(&mut known.last_use, now) < grace {
+        if idle(&mut known.last_use, now) < grace && !leaving.contains(digest) {
             if is_busy {
                 known.last_use = Some(now);
             }

@@ -307,7 +307,7 @@ impl Transfer {
         Self { blob, path, stage, progress, prefix, saving: Mutex::new(()) }
     }
 
-    fn received(&self) -> u64 {
+    pub(crate) fn received(&self) -> u64 {
         self.blob.size - lock(&self.progress).pieces.missing()
     }
 

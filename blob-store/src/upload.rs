@@ -130,6 +130,7 @@ impl Store {
         }
         let removed = self.adopt(&mut state, &path, blob, time)?;
         state.uploads.remove(&id);
+        state.guests.remove(&blob.digest);
         drop(state);
         self.settle(removed.into_iter().chain([path.with_extension(PROGRESS)]))?;
         Ok(blob)

@@ -5,11 +5,13 @@ use std::fs;
 
 use kernel::Digest;
 use serde_json::Value;
+use tombolo::sandbox::Node;
 
 use crate::{
     containers::{IMAGE, container_offer, create_image, docker, leftovers},
     support::{
-        BATCH, FAST, available, borders::TwoDomains, fetch, intent, offer, refused, restored, running, submit, text,
+        BATCH, FAST, Pair, available, borders::TwoDomains, fetch, intent, offer, refused, restored, running, submit,
+        text,
     },
 };
 
@@ -138,4 +140,40 @@ async fn a_component_in_another_domain_reads_files_and_cannot_change_them() {
     customer.follow(&id, is_refused).await.unwrap();
     customer.expect(&["delete", &id, "--wait"]).await.unwrap();
     domains.audited().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_files_of_a_customer_leave_room_for_the_provider_and_go_when_it_needs_more() {
+    let pair = Pair::new(&offer("4", "4Gi", 8), &format!("{FAST}[library]\nsize = \"1Mi\"\n")).await;
+    let (customer, provider) = (&pair.consumer, &pair.provider);
+    let publish = async |node: &Node, name: &str, kibibytes: usize| {
+        let file = pair.sandbox.path().join(name);
+        fs::write(&file, &name.repeat(kibibytes << 10).as_bytes()[..kibibytes << 10]).unwrap();
+        node.expect(&["library", "publish", &format!("{name}:1"), file.to_str().unwrap()]).await.unwrap();
+    };
+    let mount = async |name: &str| {
+        let spec = format!(
+            "  workloads:
+    - name: web
+      wasm: ./hello.wasm
+      mounts: {{ /models: 'library.internal/{name}:1' }}
+      ports: [{{ name: http, port: 8080 }}]
+      resources: {{ cpu: 100m, memory: 64Mi }}
+"
+        );
+        submit(customer, &intent(&pair.sandbox, name, &spec)).await
+    };
+    publish(customer, "large", 600).await;
+    publish(customer, "small", 300).await;
+    // Neither intent requests storage.
+    let large = mount("large").await;
+    running(customer, &large).await;
+    let small = mount("small").await;
+    customer.follow(&small, |intent| intent.to_string().contains("one customer may have")).await.unwrap();
+    publish(provider, "first", 200).await;
+
+    for id in [small, large] {
+        customer.expect(&["delete", &id, "--wait"]).await.unwrap();
+    }
+    publish(provider, "second", 700).await;
 }

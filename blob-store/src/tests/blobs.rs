@@ -109,6 +109,28 @@ fn a_replaced_blob_that_a_client_has_found_stays_for_its_next_revision() {
 }
 
 #[test]
+fn guests_give_way_at_once_unless_somebody_needs_them() {
+    let folder = Folder::new();
+    let (store, now) = (folder.open(100), hours(1));
+    let own = store.add(&b"own"[..], now).unwrap().digest;
+    let [left, used, found, unfinished] = ["left", "used", "found", "unfinished"].map(|content| {
+        let digest = Digest::of(content.as_bytes());
+        store.expect_guests([own, digest]);
+        let copy = store.begin_copy(digest, content.len() as u64, now).unwrap();
+        if content != "unfinished" {
+            copy.write(copy.missing(1)[0].offset, content.as_bytes()).unwrap();
+            copy.finish().unwrap();
+        }
+        digest
+    });
+    assert_eq!(store.room_with(&[left, used, found, unfinished].into()), 97);
+    store.touch(found, now).unwrap();
+    assert_eq!(store.clean(now, &none()).unwrap().bytes, 0, "they stay while there is room");
+    assert_eq!(store.make_room(now, &[used].into()).unwrap().bytes, 14);
+    assert_eq!([own, left, used, found].map(|digest| store.size(digest)), [Some(3), None, Some(4), Some(5)]);
+}
+
+#[test]
 fn a_store_that_is_far_from_full_lacks_room_for_a_large_blob() {
     let folder = Folder::new();
     let store = folder.open(100);

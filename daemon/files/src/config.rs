@@ -136,12 +136,20 @@ kernel::settings! {
     pub struct Library {
         /// The most disk space that it takes.
         pub size: Quantity,
+        /// The part of its room that the files of customers leave to this node, in per cent, up to 50. A single customer leaves as
+        /// much again to the others.
+        ///
+        /// The room is the space that this node's own files leave.
+        pub kept_share: u8,
+        /// The space for the files and images of a contract with less storage; it gets more only while the library has room for
+        /// others.
+        pub least_allowance: Quantity,
     }
 }
 
 impl Default for Library {
     fn default() -> Self {
-        Self { size: Quantity::bytes(32 << 30) }
+        Self { size: Quantity::bytes(32 << 30), kept_share: 10, least_allowance: Quantity::bytes(1 << 30) }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{io, ops::Range, sync::Arc, time::Duration};
 
 use blob_store::{
-    Copy, Piece,
+    Copy, Piece, StoreError,
     manifest::{MAX_BYTES, Manifest},
 };
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -18,7 +18,7 @@ use tokio::{io::AsyncReadExt as _, time::timeout};
 use super::{
     Library,
     client::{ask, broken},
-    on_disk,
+    on_disk, refusal_of,
 };
 
 /// The most pieces under way at once.
@@ -80,6 +80,21 @@ impl Library {
     pub(super) async fn copy_blob(&self, source: &dyn Source, item: &ItemName, blob: Blob) -> Result<bool, Refusal> {
         let _turn = self.0.turns.wait(blob.digest).await;
         let was_known = self.0.store.received(blob.digest) > 0;
+        let mut finished = self.copy_rest(source, item, blob).await?;
+        // The earlier bytes may be the wrong ones, from another source.
+        if was_known && matches!(finished, Err(StoreError::OtherContent { .. })) {
+            finished = self.copy_rest(source, item, blob).await?;
+        }
+        finished.map(|_| was_known).map_err(|error| refusal_of(&error))
+    }
+
+    /// Copies the missing pieces of a blob; returns the result of the store's check.
+    async fn copy_rest(
+        &self,
+        source: &dyn Source,
+        item: &ItemName,
+        blob: Blob,
+    ) -> Result<Result<blob_store::Blob, StoreError>, Refusal> {
         let copy = self.begin_copy(blob).await?;
         let (mut running, mut streams) = (FuturesUnordered::new(), 1_usize);
         loop {
@@ -93,8 +108,7 @@ impl Library {
             }
         }
         let finished = Arc::clone(&copy);
-        on_disk(move || finished.finish()).await?;
-        Ok(was_known)
+        on_disk(move || Ok(finished.finish())).await
     }
 
     async fn copy_piece(
@@ -199,6 +213,18 @@ pub(super) async fn receive_manifest(
     item: &ItemName,
     digest: Digest,
 ) -> Result<Manifest, Refusal> {
+    let bytes = fetch_manifest(source, item, digest).await?;
+    let manifest = parse(&bytes)?;
+    let (store, now) = (library.0.store.clone(), library.0.clock.read());
+    on_disk(move || store.add(bytes.as_slice(), now)).await?;
+    Ok(manifest)
+}
+
+/// Returns the bytes of a manifest.
+///
+/// # Errors
+/// If the source doesn't have it, or sends another one.
+pub(super) async fn fetch_manifest(source: &dyn Source, item: &ItemName, digest: Digest) -> Result<Vec<u8>, Refusal> {
     let mut stream = source.open().await?;
     let request = LibraryRequest::Blob { item: item.clone(), digest, from: 0, length: MAX_PIECE };
     let LibraryAnswer::Blob(length) = ask(&mut stream, &request).await? else { return Err(Code::Malformed.into()) };
@@ -208,10 +234,7 @@ pub(super) async fn receive_manifest(
     if Digest::of(&bytes) != digest {
         return Err(Refusal::new(Code::Malformed, "the manifest doesn't match its digest"));
     }
-    let manifest = parse(&bytes)?;
-    let (store, now) = (library.0.store.clone(), library.0.clock.read());
-    on_disk(move || store.add(bytes.as_slice(), now)).await?;
-    Ok(manifest)
+    Ok(bytes)
 }
 
 pub(super) fn parse(bytes: &[u8]) -> Result<Manifest, Refusal> {

@@ -1,0 +1,38 @@
+//! Guests: blobs that are here only for the workloads of other nodes. Without such a workload, they give way at once.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use kernel::Digest;
+
+use crate::{Store, state::lock};
+
+impl Store {
+    /// Notes that blobs arrive for a workload of another node. Those that are here already don't become guests, and an upload or a
+    /// [`touch`](Self::touch) ends that state. So does a restart.
+    pub fn expect_guests(&self, digests: impl IntoIterator<Item = Digest>) {
+        let mut state = lock(&self.state);
+        for digest in digests {
+            if !state.blobs.contains_key(&digest) && !state.copies.contains_key(&digest) {
+                state.guests.insert(digest);
+            }
+        }
+    }
+
+    /// Notes that a blob which the caller has just added is a guest.
+    pub fn note_guest(&self, digest: Digest) {
+        lock(&self.state).guests.insert(digest);
+    }
+
+    /// Returns the bytes that these blobs take or have reserved, together with the free ones of the quota and the disk.
+    pub fn room_with(&self, digests: &BTreeSet<Digest>) -> u64 {
+        let state = lock(&self.state);
+        let stored: u64 = digests.iter().filter_map(|digest| state.blobs.get(digest)).map(|blob| blob.size).sum();
+        let copies: Vec<_> =
+            digests.iter().filter_map(|it| Some(Arc::clone(&state.copies.get(it)?.transfer))).collect();
+        let (free, free_on_disk) = (state.free(), state.free_on_disk());
+        drop(state);
+        let reserved: u64 = copies.iter().map(|copy| copy.blob.size).sum();
+        let written: u64 = copies.iter().map(|copy| copy.received()).sum();
+        stored + (free + reserved).min(free_on_disk.saturating_add(written))
+    }
+}

@@ -1,0 +1,144 @@
+//! Decides whether the files of a customer's workload may enter this node's library.
+//!
+//! The *room* is the space that the owner's files leave. Customers together leave one part of it to the owner. A single customer, and
+//! any contract beyond its allowance, leaves another part to the other customers. A file counts once, however many workloads use it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::{Digest, NodeId, Quantity};
+use rear_proto::{Code, Refusal};
+use vfabric::messages::Instance;
+
+/// The limits for the files of customers.
+#[derive(Debug, Clone, Copy)]
+pub struct FileLimits {
+    /// The allowance of a contract that has less storage, in bytes.
+    pub least_allowance: u64,
+    /// The size of each kept part, in per cent of the room.
+    pub kept_share: u8,
+}
+
+/// Blobs with the sizes that manifests state. A false size makes another entry, so it can't change the account of others.
+pub(super) type Blobs = BTreeSet<(Digest, u64)>;
+
+/// A workload of a customer.
+#[derive(Debug, Clone)]
+pub(super) struct Claimant {
+    pub(super) instance: Instance,
+    pub(super) customer: NodeId,
+    /// The storage of its contract, in bytes.
+    pub(super) storage: u64,
+}
+
+/// The blobs that the workloads of customers use, or are copying.
+#[derive(Debug, Default)]
+pub(super) struct Claims(BTreeMap<Instance, (NodeId, Blobs)>);
+
+impl Claims {
+    /// Forgets the workloads that are gone.
+    pub(super) fn retain(&mut self, hosted: &BTreeSet<Instance>) {
+        self.0.retain(|instance, _| hosted.contains(instance));
+    }
+
+    /// Returns the blobs of all workloads, with `wanted`.
+    pub(super) fn all(&self, wanted: &Blobs) -> Blobs {
+        self.with(wanted, |_, _| true)
+    }
+
+    /// Adds blobs to those of a workload, if they fit into `room`, which includes the space that all of them take already.
+    ///
+    /// # Errors
+    /// `Storage`, with a sentence for the customer.
+    pub(super) fn add(&mut self, by: &Claimant, wanted: &Blobs, room: u64, limits: FileLimits) -> Result<(), Refusal> {
+        let all = bytes(&self.all(wanted));
+        if all > bytes(&self.all(&Blobs::new())) {
+            let part = room / 100 * u64::from(limits.kept_share.min(50));
+            let (for_all, for_one) = (room - part, room - 2 * part);
+            let of_contract = bytes(&self.with(wanted, |instance, _| instance.allocation == by.instance.allocation));
+            let of_customer = bytes(&self.with(wanted, |_, customer| *customer == by.customer));
+            let allowance = by.storage.max(limits.least_allowance);
+            if of_customer > for_one {
+                let text = format!("its files take {}, and one customer may have {}", size(of_customer), size(for_one));
+                return Err(refusal(&text, ""));
+            }
+            if all > for_all {
+                return Err(refusal("the files of other customers take the room", ""));
+            }
+            if of_contract > allowance && all > for_one {
+                let text = format!("its files take {}, and the contract allows {}", size(of_contract), size(allowance));
+                return Err(refusal(&text, "request more storage, or "));
+            }
+        }
+        self.0.entry(by.instance.clone()).or_insert_with(|| (by.customer, Blobs::new())).1.extend(wanted);
+        Ok(())
+    }
+
+    fn with(&self, wanted: &Blobs, is_meant: impl Fn(&Instance, &NodeId) -> bool) -> Blobs {
+        let meant = self.0.iter().filter(|(instance, (customer, _))| is_meant(instance, customer));
+        meant.flat_map(|(_, (_, blobs))| blobs).chain(wanted).copied().collect()
+    }
+}
+
+fn bytes(blobs: &Blobs) -> u64 {
+    blobs.iter().fold(0, |sum, (_, size)| sum.saturating_add(*size))
+}
+
+/// Returns a size in whole mebibytes, unless it is smaller.
+fn size(bytes: u64) -> Quantity {
+    Quantity::bytes(if bytes >> 20 > 0 { bytes >> 20 << 20 } else { bytes })
+}
+
+fn refusal(why: &str, remedy: &str) -> Refusal {
+    let text =
+        format!("the provider's library has no space for this customer: {why}: {remedy}ask it to raise library.size");
+    Refusal::new(Code::Storage, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::AllocationId;
+
+    use super::*;
+
+    const ROOM: u64 = 1000;
+
+    /// Claims one file for a workload; returns the sentence of a refusal.
+    fn claim(claims: &mut Claims, customer: u8, contract: u8, storage: u64, file: &str, size: u64) -> Option<String> {
+        let instance = Instance { allocation: AllocationId([contract; 16]), workload: file.to_owned() };
+        let by = Claimant { instance, customer: NodeId([customer; 32]), storage };
+        let (wanted, limits) =
+            ([(Digest::of(file.as_bytes()), size)], FileLimits { least_allowance: 20, kept_share: 10 });
+        claims.add(&by, &wanted.into(), ROOM, limits).err().map(|refusal| refusal.text())
+    }
+
+    #[test]
+    fn one_customer_leaves_room_for_others_whatever_it_has_bought() {
+        let mut claims = Claims::default();
+        assert!(
+            claim(&mut claims, 1, 1, ROOM, "huge", 801).is_some_and(|why| why.contains("one customer may have 800"))
+        );
+        assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
+        assert!(claim(&mut claims, 1, 2, ROOM, "more", 1).is_some());
+        assert_eq!(claim(&mut claims, 2, 3, 0, "small", 20), None);
+    }
+
+    #[test]
+    fn the_last_room_is_for_contracts_within_their_allowance() {
+        let mut claims = Claims::default();
+        assert_eq!(claim(&mut claims, 1, 1, 0, "model", 790), None);
+        assert_eq!(claim(&mut claims, 2, 2, 0, "first", 15), None);
+        assert!(claim(&mut claims, 2, 2, 0, "second", 15).is_some_and(|why| why.contains("request more storage")));
+        assert_eq!(claim(&mut claims, 2, 3, 50, "second", 50), None);
+    }
+
+    #[test]
+    fn customers_together_leave_a_part_to_the_owner_until_a_workload_ends() {
+        let mut claims = Claims::default();
+        assert_eq!(claim(&mut claims, 1, 1, ROOM, "first", 450), None);
+        assert_eq!(claim(&mut claims, 2, 2, ROOM, "second", 450), None);
+        assert!(claim(&mut claims, 3, 3, ROOM, "third", 1).is_some_and(|why| why.contains("other customers")));
+        assert_eq!(claim(&mut claims, 3, 3, 0, "first", 450), None, "a file that is here takes no more room");
+        claims.retain(&BTreeSet::new());
+        assert_eq!(claim(&mut claims, 3, 3, 0, "third", 800), None);
+    }
+}
