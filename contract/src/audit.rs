@@ -2,11 +2,14 @@
 //!
 //! These are pure functions over signed bytes. They need no clock: a promise contains every time that it depends on.
 
+mod removed;
+
 use std::{collections::BTreeMap, fmt};
 
 use kernel::{ContractId, Digest, DomainKey, Key, NodeId, Span, Time};
 use rear_proto::{Contract, Order, Renewal, Reserved, Row, Signed, Table, local::Side, record::decode};
 
+use self::removed::{Absence, Removed};
 use crate::record::{ContractRecord, End, HoldRecord, OrderName, RenewalRecord};
 
 /// The result for one ledger.
@@ -18,6 +21,17 @@ pub struct Audit {
     pub renewals: usize,
     /// The problems found.
     pub problems: Vec<Problem>,
+}
+
+/// The result of comparing two ledgers.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Comparison {
+    /// The contradictions.
+    pub problems: Vec<Problem>,
+    /// Number of contracts that one party never used, and the other may have dropped.
+    pub dropped: usize,
+    /// Number of contracts that were not compared: one party may have them in an archive whose rows are not among its own.
+    pub archived: usize,
 }
 
 /// A problem in a ledger.
@@ -66,6 +80,9 @@ struct DecodedLedger {
     contracts: BTreeMap<ContractId, DecodedContract>,
     renewals: BTreeMap<ContractId, BTreeMap<u32, Signed<Renewal>>>,
     holds: BTreeMap<OrderName, HoldRecord>,
+    /// The first contract of each order.
+    by_order: BTreeMap<Digest, ContractId>,
+    removed: Removed,
     problems: Vec<Problem>,
     /// When the copy was made, if known.
     until: Option<Time>,
@@ -153,11 +170,16 @@ pub fn contradictions_of<'a>(
     them: Option<NodeId>,
     theirs: impl IntoIterator<Item = &'a Row>,
 ) -> Vec<Problem> {
-    compare_all((us, DecodedLedger::read(ours)), (them, DecodedLedger::read(theirs)))
+    compare_all((us, DecodedLedger::read(ours)), (them, DecodedLedger::read(theirs))).problems
 }
 
 /// Does the same for copies of different ages: events after the end of a copy are not missing from it.
 pub fn contradictions_between(ours: LedgerCopy<'_>, theirs: LedgerCopy<'_>) -> Vec<Problem> {
+    compare_copies(ours, theirs).problems
+}
+
+/// Does the same, and also counts the contracts that one party has dropped or archived.
+pub fn compare_copies(ours: LedgerCopy<'_>, theirs: LedgerCopy<'_>) -> Comparison {
     let read =
         |copy: LedgerCopy<'_>| (copy.owner, DecodedLedger { until: copy.until, ..DecodedLedger::read(copy.rows) });
     compare_all(read(ours), read(theirs))
@@ -166,24 +188,18 @@ pub fn contradictions_between(ours: LedgerCopy<'_>, theirs: LedgerCopy<'_>) -> V
 fn compare_all(
     (us, ours): (Option<NodeId>, DecodedLedger),
     (them, theirs): (Option<NodeId>, DecodedLedger),
-) -> Vec<Problem> {
+) -> Comparison {
     let us = us.or_else(|| ours.contracts.values().next().map(DecodedContract::owner));
     let them = them.or_else(|| theirs.contracts.values().next().map(DecodedContract::owner));
-    let mut found = Vec::new();
+    let mut found = Comparison::default();
+    find_missing(&ours, (them, &theirs), ("this ledger", "the other"), &mut found);
     for (id, stored) in &ours.contracts {
-        if Some(stored.other()) == them {
-            compare(*id, stored, &theirs, ("this ledger", "the other"), &mut found);
-        }
         if let Some(other) = theirs.contracts.get(id) {
-            compare_ends(*id, (stored, &ours), (other, &theirs), &mut found);
-            compare_renewals(*id, stored, &ours, &theirs, &mut found);
+            compare_ends(*id, (stored, &ours), (other, &theirs), &mut found.problems);
+            compare_renewals(*id, stored, &ours, &theirs, &mut found.problems);
         }
     }
-    for (id, stored) in theirs.contracts.iter().filter(|(id, _)| !ours.contracts.contains_key(id)) {
-        if Some(stored.other()) == us {
-            compare(*id, stored, &ours, ("the other ledger", "this one"), &mut found);
-        }
-    }
+    find_missing(&theirs, (us, &ours), ("the other ledger", "this one"), &mut found);
     found
 }
 
@@ -193,7 +209,6 @@ impl DecodedLedger {
         for row in rows {
             match &row.value {
                 Some(value) => last.insert((row.table, &row.key), value),
-                // Rows of holds are deleted in time; those of contracts and renewals never are.
                 None => last.remove(&(row.table, &row.key[..])),
             };
         }
@@ -201,6 +216,8 @@ impl DecodedLedger {
             contracts: BTreeMap::new(),
             renewals: BTreeMap::new(),
             holds: BTreeMap::new(),
+            by_order: BTreeMap::new(),
+            removed: Removed::default(),
             problems: Vec::new(),
             until: None,
         };
@@ -224,6 +241,7 @@ impl DecodedLedger {
                 if id.as_bytes() != key {
                     return Err(damaged(&format!("contains contract {id} under the wrong key")));
                 }
+                self.by_order.entry(contract.order.digest()).or_insert(id);
                 self.contracts.insert(id, DecodedContract { record, contract, order });
             }
             Table::Renewals => {
@@ -238,6 +256,7 @@ impl DecodedLedger {
                     OrderName::from_bytes(key).ok_or_else(|| damaged("has a key that does not name an order"))?;
                 self.holds.insert(name, hold);
             }
+            Table::Starts => self.removed.read_row(key, value)?,
             _ => {}
         }
         Ok(())
@@ -280,10 +299,6 @@ impl DecodedLedger {
     /// Returns whether this copy is recent enough to contain an event at that time.
     fn covers(&self, at: Time) -> bool {
         self.until.is_none_or(|until| at + CLOCKS <= until)
-    }
-
-    fn by_order(&self, order: &Digest) -> Option<ContractId> {
-        self.contracts.iter().find(|(_, stored)| stored.contract.order.digest() == *order).map(|(id, _)| *id)
     }
 }
 
@@ -350,28 +365,45 @@ fn verify_hold(name: &OrderName, hold: &HoldRecord, found: &mut Vec<Problem>) {
     }
 }
 
-/// Compares a contract of one party with the other party's ledger.
-fn compare(
-    id: ContractId,
-    stored: &DecodedContract,
-    other: &DecodedLedger,
+/// Finds the contracts of one party that the other party's ledger lacks.
+fn find_missing(
+    ledger: &DecodedLedger,
+    (owner, other): (Option<NodeId>, &DecodedLedger),
     (here, there): (&str, &str),
-    found: &mut Vec<Problem>,
+    found: &mut Comparison,
 ) {
-    if other.contracts.contains_key(&id) {
-        return;
+    let mut archived = 0;
+    let lacking =
+        ledger.contracts.iter().filter(|(id, it)| Some(it.other()) == owner && !other.contracts.contains_key(id));
+    for (id, stored) in lacking {
+        if let Some(second) = other.by_order.get(&stored.contract.order.digest()) {
+            let key = stored.order.key;
+            let text = format!("order {key} is contract {id} in {here} and contract {second} in {there}");
+            found.problems.push(problem(*id, ProblemKind::TwoContracts, text));
+            continue;
+        }
+        let text = match stored.record.side {
+            // The copy is older than the contract.
+            _ if !other.covers(stored.contract.start) => continue,
+            Side::Consumer => {
+                format!("contract {id} is in {here} (the buyer's), but missing in {there} (the seller's)")
+            }
+            Side::Provider if stored.record.end.is_none() => {
+                format!("contract {id} is live in {here} (the seller's), but missing in {there} (the buyer's)")
+            }
+            Side::Provider => continue,
+        };
+        match other.removed.explain(stored, ledger) {
+            Some(Absence::Dropped) => found.dropped += 1,
+            Some(Absence::Archived) => archived += 1,
+            None => found.problems.push(problem(*id, ProblemKind::Missing, text)),
+        }
     }
-    if let Some(second) = other.by_order(&stored.contract.order.digest()) {
-        let text = format!("order {} is contract {id} in {here} and contract {second} in {there}", stored.order.key);
-        found.push(problem(id, ProblemKind::TwoContracts, text));
-    } else if !other.covers(stored.contract.start) {
-        // The copy is older than the contract.
-    } else if stored.record.side == Side::Consumer {
-        let text = format!("contract {id} is in {here} (the buyer's), but missing in {there} (the seller's)");
-        found.push(problem(id, ProblemKind::Missing, text));
-    } else if stored.record.end.is_none() {
-        let text = format!("contract {id} is live in {here} (the seller's), but missing in {there} (the buyer's)");
-        found.push(problem(id, ProblemKind::Missing, text));
+    found.archived += archived;
+    let most = other.removed.archived();
+    if archived > most {
+        let text = format!("{archived} contracts of {here} are missing in {there}, but its archives have only {most}");
+        found.problems.push(Problem { contract: None, kind: ProblemKind::Missing, text });
     }
 }
 

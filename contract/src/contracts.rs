@@ -95,6 +95,14 @@ impl Contracts {
         }
     }
 
+    /// Forgets an ended contract that has left the ledger, so that no later change stores it again.
+    pub(crate) fn forget_ended(&mut self, id: &ContractId) {
+        if let Some(end) = self.get(id).and_then(|entry| entry.record.end) {
+            self.ended.remove(&(end.at, *id));
+            self.by_id.remove(id);
+        }
+    }
+
     /// Notes that the other party knows of a contract's end; returns the row to store.
     pub(crate) fn end_confirmed(&mut self, id: &ContractId) -> Option<Row> {
         let entry = self.get_mut(id)?;
@@ -155,6 +163,11 @@ impl Contracts {
     /// Restores a renewal from its row, until all contracts are restored.
     pub(crate) fn restore_renewal(&mut self, id: ContractId, n: u32, renewal: Signed<Renewal>) {
         self.early_renewals.entry(id).or_default().insert(n, renewal);
+    }
+
+    /// Returns the number of a contract's restored renewals, until all contracts are restored.
+    pub(crate) fn restored_renewals(&self, id: &ContractId) -> u32 {
+        self.early_renewals.get(id).and_then(BTreeMap::last_key_value).map_or(0, |(n, _)| *n)
     }
 
     /// Attaches the renewals to their contracts once all contracts are restored; returns the contracts' ids.

@@ -4,8 +4,8 @@ use std::ops::RangeInclusive;
 
 use kernel::{ContractId, Digest, Key, NodeId, Time, rebase};
 use rear_proto::{
-    Contract, Record, Renewal, Reserved, Signed, flavour::Party, local::Side, message::EndReason, price::Margin,
-    wire::codec,
+    Contract, Record, Renewal, Reserved, Row, Signed, Table, flavour::Party, local::Side, message::EndReason,
+    price::Margin, wire::codec,
 };
 use serde::{Deserialize, Serialize};
 
@@ -145,6 +145,23 @@ pub(crate) struct RenewalRecord {
 
 impl Record for RenewalRecord {
     const VERSION: u16 = 1;
+}
+
+/// Returns the key of a contract's renewal.
+pub(crate) fn renewal_key(id: &ContractId, n: u32) -> Vec<u8> {
+    [id.as_bytes(), &n.to_be_bytes()].concat()
+}
+
+/// Returns the rows that delete a contract with its renewals.
+pub(crate) fn rows_that_delete(id: ContractId, renewals: u32) -> impl Iterator<Item = Row> {
+    let renewals = (1..=renewals).map(move |n| Row::drop(Table::Renewals, renewal_key(&id, n)));
+    renewals.chain([Row::drop(Table::Contracts, id.as_bytes())])
+}
+
+/// Returns whether the Contract Manager restores the row with this key in the table `starts`. Earlier programs ignore unknown keys
+/// there, and nowhere else.
+pub fn is_own_start_row(key: &[u8]) -> bool {
+    key == crate::retention::KEY
 }
 
 /// A closed key (table `keys`, under the order's name).

@@ -14,11 +14,13 @@
 //! |---|---|
 //! | `queue.rs` | the waiting batches |
 //! | `health.rs` | whether the node may make new promises, and statistics |
+//! | `tidy.rs` | when to compact the ledger, and to replace the tables |
 //! | `commit_log.rs` | the trait through which the host uses all this |
 
 mod commit_log;
 mod health;
 mod queue;
+mod tidy;
 
 #[cfg(test)]
 mod tests;
@@ -38,7 +40,8 @@ pub use self::queue::CommitEnded;
 
 use self::health::Monitor;
 use self::queue::{PendingBatch, Queue, Work};
-use crate::ledger::{AppendError, CompactError, Ledger, Poisoned};
+use self::tidy::Tidying;
+use crate::ledger::{AppendError, Ledger, Poisoned};
 use crate::row::{Row, Table};
 use crate::store::Store;
 
@@ -118,6 +121,7 @@ impl<T: Send + 'static> Committer<T> {
             ledger,
             store: store.into(),
             pending_rows: BTreeMap::new(),
+            tidying: Tidying::default(),
             settings,
             free_space,
             out,
@@ -233,6 +237,7 @@ struct Worker<T> {
     store: Option<Store>,
     /// The latest rows that the tables lack. No output depends on the tables, so they are updated in larger steps.
     pending_rows: BTreeMap<(Table, Vec<u8>), Option<Vec<u8>>>,
+    tidying: Tidying,
     settings: Settings,
     free_space: FreeSpace,
     out: mpsc::UnboundedSender<T>,
@@ -256,6 +261,7 @@ impl<T> Worker<T> {
                         self.apply_pending_rows();
                         self.update_store(Store::flush_lazily);
                     }
+                    self.tidy_while_idle()?;
                 }
                 Work::Closed => {
                     self.apply_pending_rows();
@@ -299,7 +305,7 @@ impl<T> Worker<T> {
             if self.pending_rows.len() >= MAX_PENDING_ROWS {
                 self.apply_pending_rows();
             }
-            self.compact_if_wanted()?;
+            self.tidy_while_busy()?;
         }
         Ok(())
     }
@@ -329,28 +335,6 @@ impl<T> Worker<T> {
     fn release_output(&self, then: T) {
         // If nobody reads any more, the node is shutting down, and only the rows matter.
         let _ = self.out.send(then);
-    }
-
-    fn compact_if_wanted(&mut self) -> Result<(), CommitError> {
-        if !self.ledger.wants_compaction() {
-            return Ok(());
-        }
-        match self.ledger.compact() {
-            Ok(done) => {
-                self.monitor.compacted();
-                tracing::info!(before = done.before, after = done.after, "compacted the ledger");
-            }
-            Err(CompactError::Poisoned(poisoned)) => return Err(poisoned.into()),
-            Err(error @ CompactError::Read(_)) => {
-                // The state in memory is correct, and contracts depend on it, so leave the decision to stop to the
-                // operator.
-                tracing::error!(error = health::sentence(&error), "cannot compact the ledger: it is damaged");
-            }
-            Err(error) => {
-                tracing::warn!(error = health::sentence(&error), "cannot compact the ledger; it keeps growing");
-            }
-        }
-        Ok(())
     }
 
     /// Runs an operation on the tables, and closes them if it fails: no output depends on them, and they catch up at

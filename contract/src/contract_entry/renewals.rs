@@ -7,7 +7,10 @@ use kernel::{
 use rear_proto::{Code, Extensions, Refusal, Renewal, RenewalRequest, Row, Signed, Signer, Table, local::Side};
 
 use super::ContractEntry;
-use crate::{record::RenewalRecord, refusals::key_reused};
+use crate::{
+    record::{RenewalRecord, renewal_key},
+    refusals::key_reused,
+};
 
 /// A pending renewal at the buyer.
 #[derive(Debug)]
@@ -38,7 +41,7 @@ impl ContractEntry {
 
     /// Adds a renewal that both parties signed; returns the row to store.
     pub(crate) fn renew(&mut self, renewal: Signed<Renewal>, term: Span) -> Row {
-        let key = [self.id.as_bytes(), &self.next_renewal().to_be_bytes()].concat();
+        let key = renewal_key(&self.id, self.next_renewal());
         let row = Row::put(Table::Renewals, key, &RenewalRecord { renewal: renewal.clone() });
         self.add_renewal(renewal, term);
         row

@@ -112,7 +112,8 @@ impl Run {
         }
         world.run(Span::secs(7300));
         for node in ALL {
-            assert_eq!(world.nodes[node].manager.next_wake(), None);
+            let wake = world.nodes[node].manager.next_wake();
+            assert!(wake.is_none_or(|(_, why)| why == "unused contract to drop"), "{wake:?}");
             let tables = world.nodes[node].tables.keys();
             let left: Vec<_> = tables.filter(|(table, _)| matches!(table, Table::Keys | Table::Reservations)).collect();
             assert!(left.is_empty(), "{left:?}");

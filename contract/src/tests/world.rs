@@ -412,7 +412,9 @@ impl World {
         // At a start, the runtime has removed everything that belongs to no live contract.
         node.grants.retain(|_, grant| grant.closed.is_none());
         for ((table, key), value) in &node.tables {
-            node.manager.restore(*table, key, value).unwrap();
+            if *table != Table::Starts || crate::is_own_start_row(key) {
+                node.manager.restore(*table, key, value).unwrap();
+            }
         }
         let (starts, mut effects, now) = (node.starts, Vec::new(), self.now + node.skew);
         node.manager.start(now, starts, &mut effects);

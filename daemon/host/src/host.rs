@@ -50,6 +50,11 @@ pub trait Observer: Send + 'static {
 
     /// Called after the agent has decided on `batch`, before any of it is stored or sent.
     fn after_decision(&mut self, now: Time, batch: &Batch, managers: &Managers);
+
+    /// Returns whether all outputs pass through the commit log, not only promises; a simulation intercepts them behind it.
+    fn needs_all_outputs(&self) -> bool {
+        false
+    }
 }
 
 /// Observes nothing.
@@ -288,6 +293,13 @@ impl<D: Executor> Host<D> {
                 pending.commands.insert(ticket, response);
                 Event::Command { ticket, command }
             }
+            HostMessage::Archived { manifest, response } => {
+                let ticket = pending.ticket();
+                pending.commands.insert(ticket, response);
+                self.observer.before_event(now, None);
+                let batch = self.agent.remove_archived(now, ticket, &manifest);
+                return self.commit(now, batch, pending);
+            }
             HostMessage::Read(query) => {
                 query(self.agent.managers(), now);
                 return Ok(());
@@ -307,7 +319,8 @@ impl<D: Executor> Host<D> {
         for step in &steps {
             tracing::debug!(?step, "done");
         }
-        let (promises, free): (Vec<_>, Vec<_>) = outputs.into_iter().partition(Output::promises);
+        let all_wait = self.observer.needs_all_outputs();
+        let (promises, free): (Vec<_>, Vec<_>) = outputs.into_iter().partition(|output| all_wait || output.promises());
         self.failpoint.after_steps(&steps, !(rows.is_empty() && promises.is_empty()));
         free.into_iter().for_each(|output| self.perform(output, pending));
         if rows.is_empty() && promises.is_empty() {

@@ -67,6 +67,14 @@ pub struct DrainBody {
     pub delete_data: bool,
 }
 
+/// The body of `POST /v1/archives`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ArchiveBody {
+    /// The archive's list of contracts with the signature of this node, in hexadecimal digits.
+    pub manifest: String,
+}
+
 /// The body of `POST /v1/release`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -69,7 +69,7 @@ use serde::{Deserialize, Serialize};
 pub use allocations::{Allocation, KeptAllocation};
 pub use amounts::{Amounts, AmountsBody, Price, Rate};
 pub use contracts::{Contract, Renewed};
-pub use deals::{Deal, DrainBody, ReleaseBody};
+pub use deals::{ArchiveBody, Deal, DrainBody, ReleaseBody};
 pub use discover::{Candidate, DiscoverBody, Discovered, ExcludedOffer, ReportedOffer};
 pub use doctor::{Check, Checkup, Outcome};
 pub use domain::{DomainNode, DomainQuery, WholeDomain};

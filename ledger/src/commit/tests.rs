@@ -283,6 +283,48 @@ fn a_long_ledger_is_compacted_between_commits() {
     assert!(ledger.size() < 10_000, "{}", ledger.size());
 }
 
+/// Commits batches with an idle time so short that regular rounds follow quickly, until `is_done` accepts the sizes of the ledger and
+/// of the tables.
+fn idle_until(batches: Vec<Vec<Row>>, is_done: impl Fn(u64, u64) -> bool) -> Opened {
+    let mut bench =
+        bench_with(Settings { idle: Duration::from_micros(100), ..Settings::default() }, Options::default());
+    for rows in batches {
+        bench.committer.submit(rows, 0).unwrap();
+        bench.next();
+    }
+    let tables = bench.dir.path().join(crate::store::TABLES).join("db");
+    let is_done = || {
+        let tables = std::fs::metadata(&tables).map_or(u64::MAX, |file| file.len());
+        is_done(bench.disk.bytes(crate::LEDGER).len() as u64, tables)
+    };
+    wait(async {
+        while !is_done() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    });
+    bench.committer.close().unwrap();
+    let (_, found) = opened(&bench.disk, Options::default());
+    let store = Store::open(bench.dir.path()).unwrap();
+    assert_eq!(store.applied().unwrap(), found.last_seq);
+    store.catch_up(&found).unwrap();
+    found
+}
+
+#[test]
+fn ledger_and_tables_shrink_after_rows_were_deleted() {
+    let row = |n: u32| Row::put(Table(2), n.to_be_bytes(), vec![1; 1000]);
+    let removed = (10..3000_u32).map(|n| Row::removed(Table(2), n.to_be_bytes()));
+    let batches = vec![(0..3000).map(row).collect(), removed.collect()];
+    let found = idle_until(batches, |ledger, tables| ledger < 20_000 && tables < 100_000);
+    assert_eq!(found.rows, (0..10).map(row).collect());
+}
+
+#[test]
+fn a_row_that_an_idle_node_repeats_takes_no_more_room() {
+    let found = idle_until(vec![rows(1); 120], |ledger, tables| ledger < 1500 && tables < 20_000);
+    assert_eq!((found.last_seq, found.rows.len()), (Seq(120), 1));
+}
+
 #[test]
 fn a_real_directory_commits_and_has_free_space() {
     let dir = tempfile::tempdir().unwrap();

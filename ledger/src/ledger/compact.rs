@@ -3,14 +3,13 @@
 //! The first frame of the snapshot contains the hash of the last frame that it replaces. So the chain continues, and an
 //! older copy of the ledger can be matched to the newer one. After a crash at any point, the file `ledger` is complete.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::file::{File, write_all};
 use super::frame::{self, Head, Kind};
 use super::scan::{Scanner, Step};
 use super::{Hash, LEDGER, LEDGER_NEW, Ledger, Poisoned, ReadError, Seq};
-use crate::row::{Row, Table, Tables};
+use crate::row::Tables;
 
 /// Size in bytes at which a part of a snapshot ends, so that reading one stays cheap.
 const PART: usize = 1024 * 1024;
@@ -43,14 +42,20 @@ pub enum CompactError {
 
 impl Ledger {
     /// Returns whether the file is larger than [`Options::compact_above`](super::Options::compact_above), and more than
-    /// twice as large as its live rows when it was opened or last compacted.
+    /// twice as large as its present rows.
     #[must_use]
     pub fn wants_compaction(&self) -> bool {
-        self.len > self.compact_at
+        self.len > self.compact_at.max(self.live_size().saturating_mul(2))
     }
 
-    /// Replaces the file with one that starts with a snapshot of the state. Drops deleted rows, except the last values
-    /// of those in kept tables. All batches must have been synced.
+    /// Returns the size of the present rows in bytes: about the length of the file after a compaction.
+    #[must_use]
+    pub fn live_size(&self) -> u64 {
+        self.live.bytes()
+    }
+
+    /// Replaces the file with one that starts with a snapshot of the state. Drops deleted rows, and earlier values.
+    /// All batches must have been synced.
     ///
     /// # Errors
     /// After [`CompactError::Poisoned`] the ledger is closed. After all others it remains usable, and
@@ -68,8 +73,8 @@ impl Ledger {
     }
 
     fn replace(&mut self) -> Result<Compacted, CompactError> {
-        let fold = self.read_back()?;
-        let (mut file, len, head) = match self.write_new(&fold) {
+        let rows = self.read_rows()?;
+        let (mut file, len, head) = match self.write_new(&rows) {
             Ok(written) => written,
             Err(error) => {
                 // The file would only waste space; the next opening removes it too.
@@ -84,18 +89,21 @@ impl Ledger {
         std::mem::swap(&mut self.file, &mut file);
         let before = std::mem::replace(&mut self.len, len);
         self.head = head;
-        self.compact_at = self.options.compact_above.max(len.saturating_mul(2));
+        self.compact_at = self.options.compact_above;
         Ok(Compacted { before, after: len })
     }
 
     /// Reads the state from the file, so that it need not be in memory.
-    fn read_back(&self) -> Result<Snapshot, ReadError> {
+    ///
+    /// # Errors
+    /// If the file can't be read, or is damaged.
+    pub fn read_rows(&self) -> Result<Tables, ReadError> {
         let mut scanner = Scanner::new(&*self.file, self.len)?;
-        let mut fold = Snapshot::new(&self.options.kept);
+        let mut rows = Tables::default();
         loop {
             match scanner.next()? {
-                Step::Frame(found) => found.frame.rows.into_iter().for_each(|row| fold.apply(row)),
-                Step::End if scanner.head() == self.head => return Ok(fold),
+                Step::Frame(found) => found.frame.rows.into_iter().for_each(|row| drop(rows.apply(row))),
+                Step::End if scanner.head() == self.head => return Ok(rows),
                 Step::End | Step::Torn(_) => {
                     return Err(ReadError::Damaged {
                         offset: scanner.offset(),
@@ -108,7 +116,7 @@ impl Ledger {
     }
 
     /// Writes and syncs the new file; returns it with its length and the hash of its last frame.
-    fn write_new(&self, fold: &Snapshot) -> io::Result<(Box<dyn File>, u64, Hash)> {
+    fn write_new(&self, tables: &Tables) -> io::Result<(Box<dyn File>, u64, Hash)> {
         let mut file = self.disk.create(LEDGER_NEW)?;
         let mut len = 0;
         let mut write = |bytes: &[u8]| {
@@ -118,7 +126,7 @@ impl Ledger {
         };
         write(&frame::header(true))?;
         let mut previous = self.head;
-        let mut rows = fold.rows().peekable();
+        let mut rows = tables.all().map(|(table, key, value)| (table, key, Some(value))).peekable();
         loop {
             let mut part = Vec::new();
             let mut size = 0;
@@ -140,54 +148,5 @@ impl Ledger {
         }
         file.sync()?;
         Ok((file, len, previous))
-    }
-}
-
-/// The state after applying rows, including deleted rows of kept tables.
-pub(super) struct Snapshot {
-    tables: Tables,
-    kept: BTreeSet<Table>,
-    /// Last values of deleted rows in kept tables.
-    deleted: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
-}
-
-impl Snapshot {
-    pub(super) fn new(kept: &BTreeSet<Table>) -> Self {
-        Self { tables: Tables::default(), kept: kept.clone(), deleted: BTreeMap::new() }
-    }
-
-    pub(super) fn apply(&mut self, row: Row) {
-        if !self.kept.contains(&row.table) {
-            self.tables.apply(row);
-            return;
-        }
-        let (place, is_removed) = ((row.table, row.key.clone()), row.value.is_none());
-        match self.tables.apply(row) {
-            Some(value) if is_removed => {
-                self.deleted.insert(place, value);
-            }
-            _ if !is_removed => {
-                self.deleted.remove(&place);
-            }
-            // Deleted twice: keep the last value.
-            _ => {}
-        }
-    }
-
-    /// Returns rows that recreate this state. A deleted row of a kept table is written and deleted again.
-    fn rows(&self) -> impl Iterator<Item = (Table, &[u8], Option<&[u8]>)> {
-        let past = self.deleted.iter().flat_map(|((table, key), value)| {
-            [(*table, key.as_slice(), Some(value.as_slice())), (*table, key.as_slice(), None)]
-        });
-        past.chain(self.tables.all().map(|(table, key, value)| (table, key, Some(value))))
-    }
-
-    /// Returns the approximate length of a snapshot of this state.
-    pub(super) fn bytes(&self) -> u64 {
-        self.rows().map(|(_, key, value)| frame::row_len(key, value) as u64).sum()
-    }
-
-    pub(super) fn into_tables(self) -> Tables {
-        self.tables
     }
 }

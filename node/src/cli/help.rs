@@ -18,7 +18,19 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Inspect", &["status", "doctor", "peers", "discover", "flavours", "candidates", "contracts", "allocations"]),
     (
         "Operate",
-        &["node", "supernode", "catalogue", "token", "backup", "restore", "audit", "repair", "debug", "completions"],
+        &[
+            "node",
+            "supernode",
+            "catalogue",
+            "token",
+            "backup",
+            "restore",
+            "audit",
+            "archive",
+            "repair",
+            "debug",
+            "completions",
+        ],
     ),
     ("Study the protocol", &["reserve", "purchase", "renew", "release", "reservations", "routers", "ratings", "sim"]),
 ];

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 use daemon::{
+    archive::ArchiveFile,
     audit::{self, IncompleteWrite},
     backup::{self, CopyReport},
     data_dir::DataDir,
@@ -15,19 +16,23 @@ use ledger::{LEDGER, Ledger, store};
 use serde_json::json;
 
 use super::{Global, exit::AlreadyReported, paths, system, terminal};
+use crate::cells::count;
 
 #[derive(Debug, Args)]
 pub(crate) struct AuditArgs {
     /// Another party's ledger to compare with, to find contradictions
     #[arg(long, value_name = "LEDGER", value_parser = paths())]
-    pub(crate) against: Option<PathBuf>,
+    against: Option<PathBuf>,
+    /// A further folder with archives of either party; may be repeated [default: `archives` beside each ledger]
+    #[arg(long, value_name = "DIR", value_parser = paths())]
+    archives: Vec<PathBuf>,
 }
 
 /// Verifies the ledger, alone or against another party's.
-pub(crate) fn audit(global: &Global, against: Option<&Path>) -> anyhow::Result<()> {
+pub(crate) fn audit(global: &Global, args: &AuditArgs) -> anyhow::Result<()> {
     let data = global.files("audit")?;
     data.node_secret()?;
-    let report = audit::audit(&data.path().join(LEDGER), against)?;
+    let report = audit::audit_with(&data.path().join(LEDGER), args.against.as_deref(), &args.archives)?;
     if global.json() {
         terminal::print_line(&serde_json::to_string_pretty(&report)?)?;
     } else {
@@ -39,9 +44,32 @@ pub(crate) fn audit(global: &Global, against: Option<&Path>) -> anyhow::Result<(
                  this is normal, and nothing is lost; a copy that ends like this is incomplete"
             ))?;
         }
-        report.problems.iter().try_for_each(|problem| terminal::print_line(problem))?;
+        notes(&report).iter().chain(&report.problems).try_for_each(|line| terminal::print_line(line))?;
     }
     if report.ok { Ok(()) } else { Err(AlreadyReported.into()) }
+}
+
+/// Returns a sentence for each kind of contracts that have left a ledger.
+fn notes(report: &audit::Report) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !report.archives.is_empty() {
+        let contracts: usize = report.archives.iter().map(|archive| archive.contracts).sum();
+        notes.push(format!("archived: {} in {}", count(contracts, "contract"), count(report.archives.len(), "file")));
+    }
+    for archive in &report.absent_archives {
+        notes.push(format!("not verified: {}; name its folder with --archives", described(archive)));
+    }
+    if report.not_compared > 0 {
+        notes.push(format!("not compared: {}, for lack of an archive", count(report.not_compared, "contract")));
+    }
+    if report.dropped > 0 {
+        notes.push(format!("dropped by one party, and never active: {}", count(report.dropped, "contract")));
+    }
+    notes
+}
+
+fn described(archive: &ArchiveFile) -> String {
+    format!("{} with {}", archive.file.display(), count(archive.contracts, "contract"))
 }
 
 /// Copies the node to a new directory.
@@ -76,12 +104,16 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
     if global.json() {
         return Ok(terminal::print_line(&serde_json::to_string_pretty(copied)?)?);
     }
-    let CopyReport { node, dir, last_batch, components, library, bytes } = copied;
+    let CopyReport { node, dir, last_batch, components, library, bytes, absent_archives } = copied;
     terminal::print_line(&format!("node    {node}"))?;
     let library = if *library > 0 { format!("{library} files of the library, ") } else { String::new() };
     let content =
         format!("{bytes} bytes: the ledger up to batch {last_batch}, {components} components, {library}keys, settings");
-    Ok(terminal::print_line(&format!("copied  {} ({content})", dir.display()))?)
+    terminal::print_line(&format!("copied  {} ({content})", dir.display()))?;
+    for archive in absent_archives {
+        terminal::print_line(&format!("lacks   {}, which is not in the node's folder `archives`", described(archive)))?;
+    }
+    Ok(())
 }
 
 /// Rebuilds the tables from the ledger.

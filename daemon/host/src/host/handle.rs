@@ -42,6 +42,8 @@ pub(super) enum HostMessage {
     },
     /// A command of the operator.
     Command { command: Box<Command>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
+    /// The manifest of an archive that is safely stored.
+    Archived { manifest: Vec<u8>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
     /// A read access to the tables.
     Read(TableRead),
 }
@@ -102,6 +104,16 @@ impl AgentHandle {
         let (response, receiver) = oneshot::channel();
         self.enqueue(HostMessage::Command { command: Box::new(command), response })?;
         receiver.await.map_err(|_| Refusal::from(Code::Unavailable))?
+    }
+
+    /// Removes the contracts of an archive that is safely stored, given its signed manifest. Returns when that is durable.
+    ///
+    /// # Errors
+    /// Those of [`command`](Self::command).
+    pub async fn remove_archived(&self, manifest: Vec<u8>) -> Result<(), Refusal> {
+        let (response, receiver) = oneshot::channel();
+        self.enqueue(HostMessage::Archived { manifest, response })?;
+        receiver.await.map_err(|_| Refusal::from(Code::Unavailable))?.map(drop)
     }
 
     /// Reads the tables between two events.

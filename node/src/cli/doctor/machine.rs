@@ -144,7 +144,7 @@ fn ledger(data: &DataDir) -> Check {
     const ID: &str = "ledger";
     let path = data.path().join("ledger");
     if fs::metadata(&path).is_ok_and(|file| file.len() > MAX_LEDGER) {
-        return Check::skipped(ID, "`tombolo audit` verifies a ledger of this size");
+        return Check::skipped(ID, "`tombolo audit` verifies a ledger of this size, and `tombolo archive` shrinks it");
     }
     let remedy = "`tombolo audit` lists the damage; `tombolo restore` brings back a backup";
     match ledger::verify(&path) {

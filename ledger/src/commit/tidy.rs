@@ -1,0 +1,109 @@
+//! Keeps the ledger and the tables near the size of their rows.
+//!
+//! Batches wait meanwhile. So a busy node compacts only a file that is long and half waste, and a quiet one much earlier.
+
+use super::{CommitError, Worker, health};
+use crate::ledger::CompactError;
+
+/// Waste in the file, beyond a quarter of its rows, that the next quiet moment removes; and that a regular round removes.
+const MUCH_WASTE: u64 = 1024 * 1024;
+const LITTLE_WASTE: u64 = 1024;
+/// Idle times between two regular rounds: ten minutes, in which an idle node stores its time ten times.
+const TIDY_INTERVAL: u64 = 600;
+/// Room that the tables may take: so many times their rows, and a few blocks. New tables take about twice their rows.
+const TABLES_FACTOR: u64 = 4;
+const TABLES_SLACK: u64 = 8 * 1024;
+/// Most rows, in bytes, that a busy node writes to new tables: that takes less time than a compaction.
+const BUSY_REFILL: u64 = 32 * 1024 * 1024;
+
+#[derive(Default)]
+pub(super) struct Tidying {
+    idle_times: u64,
+    /// Whether the latest compaction has failed or found no room; then only regular rounds try again.
+    has_failed: bool,
+    /// Whether the size of the tables was checked since the start, and since the latest compaction.
+    are_tables_checked: bool,
+    /// The least room that new tables take beyond their factor, as last seen. Without it, they might be replaced in every round.
+    tables_excess: u64,
+}
+
+impl<T> Worker<T> {
+    /// Tidies between two groups of batches.
+    pub(super) fn tidy_while_busy(&mut self) -> Result<(), CommitError> {
+        if self.ledger.wants_compaction() {
+            self.compact()?;
+            if self.ledger.live_size() <= BUSY_REFILL {
+                self.check_tables();
+            }
+        }
+        Ok(())
+    }
+
+    /// Tidies after a time without batches.
+    pub(super) fn tidy_while_idle(&mut self) -> Result<(), CommitError> {
+        self.tidying.idle_times += 1;
+        let is_regular = self.tidying.idle_times.is_multiple_of(TIDY_INTERVAL);
+        let live = self.ledger.live_size();
+        let allowed = live + live / 4 + if is_regular { LITTLE_WASTE } else { MUCH_WASTE };
+        if self.ledger.size() > allowed && (is_regular || !self.tidying.has_failed) {
+            self.tidying.has_failed = true;
+            // An attempt without room would fill the disk for others, too.
+            if (self.free_space)().is_ok_and(|free| free > live) {
+                self.compact()?;
+            }
+        }
+        if is_regular || !self.tidying.are_tables_checked {
+            self.check_tables();
+        }
+        Ok(())
+    }
+
+    fn compact(&mut self) -> Result<(), CommitError> {
+        let result = self.ledger.compact();
+        self.tidying.has_failed = result.is_err();
+        match result {
+            Ok(done) => {
+                self.monitor.compacted();
+                self.tidying.are_tables_checked = false;
+                // The log of an idle node would grow otherwise.
+                if done.before > MUCH_WASTE + done.after {
+                    tracing::info!(before = done.before, after = done.after, "compacted the ledger");
+                }
+            }
+            Err(CompactError::Poisoned(poisoned)) => return Err(poisoned.into()),
+            Err(error @ CompactError::Read(_)) => {
+                // The state in memory is correct, and contracts depend on it, so leave the decision to stop to the
+                // operator.
+                tracing::error!(error = health::sentence(&error), "cannot compact the ledger: it is damaged");
+            }
+            Err(error) => {
+                tracing::warn!(error = health::sentence(&error), "cannot compact the ledger; it keeps growing");
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the tables if they take too much room.
+    fn check_tables(&mut self) {
+        self.tidying.are_tables_checked = true;
+        let expected = self.ledger.live_size().saturating_mul(TABLES_FACTOR);
+        let allowed = expected + self.tidying.tables_excess + TABLES_SLACK;
+        if self.store.as_ref().is_none_or(|store| store.size() <= allowed) {
+            return;
+        }
+        // The tables may be the only sign that the ledger is damaged, so they stay then.
+        let Ok(rows) = self.ledger.read_rows() else { return };
+        let Some(store) = self.store.take() else { return };
+        self.pending_rows.clear();
+        match store.refill(&rows, self.ledger.last_seq()) {
+            Ok(store) => {
+                self.tidying.tables_excess = store.size().saturating_sub(expected);
+                self.monitor.applied(self.ledger.last_seq());
+                self.store = Some(store);
+            }
+            Err(error) => {
+                tracing::error!(error = health::sentence(&error), "cannot update the tables until the next start");
+            }
+        }
+    }
+}
