@@ -163,6 +163,9 @@ impl Manager {
                     // Partners must not learn that there was a draft.
                     known.revisions.remove(&revision);
                     cx.emit(Effect::Keep(record::no_revision(&item, &revision)));
+                    if *known == Item::default() {
+                        self.items.remove(&item);
+                    }
                 }
                 for revision in attachments {
                     // Attachments can have attachments of their own, which may be gone already.

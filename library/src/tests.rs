@@ -388,3 +388,11 @@ fn main_is_the_newest_release_and_a_draft_only_without_any_release() {
     let digest = Digest::of(b"3").to_string();
     assert_eq!((find(&library, &digest[..40]).as_deref(), find(&library, &digest[..39])), (Some("3"), None));
 }
+
+#[test]
+fn nothing_stays_of_an_item_that_had_only_a_draft() {
+    let mut alpha = Library::new(1);
+    alpha.store("1").unwrap();
+    alpha.run(Command::Remove { item: "heart".parse().unwrap(), revision: "1".parse().unwrap() }).unwrap();
+    assert_eq!(alpha.manager.item(&"heart".parse().unwrap()), None);
+}
