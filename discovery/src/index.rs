@@ -8,6 +8,7 @@ mod alias_index;
 mod offer_index;
 mod pools;
 mod scan_budget;
+mod shortlist;
 #[cfg(test)]
 mod tests;
 
@@ -32,6 +33,7 @@ use offer_index::OfferIndex;
 use pools::Pools;
 pub(crate) use pools::zones as zones_of;
 pub(crate) use scan_budget::{SCAN_LIMIT, ScanBudget, words as words_of};
+pub(crate) use shortlist::shortlist;
 
 /// The key of an offer: the party to reserve with, and the flavour.
 pub(crate) type OfferKey = (NodeId, FlavourId);
@@ -174,6 +176,12 @@ impl Index {
     /// Returns the offers that have this id for partners.
     pub(crate) fn by_outward_id(&self, id: FlavourId) -> impl Iterator<Item = &Offer> {
         self.alias_index.outward(id).filter_map(|slot| self.offers.get(&slot))
+    }
+
+    /// Returns the domain of an offer, and its owner if that is a node of the own domain.
+    pub(crate) fn seller_of(&self, offer: &Offer) -> (DomainKey, Option<NodeId>) {
+        let domain = offer.flavour.domain.key;
+        (domain, (domain == self.own_domain).then_some(offer.flavour.owner))
     }
 
     /// Returns the part of the index that holds an offer.
@@ -396,8 +404,7 @@ impl Index {
         }
         matches.sort_by(|a, b| by_price(&a.price, &b.price));
         more |= matches.len() > most;
-        matches.truncate(most);
-        (matches, more)
+        (shortlist(matches, most, |found| self.seller_of(found.offer)), more)
     }
 }
 

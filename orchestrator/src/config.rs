@@ -31,6 +31,11 @@ kernel::settings! {
         ///
         /// Users must learn that the intent can't start.
         pub losses_before_running: u32,
+        /// How long another node may take to start a container before the replica moves; a component gets a tenth of it, and each
+        /// further provider twice as much. 0s waits for ever.
+        ///
+        /// An hour is enough to pull a large image and load a model.
+        pub start_within: Span,
         /// How long a provider may be silent: the lease of contracts.
         #[serde(skip)]
         pub lease: Span,
@@ -49,6 +54,7 @@ impl Default for Config {
             longest_retry: Span::secs(30),
             steady_after: Span::secs(60),
             losses_before_running: 3,
+            start_within: Span::secs(3600),
             lease: Span::secs(60),
             keep_data: Span::secs(7 * 86_400),
         }

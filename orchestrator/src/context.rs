@@ -36,6 +36,7 @@ impl TimerKey for Timer {
             TimerKind::Drained => "stop of removed replicas",
             TimerKind::Accounts => "next request for an account",
             TimerKind::Job => "next check of a job",
+            TimerKind::Starts => "check whether providers have started the replicas",
         }
     }
 }
@@ -59,6 +60,8 @@ pub(crate) enum TimerKind {
     Job,
     /// The replicas that scaling has removed have had time for their last requests.
     Drained,
+    /// A provider may have taken too long to start a replica.
+    Starts,
 }
 
 /// Requests that may still receive messages.

@@ -25,6 +25,7 @@ mod services;
 mod silence;
 mod slot;
 mod standing;
+mod unstarted;
 mod update;
 mod uses;
 mod waiting;

@@ -124,6 +124,7 @@ impl Manager {
         let mut context = Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out };
         let before = state.buys_capacity().then(|| state.capacity());
         act(state, &mut context);
+        state.watch_starts(&mut context);
         state.close(&mut context);
         let capacity = before.and_then(|before| Some(state.capacity()).filter(|capacity| *capacity != before));
         if state.is_over() {
@@ -491,6 +492,7 @@ impl kernel::Manager for Manager {
                     self.with(cx, intent, |state, context| state.clear_restart_reason(context, replica));
                 }
                 TimerKind::EndOfData => self.with(cx, intent, IntentState::data_expired),
+                TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
                 TimerKind::Drained => self.with(cx, intent, IntentState::stop_removed),
                 TimerKind::Accounts => self.with(cx, intent, IntentState::request_accounts),

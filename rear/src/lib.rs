@@ -30,6 +30,7 @@ mod operator_order;
 mod rank;
 mod rating;
 mod request;
+mod setbacks;
 
 #[cfg(test)]
 mod tests;

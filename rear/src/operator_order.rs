@@ -74,13 +74,13 @@ impl OperatorOrder {
     }
 
     /// Returns the order for one provider.
-    pub(crate) fn attempt(&self, candidate: Candidate, direct: bool) -> Result<Attempt, Refusal> {
+    pub(crate) fn attempt(&self, candidate: Candidate, is_of_domain: bool) -> Result<Attempt, Refusal> {
         let flavour = &candidate.flavour;
         let partition = if self.exactly { self.need } else { partition::covering(flavour, &self.need)? };
         partition::check(flavour, &partition)?;
         let price = flavour.price_of(&partition).ok_or_else(|| {
             Refusal::new(Code::TooLarge, format!("flavour {}: the price is too large to compute", flavour.id))
         })?;
-        Ok(Attempt::new(candidate, direct, partition, price))
+        Ok(Attempt::new(candidate, is_of_domain, partition, price))
     }
 }

@@ -23,7 +23,7 @@ use rear_proto::{
     story::Action,
 };
 
-use crate::{capacity::report_step, messages::Context};
+use crate::{capacity::report_step, messages::Context, setbacks::Source};
 
 /// Maximum number of reasons in a summary of refusals: about as many as a person reads.
 const REASONS: usize = 3;
@@ -39,6 +39,8 @@ pub(crate) struct Request {
     pub(crate) search: Option<Search>,
     /// The offer that it has bought, with the seller.
     pub(crate) bought: Option<(NodeId, FlavourId)>,
+    /// The party that answers for that offer.
+    pub(crate) source: Option<Source>,
     /// The result of its search, once it has ordered something.
     pub(crate) choice: Option<Choice>,
     /// Where its data is, once it has a contract.
@@ -110,6 +112,8 @@ pub(crate) struct Search {
     pub(crate) ceiling: Option<Rate>,
     /// Candidates to try, best first.
     pub(crate) queue: VecDeque<Attempt>,
+    /// Candidates with a setback, which are tried when no discovery finds another.
+    pub(crate) postponed: VecDeque<Attempt>,
     /// Sellers and flavours that were tried.
     pub(crate) tried: BTreeSet<(NodeId, FlavourId)>,
     /// When outdated offers that failed had last been reported; they are tried again after a later report.
@@ -129,7 +133,7 @@ pub(crate) struct Search {
     refusals: Vec<(NodeId, Refusal)>,
 }
 
-kernel::rebase!(Search: outdated, queue, current);
+kernel::rebase!(Search: outdated, queue, postponed, current);
 
 /// A candidate to try.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -139,10 +143,13 @@ pub(crate) struct Attempt {
     pub(crate) domain: DomainKey,
     /// The owner according to the seller, and the origin that all paths to the capacity share.
     pub(crate) capacity: (NodeId, FlavourId),
+    pub(crate) source: Source,
     /// Whether the seller is the owner, and not a relay.
     pub(crate) direct: bool,
     /// Other sellers of the same offer, for an order that doesn't reach the owner.
     pub(crate) detours: VecDeque<Party>,
+    /// Whether it is such an order.
+    pub(crate) is_detour: bool,
     /// Whether the seller has not responded to the order.
     pub(crate) silent: bool,
     /// Whether to order only the usual term: an earlier version refuses a longer one than its own limit.
@@ -157,16 +164,20 @@ pub(crate) struct Attempt {
 kernel::rebase!(Attempt: seen);
 
 impl Attempt {
-    pub(crate) fn new(candidate: Candidate, direct: bool, partition: Resources, price: Rate) -> Self {
+    pub(crate) fn new(candidate: Candidate, is_of_domain: bool, partition: Resources, price: Rate) -> Self {
         let Candidate { flavour, seen, .. } = candidate;
+        let direct = is_of_domain && flavour.provider.node == flavour.owner;
+        let source = Source::of(&flavour, is_of_domain);
         Self {
             seen,
+            source,
             seller: flavour.provider,
             flavour: flavour.id,
             domain: flavour.domain.key,
             capacity: (flavour.owner, flavour.origin),
             direct,
             detours: VecDeque::new(),
+            is_detour: false,
             silent: false,
             is_plain: false,
             epoch: flavour.epoch,
@@ -178,7 +189,8 @@ impl Attempt {
     /// Returns the same order for the next of the other sellers.
     fn detour(mut self) -> Option<Self> {
         let seller = self.detours.pop_front()?;
-        Some(Self { direct: seller.node == self.capacity.0, seller, silent: false, is_plain: false, ..self })
+        let direct = seller.node == self.capacity.0;
+        Some(Self { direct, seller, is_detour: true, silent: false, is_plain: false, ..self })
     }
 
     /// Returns the ceiling for the order: slightly above the price seen, but never above the buyer's maximum.
@@ -199,6 +211,7 @@ impl Request {
             stage,
             search: None,
             bought: None,
+            source: None,
             choice: None,
             place: None,
             ending: BTreeSet::new(),
@@ -255,6 +268,7 @@ impl Search {
             storage: Quantity::ZERO,
             ceiling,
             queue: VecDeque::new(),
+            postponed: VecDeque::new(),
             tried: BTreeSet::new(),
             outdated: BTreeMap::new(),
             excluded: BTreeSet::new(),
@@ -284,6 +298,20 @@ impl Search {
         if self.is_worth_trying(&attempt) {
             self.queue.push_back(attempt);
         }
+    }
+
+    /// Returns the next candidate. One that `is_last` comes after all others, also after those that a discovery may still find.
+    pub(crate) fn next(&mut self, may_discover: bool, is_last: impl Fn(&Attempt) -> bool) -> Option<Attempt> {
+        while let Some(attempt) = self.queue.pop_front() {
+            self.postponed.retain(|other| (other.seller.node, other.flavour) != (attempt.seller.node, attempt.flavour));
+            // Only one provider has the data, and an order that goes on by another path or term has had its turn.
+            let goes_on = attempt.is_plain || attempt.is_detour;
+            if self.data.is_some() || goes_on || !is_last(&attempt) {
+                return Some(attempt);
+            }
+            self.postponed.push_back(attempt);
+        }
+        if may_discover { None } else { self.postponed.pop_front() }
     }
 
     pub(crate) fn is_worth_trying(&self, attempt: &Attempt) -> bool {
@@ -318,6 +346,7 @@ impl Search {
         if attempt.direct && responded && refusal.code() == Code::Unavailable {
             self.refused_by_owner.insert(attempt.capacity);
             self.queue.retain(|other| other.capacity != attempt.capacity);
+            self.postponed.retain(|other| other.capacity != attempt.capacity);
         }
         // A supernode that doesn't find the offer has lost its owner, or is of an earlier version.
         let has_missed_owner = !responded || !attempt.direct && refusal.code() == Code::NotFound;
@@ -329,7 +358,8 @@ impl Search {
 
     /// Returns the flavours to exclude from a discovery.
     pub(crate) fn excluded(&self) -> Vec<FlavourId> {
-        self.excluded.iter().copied().collect()
+        let postponed = self.postponed.iter().map(|attempt| attempt.flavour);
+        self.excluded.iter().copied().chain(postponed).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Summarises the refusals: the most informative code, the number of attempts, and the last reasons.

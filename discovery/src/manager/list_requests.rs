@@ -26,6 +26,9 @@ use crate::{
 
 /// Maximum number of words in another domain's query.
 const WORDS: usize = 256;
+/// A buyer that excludes this many offers has tried them in vain. The other known offers may be of the same seller, so they don't
+/// replace a query to the partners.
+const MANY_EXCLUDED: usize = 8;
 
 impl Manager {
     /// Answers a LIST_FLAVOURS, or lets it wait for responses of other nodes.
@@ -101,7 +104,8 @@ impl Manager {
         cx.emit(Effect::StepDone(trace, Action::AdvertisedLookedUp));
         let matches = self.visible_matches(cx.now, viewer, from, &pending.list, scopes(&pending.list));
         let foreign = self.index.count(OfferScope::Foreign);
-        if matches.0.len() < most && self.forward_query(cx, matches.0.len(), &pending, trace) {
+        let found = if pending.list.exclude.len() < MANY_EXCLUDED { matches.0.len() } else { 0 };
+        if found < most && self.forward_query(cx, found, &pending, trace) {
             return;
         }
         // Candidates that the partners' digests rule out may have been dropped from the result.

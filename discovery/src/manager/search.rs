@@ -8,7 +8,7 @@ use rear_proto::{Flavour, Selector, local::Candidate, price::Rate};
 use super::Manager;
 use crate::{
     answering,
-    index::{Offer, OfferScope, ScanBudget, by_price, whole_price},
+    index::{Offer, OfferScope, ScanBudget, by_price, shortlist, whole_price},
     visibility::{Viewer, VisibleOffer},
 };
 
@@ -121,8 +121,7 @@ impl Manager {
             hits.retain(|hit| ids.insert(hit.visible.flavour().id));
         }
         more |= hits.len() > most;
-        hits.truncate(most);
-        (hits, more)
+        (shortlist(hits, most, |hit| self.index.seller_of(hit.visible.offer)), more)
     }
 
     /// Returns the number of nodes to the owner and the latency.

@@ -248,7 +248,9 @@ impl IntentState {
         let since = first_run.filter(|_| !fresh && is_job(&replica.workload));
         // It may have run before that restart.
         let preparations = (fresh || replica.slot.is_some()).then_some(0);
-        replica.state = State::Deployed { request, place, run: Run { since, preparations, ..Run::starting() } };
+        let start_checks = (!replica.workload.image.keeps_data()).then_some(0);
+        let run = Run { since, preparations, start_checks, ..Run::starting() };
+        replica.state = State::Deployed { request, place, run };
     }
 
     /// Handles the loss of a replica's place or reservation: releases the rest of it, and looks for a new place.

@@ -160,6 +160,8 @@ pub(crate) struct Run {
     pub(crate) failures: u32,
     /// How often its provider has failed to prepare it; `None` once it has run.
     pub(crate) preparations: Option<u32>,
+    /// How many checks have found it unstarted; `None` once it has run, and if it has volumes.
+    pub(crate) start_checks: Option<u64>,
     /// Since when it has run without a restart.
     pub(crate) since: Option<Time>,
     pub(crate) endpoints: Vec<Endpoint>,
@@ -174,6 +176,7 @@ impl Run {
             restart_reason: None,
             failures: 0,
             preparations: Some(0),
+            start_checks: Some(0),
             since: None,
             endpoints: Vec::new(),
             ports: None,

@@ -159,6 +159,7 @@ impl IntentState {
         };
         let State::Deployed { run, .. } = &mut self.replicas[index].state else { return };
         run.preparations = run.preparations.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
+        run.start_checks = run.start_checks.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
         // Nothing of it has run there, so it has written nothing.
         let has_run = has_run && run.preparations.is_none();
         run.status = status;

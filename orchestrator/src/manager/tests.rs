@@ -18,6 +18,7 @@ mod schedules;
 mod standing;
 mod stories;
 mod tasks;
+mod unstarted;
 mod updates;
 mod uses;
 mod volumes;

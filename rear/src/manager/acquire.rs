@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resource, Resources, Span,
+    AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resource, Resources, Span, Time,
     planted::{self, Bug},
 };
 use rear_proto::{
@@ -24,6 +24,7 @@ use crate::{
     messages::{Context, Effect},
     rank::{self, Ranked},
     request::{Attempt, Request, Search, Stage},
+    setbacks::Fault,
 };
 
 /// The longest term that most sellers accept.
@@ -167,9 +168,9 @@ impl Manager {
             .into_iter()
             .filter_map(|ranked| if data.is_some() { with_storage(ranked, storage) } else { Some(ranked) })
             .map(|Ranked { candidate, fit, .. }| {
-                let direct = self.capacity.is_direct(&candidate.flavour);
+                let is_of_domain = self.capacity.is_of_domain(&candidate.flavour);
                 let detours = detours.remove(&(candidate.flavour.owner, candidate.flavour.id)).unwrap_or_default();
-                Attempt { detours, ..Attempt::new(candidate, direct, fit.partition, fit.price) }
+                Attempt { detours, ..Attempt::new(candidate, is_of_domain, fit.partition, fit.price) }
             })
             .filter(|attempt| !origin.is_some_and(|origin| self.avoids(&origin, attempt.seller.node, attempt.flavour)))
             .collect();
@@ -219,7 +220,7 @@ impl Manager {
         let Some(search) = &mut request.search else { return };
         search.silent = silent;
         request.stage = Stage::Finding;
-        let (pick, tried) = (search.query(), search.tried.len());
+        let (pick, tried) = (search.query(), search.tried.len() + search.postponed.len());
         cx.emit(self.find(id, pick, tried));
     }
 
@@ -227,11 +228,12 @@ impl Manager {
     pub(crate) fn try_next(&mut self, cx: &mut Context<'_>, id: RequestId) {
         let Some(request) = self.requests.get_mut(&id) else { return };
         let Some(search) = &mut request.search else { return };
-        if let Some(attempt) = search.queue.pop_front() {
+        let may_discover = search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried);
+        if let Some(attempt) = search.next(may_discover, |attempt| self.setbacks.is_last(cx.now, attempt.source)) {
             search.tried.insert((attempt.seller.node, attempt.flavour));
             search.has_tried = true;
             search.current = Some(attempt.clone());
-            let offers = search.tried.len() + search.queue.len();
+            let offers = search.tried.len() + search.queue.len() + search.postponed.len();
             request.choice = Some(crate::Choice { offers, domain: attempt.domain });
             let origin = request.origin.unwrap_or(Key([0; 16]));
             self.count += 1;
@@ -261,7 +263,7 @@ impl Manager {
             request.report_once(cx, Action::CandidateFound);
             request.report_once(cx, Action::ReservationStarted);
             cx.emit(Effect::Contract(ToContract::Start { request: id, wish: plan, trace: request.trace }));
-        } else if search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried) {
+        } else if may_discover {
             search.rounds += 1;
             search.has_tried = false;
             let (selector, ceiling, exclude) = (search.selector.clone(), search.ceiling, search.excluded());
@@ -283,8 +285,11 @@ impl Manager {
     }
 
     /// Notes that an offer could not provide a service.
-    pub(crate) fn avoid(&mut self, id: RequestId) {
+    pub(crate) fn avoid(&mut self, now: Time, id: RequestId) {
         let Some(request) = self.requests.get(&id) else { return };
+        if let Some(source) = request.source {
+            self.setbacks.note_fault(now, source, Fault::Unable);
+        }
         let own = match request.stage {
             Stage::Local(allocation) => self.capacity.allocation(&allocation).and_then(|it| it.role.flavour()),
             _ => None,
@@ -298,7 +303,7 @@ impl Manager {
         }
     }
 
-    fn avoids(&self, origin: &Key, seller: NodeId, flavour: FlavourId) -> bool {
+    pub(super) fn avoids(&self, origin: &Key, seller: NodeId, flavour: FlavourId) -> bool {
         self.avoided.get(origin).is_some_and(|avoided| avoided.contains(&(seller, flavour)))
     }
 
@@ -338,6 +343,7 @@ impl Manager {
         self.orders.remove(&key);
         if stage != Stage::Reserving(key) {
             // The orchestrator holds several reservations together and has to know that one of them failed.
+            self.judge_failure(cx, id, &refusal);
             return self.fail(cx, id, refusal);
         }
         self.next_after(cx, id, refusal);
@@ -345,6 +351,7 @@ impl Manager {
 
     /// Records why the current candidate failed, and tries the next one.
     pub(crate) fn next_after(&mut self, cx: &mut Context<'_>, id: RequestId, refusal: Refusal) {
+        self.judge_failure(cx, id, &refusal);
         let Some(request) = self.requests.get_mut(&id) else { return };
         match &mut request.search {
             Some(search) => {
@@ -359,7 +366,8 @@ impl Manager {
     pub(crate) fn member_gone(&mut self, node: NodeId, removed: bool) {
         for search in self.requests.values_mut().filter_map(|request| request.search.as_mut()) {
             search.queue.retain(|attempt| attempt.seller.node != node);
-            for attempt in search.queue.iter_mut().chain(&mut search.current) {
+            search.postponed.retain(|attempt| attempt.seller.node != node);
+            for attempt in search.queue.iter_mut().chain(&mut search.postponed).chain(&mut search.current) {
                 attempt.detours.retain(|seller| seller.node != node);
             }
         }

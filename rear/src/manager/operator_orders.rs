@@ -57,9 +57,9 @@ impl Manager {
         let mut refusal = Refusal::new(Code::NotFound, text);
         let mut attempts = Vec::new();
         for candidate in candidates.into_iter().filter(|candidate| is_usable(&candidate.flavour)) {
-            let direct = capacity.is_direct(&candidate.flavour);
-            match order.attempt(candidate, direct) {
-                Ok(attempt) => attempts.push((!direct, attempt.price.amount, attempt.seller.node, attempt)),
+            let is_of_domain = capacity.is_of_domain(&candidate.flavour);
+            match order.attempt(candidate, is_of_domain) {
+                Ok(attempt) => attempts.push((!attempt.direct, attempt.price.amount, attempt.seller.node, attempt)),
                 Err(why) => refusal = why,
             }
         }

@@ -42,6 +42,8 @@ impl Manager {
         request.stage = Stage::Peering(allocation);
         let chosen = request.search.as_ref().and_then(|search| search.current.as_ref());
         request.bought = chosen.map(|attempt| (attempt.seller.node, attempt.flavour));
+        request.source = chosen.map(|attempt| attempt.source);
+        request.source.into_iter().for_each(|source| self.setbacks.note_sale(source));
         let wanted = request.search.as_ref().and_then(|search| search.data);
         let origin_of = |attempt: &Attempt| RemoteData { origin: attempt.capacity.1, channel: key };
         request.place = wanted.or_else(|| chosen.map(origin_of)).map(DataPlace::Remote);

@@ -445,3 +445,80 @@ fn an_offer_whose_service_failed_is_tried_last() {
     check(&n.handle(both()), "Find");
     assert_eq!(placed_order(&n.handle(both())).seller.node, node(2));
 }
+
+/// Returns the offer of node 2 at a hundredth of the usual price, as reported at this moment, and that of node 3.
+fn cheap_and_usual(n: &Node) -> Input {
+    let mut cheap = Candidate { seen: n.now, ..candidate(2) };
+    cheap.flavour.price.amount = "0.008".parse().unwrap();
+    found(vec![cheap, candidate(3)])
+}
+
+#[test]
+fn the_cheapest_seller_is_tried_last_for_hours_after_it_has_not_started_a_workload() {
+    let (mut n, key) = ready();
+    n.handle(Input::Manager(ToRear::Avoid { request: request(1) }));
+    check(&n.handle(Input::Manager(ToRear::GiveUp { request: request(1) })), "End(Lost)");
+    n.handle(ended(key, 1, EndReason::Lost));
+    // Other replicas have not tried it themselves.
+    n.manager.avoided.clear();
+    for (hours, seller) in [(4, 3), (1, 2)] {
+        n.advance(Span::secs(hours * 3600));
+        n.handle(acquire(SELECTOR, Mode::Direct));
+        let plan = placed_order(&n.handle(cheap_and_usual(&n)));
+        assert_eq!(plan.seller.node, node(seller));
+        n.handle(release());
+        n.handle(ended(plan.key, 2, EndReason::Released));
+    }
+}
+
+#[test]
+fn a_seller_that_keeps_refusing_its_own_offer_is_rated_for_it_and_tried_last() {
+    let mut n = Node::new(Config::default());
+    let sellers = [(); 4].map(|()| {
+        n.advance(Span::secs(1));
+        n.handle(acquire(SELECTOR, Mode::Direct));
+        let first = placed_order(&n.handle(cheap_and_usual(&n)));
+        let mut key = first.key;
+        if first.seller.node == node(2) {
+            key = placed_order(&n.handle(refused(key, Code::Unavailable, "it is full"))).key;
+        }
+        n.handle(release());
+        n.handle(ended(key, 1, EndReason::Released));
+        first.seller.node.0[0]
+    });
+    assert_eq!(sellers, [2, 2, 2, 3]);
+    assert!(n.manager.ratings.of(&node(2)).unwrap().score_millis() < 500);
+}
+
+#[test]
+fn a_seller_with_a_setback_is_tried_when_a_discovery_finds_no_other() {
+    let (mut n, key) = ordered(Mode::Direct);
+    n.handle(refused(key, Code::Timeout, "it did not answer"));
+    n.handle(release());
+    n.handle(acquire(SELECTOR, Mode::Direct));
+    check(&n.handle(found(vec![candidate(2)])), "SelectorBuilt Discover-1");
+    n.handle(discovered());
+    assert_eq!(placed_order(&n.handle(found(vec![]))).seller.node, node(2));
+}
+
+#[test]
+fn an_undelivered_offer_of_a_partner_costs_neither_its_neighbours_nor_the_supernode() {
+    let of_partner = |number: u8, amount: &str| {
+        let mut offer = candidate(2);
+        (offer.flavour.id, offer.flavour.origin) = (FlavourId([number; 16]), FlavourId([number; 16]));
+        (offer.flavour.domain.key, offer.flavour.price.amount) = (DomainKey([8; 32]), amount.parse().unwrap());
+        offer
+    };
+    let all = || found(vec![of_partner(10, "0.01"), of_partner(11, "0.1"), candidate(3)]);
+    let mut n = Node::new(Config::default());
+    n.handle(acquire(SELECTOR, Mode::Direct));
+    let key = placed_order(&n.handle(all())).key;
+    n.handle(signed(key, 1));
+    n.handle(peered(1));
+    n.handle(Input::Manager(ToRear::Avoid { request: request(1) }));
+    check(&n.handle(Input::Manager(ToRear::GiveUp { request: request(1) })), "End(Released)");
+    n.handle(ended(key, 1, EndReason::Released));
+    n.manager.avoided.clear();
+    n.handle(acquire(SELECTOR, Mode::Direct));
+    assert_eq!(placed_order(&n.handle(all())).flavour, FlavourId([11; 16]));
+}

@@ -1,0 +1,80 @@
+//! Replicas that their provider has accepted and doesn't start: they move after `start-within`.
+//!
+//! Nobody can tell such a provider from a slow one, so each further provider gets twice the time, and replicas that would lose
+//! something by a move stay: those with volumes or `restart: never`, the slots of jobs, and those on a given contract. The time is
+//! counted in checks, so that a night in which this node sleeps counts as one.
+
+use rear_proto::{
+    local::{Placement, ToRear},
+    workload::{Image, Restart},
+};
+
+use super::{
+    IntentState, TargetState,
+    replica::{Replica, Run, State},
+};
+use crate::{
+    context::{Context, TimerKind},
+    messages::Effect,
+};
+
+/// Number of checks within `start-within`.
+const CHECKS: u64 = 60;
+/// A component has no image to pull, and starts after a tenth of them.
+const COMPONENT_CHECKS: u64 = CHECKS / 10;
+/// How often the time doubles at most; by then it is days.
+const MAX_DOUBLINGS: u32 = 6;
+
+impl IntentState {
+    /// Plans the next check while a replica waits for its start.
+    pub(crate) fn watch_starts(&self, context: &mut Context<'_>) {
+        let (timer, interval) = (self.timer(TimerKind::Starts), context.config.start_within.divided(CHECKS));
+        if interval.0 > 0 && self.replicas.iter().any(|replica| self.awaits_start(replica)) {
+            context.timers.set_earlier(timer, context.now + interval);
+        } else {
+            context.timers.cancel(&timer);
+        }
+    }
+
+    /// Moves the replicas whose time to start is over.
+    pub(crate) fn check_starts(&mut self, context: &mut Context<'_>) {
+        for index in 0..self.replicas.len() {
+            if !self.awaits_start(&self.replicas[index]) {
+                continue;
+            }
+            let replica = &mut self.replicas[index];
+            let is_component = matches!(replica.workload.image, Image::Wasm { .. } | Image::Component { .. });
+            let most = if is_component { COMPONENT_CHECKS } else { CHECKS } << replica.unprepared.min(MAX_DOUBLINGS);
+            let State::Deployed { request, run: Run { start_checks: Some(checks), .. }, .. } = &mut replica.state
+            else {
+                continue;
+            };
+            *checks += 1;
+            // The first check may have come at once.
+            if *checks <= most {
+                continue;
+            }
+            let request = *request;
+            // The intent doesn't fail for it.
+            (replica.unprepared, replica.losses) = (replica.unprepared + 1, 0);
+            context.emit(Effect::Rear(ToRear::Avoid { request }));
+            context.emit(Effect::Rear(ToRear::GiveUp { request }));
+            let time = context.config.start_within.divided(CHECKS).times(most);
+            self.replace(context, index, format!("its provider has not started it within {time}"));
+        }
+    }
+
+    fn awaits_start(&self, replica: &Replica) -> bool {
+        let State::Deployed { place, run: Run { start_checks: Some(_), .. }, .. } = &replica.state else {
+            return false;
+        };
+        let is_bound = self.intent.within.is_some() || self.contract.is_some() || self.buys_capacity();
+        self.target == TargetState::Live
+            && matches!(place.on, Placement::Remote(_))
+            && !is_bound
+            && replica.silence.is_none()
+            && replica.slot.is_none()
+            && replica.workload.restart != Restart::Never
+            && replica.needed_data().is_none()
+    }
+}

@@ -1,0 +1,208 @@
+//! Setbacks: a seller that has not kept its word is tried last for a while, however cheap it is.
+//!
+//! ```text
+//! pause = 15 s × 2^level, at most a day        each fault raises the level; each hour after the pause lowers it by one
+//! ```
+//! A rating only weighs against the price, and it concerns the supernode if a partner's capacity fails. A setback concerns the
+//! member that owns the capacity, or the single offer of a partner, whose nodes this node can't tell apart. Setbacks end with a
+//! restart.
+
+use std::collections::BTreeMap;
+
+use kernel::{DomainKey, FlavourId, NodeId, Span, Time};
+use rear_proto::Flavour;
+
+/// The pause of level 0: about the time in which an outdated offer is replaced.
+const SHORTEST_PAUSE: Span = Span::secs(15);
+/// A seller that was repaired gets business again within a day.
+const LONGEST_PAUSE: Span = Span::secs(86_400);
+/// The first level with the longest pause.
+const HIGHEST_LEVEL: u32 = 13;
+/// Time without a fault that lowers the level by one.
+const RECOVERY: Span = Span::secs(3600);
+/// Honest sellers refuse, too, if another buyer was faster; but rarely so often in a row.
+const EXCUSED_REFUSALS: u32 = 2;
+/// With so many offers set back, all offers of a partner are: it could otherwise present each failure under a new id.
+const OFFERS_OF_A_PARTNER: usize = 4;
+/// Number of remembered sources; beyond it, the one whose pause ends first is forgotten.
+const MAX_SOURCES: usize = 1024;
+
+/// The party that answers for an offer. No node can name another one here: Discovery checks owners and domains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    /// A node of the own domain, for all its offers.
+    Member(NodeId),
+    /// One offer of a partner.
+    Partner(DomainKey, FlavourId),
+}
+
+impl Source {
+    pub(crate) const fn of(offer: &Flavour, is_of_domain: bool) -> Self {
+        if is_of_domain { Self::Member(offer.owner) } else { Self::Partner(offer.domain.key, offer.id) }
+    }
+}
+
+/// A fault of a seller. The longer it holds a replica up, the more levels it costs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// It keeps refusing capacity that it offers.
+    Refused = 1,
+    /// It has reported that it can't run a workload, which may be the workload's fault.
+    Unable = 2,
+    /// It has not responded to an order, not sold a hold, or not opened the peering.
+    Broken = 3,
+    /// It has accepted a workload, and never started it.
+    Undelivered = 10,
+}
+
+/// The sources with recent faults.
+#[derive(Debug, Default)]
+pub(crate) struct Setbacks {
+    sources: BTreeMap<Source, Setback>,
+}
+
+kernel::rebase!(Setbacks: sources);
+
+#[derive(Debug)]
+struct Setback {
+    level: u32,
+    /// The end of its pause.
+    until: Time,
+    /// Refusals since its last sale.
+    refusals: u32,
+    /// The offer and the time of the last of them.
+    refused: Option<FlavourId>,
+    refused_at: Time,
+}
+
+kernel::rebase!(Setback: until, refused_at);
+
+impl Setbacks {
+    /// Returns whether the offers of a source are tried last.
+    pub(crate) fn is_last(&self, now: Time, source: Source) -> bool {
+        let is_paused = |setback: &Setback| setback.until > now;
+        let Source::Partner(domain, _) = source else { return self.sources.get(&source).is_some_and(is_paused) };
+        let all = Source::Partner(domain, FlavourId([0; 16]))..=Source::Partner(domain, FlavourId([0xff; 16]));
+        self.sources.get(&source).is_some_and(is_paused)
+            || self.sources.range(all).filter(|(_, setback)| is_paused(setback)).nth(OFFERS_OF_A_PARTNER - 1).is_some()
+    }
+
+    pub(crate) fn note_fault(&mut self, now: Time, source: Source, fault: Fault) {
+        let setback = self.entry(now, source);
+        let recovered = u32::try_from(now.since(setback.until).0 / RECOVERY.0).unwrap_or(u32::MAX);
+        // Orders that were placed together fail together, which counts once.
+        let level = if setback.until > now {
+            setback.level.max(fault as u32)
+        } else {
+            setback.level.saturating_sub(recovered) + fault as u32
+        };
+        setback.level = level.min(HIGHEST_LEVEL);
+        setback.until = now + SHORTEST_PAUSE.times(1 << setback.level).min(LONGEST_PAUSE);
+    }
+
+    /// Notes the refusal of an offer that was last reported at `seen`; returns whether that is a fault.
+    pub(crate) fn note_refusal(&mut self, now: Time, source: Source, flavour: FlavourId, seen: Time) -> bool {
+        let setback = self.entry(now, source);
+        // The seller has not repeated the offer since its last refusal.
+        if setback.refused == Some(flavour) && seen <= setback.refused_at {
+            return false;
+        }
+        (setback.refused, setback.refused_at) = (Some(flavour), now);
+        setback.refusals = setback.refusals.saturating_add(1);
+        let is_fault = setback.refusals > EXCUSED_REFUSALS;
+        if is_fault {
+            self.note_fault(now, source, Fault::Refused);
+        }
+        is_fault
+    }
+
+    /// Notes that a source has sold capacity.
+    pub(crate) fn note_sale(&mut self, source: Source) {
+        match self.sources.get_mut(&source) {
+            Some(setback) if setback.level > 0 => setback.refusals = 0,
+            Some(_) => drop(self.sources.remove(&source)),
+            None => {}
+        }
+    }
+
+    fn entry(&mut self, now: Time, source: Source) -> &mut Setback {
+        if self.sources.len() >= MAX_SOURCES
+            && !self.sources.contains_key(&source)
+            && let Some((&first, _)) = self.sources.iter().min_by_key(|(_, setback)| setback.until)
+        {
+            self.sources.remove(&first);
+        }
+        let unknown = Setback { level: 0, until: now, refusals: 0, refused: None, refused_at: now };
+        self.sources.entry(source).or_insert(unknown)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Time = Time(1_700_000_000_000);
+    const MEMBER: Source = Source::Member(NodeId([7; 32]));
+
+    fn offer(number: u16) -> Source {
+        Source::Partner(DomainKey([8; 32]), FlavourId::derive("test", &[&number.to_le_bytes()]))
+    }
+
+    /// Notes a fault, and returns the pause in seconds.
+    fn pause(setbacks: &mut Setbacks, at: Time, fault: Fault) -> u64 {
+        setbacks.note_fault(at, MEMBER, fault);
+        at.until(setbacks.sources[&MEMBER].until).as_secs()
+    }
+
+    #[test]
+    fn pauses_grow_up_to_a_day_and_shrink_without_faults() {
+        let (mut setbacks, mut now) = (Setbacks::default(), NOW);
+        for expected in [120, 960, 7680, 61_440, 86_400, 86_400] {
+            assert_eq!(pause(&mut setbacks, now, Fault::Broken), expected);
+            now = now + Span::secs(expected);
+            assert!(setbacks.is_last(now - Span::millis(1), MEMBER) && !setbacks.is_last(now, MEMBER));
+        }
+        assert_eq!(pause(&mut setbacks, now + Span::secs(13 * 3600), Fault::Broken), 120);
+    }
+
+    #[test]
+    fn faults_during_a_pause_count_once() {
+        let mut setbacks = Setbacks::default();
+        let pauses = [Fault::Broken, Fault::Broken, Fault::Refused].map(|fault| pause(&mut setbacks, NOW, fault));
+        assert_eq!(pauses, [120; 3]);
+    }
+
+    #[test]
+    fn only_refusals_of_repeated_offers_without_a_sale_between_them_are_faults() {
+        let (mut setbacks, flavour) = (Setbacks::default(), FlavourId([1; 16]));
+        let at = |second| NOW + Span::secs(second);
+        assert!((1..9).all(|second| !setbacks.note_refusal(at(second), MEMBER, flavour, NOW)));
+        assert!(!setbacks.note_refusal(at(10), MEMBER, flavour, at(9)));
+        setbacks.note_sale(MEMBER);
+        assert!(setbacks.sources.is_empty());
+        let faults = [11, 13, 15].map(|second| setbacks.note_refusal(at(second + 1), MEMBER, flavour, at(second)));
+        assert_eq!(faults, [false, false, true]);
+    }
+
+    #[test]
+    fn a_partner_answers_for_many_failed_offers_but_not_for_a_few() {
+        let mut setbacks = Setbacks::default();
+        for number in 1..=4 {
+            assert!(!setbacks.is_last(NOW, offer(0)));
+            setbacks.note_fault(NOW, offer(number), Fault::Broken);
+        }
+        assert!(setbacks.is_last(NOW, offer(0)));
+        assert!(!setbacks.is_last(NOW, Source::Partner(DomainKey([9; 32]), FlavourId([1; 16]))));
+    }
+
+    #[test]
+    fn many_refused_offers_do_not_push_out_a_long_pause() {
+        let mut setbacks = Setbacks::default();
+        setbacks.note_fault(NOW, MEMBER, Fault::Undelivered);
+        for number in 0..2000 {
+            setbacks.note_refusal(NOW, offer(number), FlavourId([1; 16]), NOW);
+        }
+        assert_eq!(setbacks.sources.len(), MAX_SOURCES);
+        assert!(setbacks.is_last(NOW, MEMBER));
+    }
+}
