@@ -17,10 +17,11 @@
 //! | schedules run; subscribers and partners with HTTP get all news | `recurring.rs` | each second, at the end |
 //! | each task counts once, and is stored before it is confirmed; jobs keep their limit of slots, and end | `tasks.rs` | on changes, each second |
 //! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
+//! | honest nodes keep no more for a misbehaving one than its allowance | `victims.rs` | each second, at the end |
 //! | 3 nothing is reserved; 4 both parties have a contract, or neither | `quiet.rs` | at the end |
 //! | an agent's state matches its disk | `memory.rs` | at the end |
 //!
-//! Tests check invariant 10 (the same seed gives the same run) by running twice. Links that duplicate messages check
+//! Only honest nodes are judged. Tests check invariant 10 (the same seed gives the same run) by running twice. Links that duplicate messages check
 //! invariant 8 (a repeated message changes nothing).
 
 mod borders;
@@ -38,6 +39,7 @@ mod recent;
 mod recurring;
 mod removals;
 mod tasks;
+mod victims;
 mod votes;
 
 use std::collections::BTreeMap;
@@ -50,6 +52,7 @@ use kernel::{FlavourId, NodeId, QueryId, Span, Ticket, Time};
 use rear::Account;
 use rear_proto::{Request, Response, Table};
 
+pub(crate) use self::victims::Victims;
 use self::{
     borders::Borders, custody::Custody, digests::Digests, liveness::Liveness, model::Model, operators::Operators,
     parties::Parties, promises::Promises, recent::TurnTimer, removals::Removals, votes::Votes,
@@ -155,6 +158,13 @@ impl Auditor {
 
     fn check(&mut self, world: &World, event: &WorldEvent<'_>) -> Checked {
         match event {
+            WorldEvent::Coming { node, .. }
+            | WorldEvent::Settled { node, .. }
+            | WorldEvent::Request { node, .. }
+            | WorldEvent::Left { node, .. }
+            | WorldEvent::Submitted { node, .. }
+            | WorldEvent::Deleted { node, .. }
+                if world.misbehaving().of(*node).is_some() => {}
             WorldEvent::Settled { node, batch, .. } => self.check_event(world, *node, batch)?,
             WorldEvent::Request { node, from, ticket, request } => {
                 if let Request::List(list) = request {
@@ -296,6 +306,7 @@ impl Auditor {
 impl Observer for Auditor {
     fn see(&mut self, world: &World, event: &WorldEvent<'_>) -> Option<Violation> {
         let FailedCheck { what, node, detail } = self.check(world, event).err()?;
-        Some(world.violation(what, node, detail))
+        let is_honest = node.is_none_or(|node| world.misbehaving().of(node).is_none());
+        is_honest.then(|| world.violation(what, node, detail))
     }
 }

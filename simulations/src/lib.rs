@@ -13,6 +13,7 @@
 
 pub mod audit;
 pub mod measure;
+pub mod misbehaviour;
 pub mod outcome;
 pub mod plan;
 #[cfg(feature = "planted")]

@@ -181,6 +181,7 @@ impl Meter {
             partners: plan.partners.clone(),
             decided: decided(world),
             faults: self.faults.into_vec(),
+            misbehaviour: None,
         };
         (self.outcomes.tally(), measures)
     }

@@ -93,6 +93,9 @@ pub struct Measures {
     pub decided: u32,
     /// Faults by time; only the first ones if there are very many.
     pub faults: Vec<FaultMeasures>,
+    /// The costs of misbehaviour, if the run had any and came to its end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub misbehaviour: Option<crate::misbehaviour::Costs>,
 }
 
 /// A fault that struck.

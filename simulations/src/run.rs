@@ -1,5 +1,6 @@
 //! One run: takes a scenario and a seed, returns the outcome.
 
+mod comparison;
 mod conditions;
 
 use std::{cell::RefCell, ops::ControlFlow, rc::Rc};
@@ -61,19 +62,20 @@ pub fn traced(
     world.add_observer(Box::new(Auditor::new(scenario, world.plan().nodes.len())));
     let meter = Rc::new(RefCell::new(Meter::new(world.plan())));
     world.add_observer(Box::new(Rc::clone(&meter)));
-    let until = world.begun() + world.plan().length.plus(scenario.quiet);
-    let of = until.since(START);
-    let mut stopped = false;
-    while !stopped && world.run(until, EVENTS_PER_REPORT) {
-        let progress = Progress { age: world.now().since(START), of, events: world.events() };
-        stopped = watch(progress).is_break();
-    }
+    let victims = comparison::observe(&mut world);
+    let length = world.plan().length.plus(scenario.quiet);
+    let stopped = advance(&mut world, length, watch);
     // A run that was stopped early never gets quiet, so the final checks don't apply.
     if !stopped && world.violations().is_empty() {
         world.finish();
     }
-    let (intents, measures) = meter.borrow_mut().finish(&world);
+    let (intents, mut measures) = meter.borrow_mut().finish(&world);
     let mut violations = world.violations().to_vec();
+    if let Some(victims) = victims.filter(|_| !stopped && violations.is_empty()) {
+        let (costs, violation) = comparison::compare((scenario, seed, trim), &world, &victims.borrow(), watch)?;
+        measures.misbehaviour = Some(costs);
+        violations.extend(violation);
+    }
     // The scenario's conditions are about the whole scenario, so they don't apply to a trimmed run.
     if !stopped && violations.is_empty() && *trim == Trim::default() {
         violations = conditions::check(&scenario.hold, world.age(), &intents, &measures);
@@ -90,4 +92,16 @@ pub fn traced(
         intents,
         measures,
     })
+}
+
+/// Runs a world until its plan has this age; returns whether `watch` has stopped it before.
+fn advance(world: &mut World, age: Span, watch: &mut dyn FnMut(Progress) -> ControlFlow<()>) -> bool {
+    let until = world.begun() + age;
+    let of = until.since(START);
+    while world.run(until, EVENTS_PER_REPORT) {
+        if watch(Progress { age: world.now().since(START), of, events: world.events() }).is_break() {
+            return true;
+        }
+    }
+    false
 }

@@ -14,6 +14,7 @@ mod fault_table;
 mod faults;
 mod invalid;
 mod load;
+mod misbehaviour;
 mod names;
 mod read;
 
@@ -23,6 +24,7 @@ pub use check::{MAX_DOMAINS, MAX_INTENTS, MAX_LENGTH, MAX_NODES, MAX_RATE, MAX_S
 pub use faults::{Fault, FaultKind, FaultTarget, Schedule};
 pub(crate) use invalid::hint;
 pub use load::{Load, Pattern, Placement, Program, TaskLoad};
+pub use misbehaviour::{Misbehaviour, MisbehaviourKind};
 pub use read::ScenarioError;
 
 pub(crate) use names::{DomainName, ROLES, node_suffix};
@@ -69,6 +71,9 @@ pub struct Scenario {
     /// The faults.
     #[serde(default, deserialize_with = "skip_faults")]
     pub faults: Vec<Fault>,
+    /// The nodes that misbehave.
+    #[serde(default)]
+    pub misbehaviour: Vec<Misbehaviour>,
     /// Conditions for the end of the run, in addition to the invariants.
     #[serde(default)]
     pub hold: Conditions,

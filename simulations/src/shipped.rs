@@ -23,6 +23,8 @@ const TEXTS: &[(&str, &str)] = &[
     ("clock-skew", include_str!("../scenarios/clock-skew.toml")),
     ("rolling-upgrade", include_str!("../scenarios/rolling-upgrade.toml")),
     ("liar", include_str!("../scenarios/liar.toml")),
+    ("byzantine-members", include_str!("../scenarios/byzantine-members.toml")),
+    ("byzantine-partners", include_str!("../scenarios/byzantine-partners.toml")),
     ("price-war", include_str!("../scenarios/price-war.toml")),
     ("catalogue-market", include_str!("../scenarios/catalogue-market.toml")),
     ("bad-day", include_str!("../scenarios/bad-day.toml")),

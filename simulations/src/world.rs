@@ -22,6 +22,7 @@ mod libraries;
 mod links;
 mod local_io;
 mod message;
+mod misbehaving;
 mod node;
 pub mod observe;
 mod operators;
@@ -50,6 +51,7 @@ use self::{
     trace::Trace,
 };
 use crate::{
+    misbehaviour::Misbehaving,
     outcome::Violation,
     plan::{DomainNo, NodeNo, Plan, PlanError},
     scenario::{Disks, LinkSpec, Links, Scenario, Signing, Wire},
@@ -88,6 +90,7 @@ pub struct World {
     jobs: jobs::Jobs,
     encodes_messages: bool,
     has_liars: bool,
+    misbehaving: Misbehaving,
     /// Partner tokens for the plan's pairs of partners, by the pair's index.
     tokens: BTreeMap<usize, Box<PartnerToken>>,
     /// The partners that use HTTP, by the supernode that has them.
@@ -139,6 +142,7 @@ enum ScheduledEvent {
     End { act: u32 },
     Reconnect { one: NodeNo, other: NodeNo },
     Job(Box<jobs::JobEvent>),
+    Misbehave { node: NodeNo, run: u32 },
     Heal,
 }
 
@@ -156,7 +160,9 @@ impl World {
     ///
     /// # Errors
     /// Fails if a domain can't be founded as the plan says.
-    pub fn new(scenario: &Scenario, plan: Plan, seed: u64) -> Result<Self, PlanError> {
+    pub fn new(scenario: &Scenario, mut plan: Plan, seed: u64) -> Result<Self, PlanError> {
+        let misbehaving = Misbehaving::new(scenario, &plan);
+        misbehaving.add_offers(&mut plan);
         let mut rng = Rng::from_number(seed);
         let small = plan.nodes.len() <= MAX_REALISTIC_NODES;
         let cheaply = match scenario.signing {
@@ -199,6 +205,7 @@ impl World {
             jobs: jobs::Jobs::default(),
             encodes_messages: as_bytes,
             has_liars,
+            misbehaving,
             tokens: BTreeMap::new(),
             http_partners: BTreeMap::new(),
             catalogues,
@@ -309,6 +316,7 @@ impl World {
             ScheduledEvent::End { act } => self.end_act(act),
             ScheduledEvent::Reconnect { one, other } => self.reconnect(one, other),
             ScheduledEvent::Job(event) => self.run_job_event(*event),
+            ScheduledEvent::Misbehave { node, run } => self.misbehave(node, run),
             ScheduledEvent::Heal => self.end_all_faults(),
         }
     }

@@ -75,6 +75,8 @@ scenarios! {
     all_holds_when_clocks_are_off: "clock-skew", 200 nodes, 60 min, 3 seeds;
     all_holds_through_an_upgrade: "rolling-upgrade", 200 nodes, 60 min, 3 seeds;
     all_holds_among_liars: "liar", 200 nodes, 60 min, 3 seeds;
+    all_holds_among_byzantine_members: "byzantine-members", 200 nodes, 60 min, 3 seeds;
+    all_holds_among_byzantine_partners: "byzantine-partners", 200 nodes, 60 min, 3 seeds;
     all_holds_in_a_price_war: "price-war", 200 nodes, 60 min, 3 seeds;
     all_holds_in_a_market_of_catalogues: "catalogue-market", 200 nodes, 60 min, 3 seeds;
     all_holds_on_a_bad_day: "bad-day", 200 nodes, 60 min, 3 seeds;

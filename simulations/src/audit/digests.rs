@@ -2,7 +2,7 @@
 //!
 //! New capacity takes a moment to reach a partner's digest, so the check ignores recent growth. It can take longer
 //! after a lost connection, and then recovers by itself; so there are no checks for a while after each fault, and none
-//! at all in scenarios whose links lose or delay messages.
+//! at all in scenarios whose links or nodes lose or delay messages.
 
 use std::collections::BTreeMap;
 
@@ -41,7 +41,7 @@ impl Digests {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let links = [scenario.links.inside, scenario.links.between];
         let is_sound = scenario.settings.discovery.digests && links.iter().all(|link| (link.lost, link.late) == (0, 0));
-        let paused_until = if is_sound { Time::default() } else { Time::MAX };
+        let paused_until = if is_sound && scenario.misbehaviour.is_empty() { Time::default() } else { Time::MAX };
         Self { paused_until, free_capacity: BTreeMap::new(), queries: 0 }
     }
 

@@ -38,7 +38,7 @@ pub(super) struct Parties {
     one_sided: BTreeMap<(NodeNo, ContractId, OneSided), Time>,
     /// At relays: the sold contract, by the digest of the one that backs it.
     sold_by_backing: ExpiringMap<Digest, ContractId>,
-    /// Nodes that are not checked, because they lie or have lost their disk.
+    /// Nodes that are not checked, because they lie, misbehave or have lost their disk.
     unchecked: BTreeSet<NodeNo>,
     /// Since when nodes are awake that were suspended.
     awake: BTreeMap<NodeNo, Time>,
@@ -60,6 +60,7 @@ enum OneSided {
 impl Parties {
     /// Resets the checks of a node that has restarted: it grants new leases, and gets new ones.
     pub(super) fn record_restart(&mut self, world: &World, node: NodeNo) {
+        self.unchecked.extend(world.misbehaving().of(node).map(|_| node));
         // A contract that the node had signed but not synced is live nowhere.
         let is_live = |id: &ContractId| {
             let contract = world.managers(node).and_then(|managers| managers.contract.contract(id));

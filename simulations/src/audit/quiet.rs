@@ -16,7 +16,7 @@ const MAX_PENDING: usize = 8;
 pub(super) fn check(world: &World, parties: &Parties, model: &Model) -> Checked {
     parties.check_quiet(world)?;
     model.check_quiet(world)?;
-    for node in 0..world.count() {
+    for node in (0..world.count()).filter(|node| world.misbehaving().of(*node).is_none()) {
         let Some(agent) = world.agent(node) else {
             if world.is_gone(node) {
                 continue;

@@ -41,6 +41,7 @@ impl Page<'_> {
         html.push_str(&format!("<style>\n{}</style>\n</head>\n<body>\n", include_str!("page.css")));
         self.head(&title, &mut html);
         self.violations(&mut html);
+        self.misbehaviour(&mut html);
         self.plots(&mut html);
         self.digests(&mut html);
         self.runs(&mut html);
@@ -84,6 +85,35 @@ impl Page<'_> {
         if violations.len() > VIOLATIONS {
             html.push_str(&format!("<p>And {} more.</p>\n", text::whole((violations.len() - VIOLATIONS) as u64)));
         }
+    }
+
+    fn misbehaviour(&self, html: &mut String) {
+        let Some(costs) = &self.shown.measures.misbehaviour else { return };
+        html.push_str(&format!("<h2>Misbehaviour</h2>\n<p>{}.</p>\n", text::escape(&costs.to_string())));
+        let count = |count: usize| text::whole(count as u64);
+        let rows = costs.nodes.iter().map(|it| {
+            vec![
+                text::escape(&it.node),
+                it.kinds.join(", "),
+                it.rating.map_or_else(|| "—".to_owned(), text::three),
+                count(it.tried_last_by),
+                count(it.offers),
+                count(it.unused),
+                text::percent(it.unused_share),
+                count(it.rows),
+            ]
+        });
+        let columns = [
+            ("Node", Side::Text),
+            ("Misbehaviour", Side::Text),
+            ("Lowest rating", Side::Number),
+            ("Tried last by", Side::Number),
+            ("Offers kept", Side::Number),
+            ("Unused orders", Side::Number),
+            ("Their capacity", Side::Number),
+            ("Rows", Side::Number),
+        ];
+        table(&columns, rows, html);
     }
 
     fn plots(&self, html: &mut String) {

@@ -85,6 +85,7 @@ fn made_up(domains: u32, name: &str) -> Outcome {
                 node: "a/3".to_owned(),
             },
         ],
+        misbehaviour: None,
     };
     Outcome {
         scenario: name.to_owned(),

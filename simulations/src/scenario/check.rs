@@ -5,14 +5,14 @@ use std::{collections::BTreeSet, fmt};
 use kernel::{Quantity, Span};
 use orchestrator::intent::{MAX_REPLICAS, MAX_RETRIES, MAX_SLOTS, MAX_TERM, MIN_TERM};
 use rear_proto::{
-    limits::{MAX_LABEL, MAX_MONEY},
+    limits::{MAX_DEADLINE, MAX_LABEL, MAX_MONEY},
     membership::Role,
     tasks::MAX_TASKS,
 };
 
 use super::{
-    DomainSpec, Fault, FaultKind, FaultTarget, LinkSpec, Load, Partners, Pattern, Program, Range, Scenario, Schedule,
-    TaskLoad,
+    DomainSpec, Fault, FaultKind, FaultTarget, LinkSpec, Load, Misbehaviour, Partners, Pattern, Program, Range,
+    Scenario, Schedule, TaskLoad,
     invalid::{Invalid, hint},
     names::ROLES,
 };
@@ -31,6 +31,10 @@ pub const MAX_INTENTS: f64 = 5_000_000.0;
 pub const MAX_STRUCK: u64 = 5_000_000;
 /// The most entries for loads, and for faults.
 const MAX_ENTRIES: usize = 1000;
+/// The most nodes with one misbehaviour: the audit compares each of them with each honest node every second.
+const MAX_MISBEHAVING: u64 = 256;
+/// The most further offers of one of them: twice the number that other nodes keep by default.
+const MAX_FURTHER_OFFERS: u32 = 2048;
 /// The least offer: a single part.
 const LEAST_CPU: Quantity = Quantity::millis(100);
 const LEAST_MEMORY: Quantity = Quantity::bytes(16 << 20);
@@ -94,7 +98,19 @@ impl Scenario {
                 )
             })?;
         }
+        at_most("misbehaviour", self.misbehaviour.len(), MAX_ENTRIES)?;
+        for (at, misbehaviour) in self.misbehaviour.iter().enumerate() {
+            self.check_misbehaviour(misbehaviour).map_err(|invalid| invalid.within(&format!("misbehaviour[{at}]")))?;
+        }
         share("hold.running", self.hold.running)
+    }
+
+    fn check_misbehaviour(&self, misbehaviour: &Misbehaviour) -> Checked {
+        let (nodes, _) = self.count_targets(&misbehaviour.who)?;
+        at_most("who", nodes, MAX_MISBEHAVING)?;
+        at_most("offers", misbehaviour.offers.unwrap_or(0), MAX_FURTHER_OFFERS)?;
+        within("late", &misbehaviour.late, Span::ZERO, MAX_DEADLINE)?;
+        at_most("costs", misbehaviour.costs, MAX_LENGTH)
     }
 
     fn check_domains(&self) -> Checked {

@@ -102,6 +102,13 @@ impl FaultTarget {
         }
     }
 
+    /// Returns whether the target includes a node of a plan, by its name and role.
+    pub(crate) fn has_named(&self, scenario: &Scenario, name: &str, role: Role) -> bool {
+        let Some((domain, suffix)) = name.split_once('/') else { return false };
+        let number = suffix.trim_start_matches(char::is_alphabetic).parse().unwrap_or(0);
+        scenario.all_domains().any(|it| it.name == domain && self.has(scenario, &it, role, number))
+    }
+
     /// Returns whether the target includes a node, by its domain, role and number.
     pub(crate) fn has(&self, scenario: &Scenario, domain_name: &DomainName, role: Role, number: u32) -> bool {
         match self {

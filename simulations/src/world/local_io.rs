@@ -29,7 +29,13 @@ impl World {
             self.note(|world| format!("  {} ► {text}", world.name(node)));
         }
         self.notify_observers(&WorldEvent::Left { node, output: &output });
-        let Some(output) = self.filter_output(node, output) else { return };
+        if let Some(output) = self.filter_output(node, output).and_then(|output| self.pass_output(node, output)) {
+            self.perform(node, output);
+        }
+    }
+
+    /// Carries out an output that has left its node.
+    pub(super) fn perform(&mut self, node: NodeNo, output: Output) {
         match output {
             Output::SendRequest { request_id, to, body, deadline } => {
                 self.send_request(node, request_id.0, &to, *body, deadline)

@@ -15,6 +15,7 @@ use super::{
     rows::{Rows, SharedRows},
 };
 use crate::{
+    misbehaviour::Byzantine,
     plan::NodeNo,
     scenario::{LinkSpec, Range},
 };
@@ -80,6 +81,8 @@ pub(crate) struct RunState {
     pub(crate) junctions: BTreeMap<ContractId, RelayRoute>,
     /// Running instances.
     pub(crate) instances: BTreeSet<Instance>,
+    /// Its misbehaviour, if it has any.
+    pub(crate) byzantine: Option<Box<Byzantine>>,
 }
 
 /// A clock that can be wrong.

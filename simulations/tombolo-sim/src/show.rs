@@ -89,6 +89,15 @@ pub(super) fn outcome(outcome: &Outcome) -> io::Result<()> {
     row("messages", &format!("{each}; {:.1} LISTs", figures.lists_per_intent))?;
     row("capacity", &format!("{:.0} % used on average", figures.utilisation * 100.0))?;
     row("refusals", &or_dash(ranked(&measures.refusals)))?;
+    if let Some(costs) = &measures.misbehaviour {
+        row("byzantine", &costs.to_string())?;
+        for it in costs.nodes.iter().take(MOST) {
+            let rating = or_dash(it.rating.map(|rating| format!("{rating:.2}")).unwrap_or_default());
+            let (node, kinds, share) = (clean(&it.node), it.kinds.join(", "), it.unused_share * 100.0);
+            let kept = format!("{} offers, {} unused orders ({share:.0} %), {} rows", it.offers, it.unused, it.rows);
+            row("", &format!("{node} ({kinds}): rated {rating}, tried last by {}; {kept}", it.tried_last_by))?;
+        }
+    }
     if measures.bytes_per_node > 0 {
         row("memory", &format!("{} per node", bytes(to_f64(measures.bytes_per_node))))?;
     }

@@ -42,7 +42,10 @@ pub(super) async fn run_with_daemons(
         }
     };
     bar.clear();
-    let processes::RunResult { mut outcome, left_out } = result?;
+    let processes::RunResult { mut outcome, mut left_out } = result?;
+    if !scenario.misbehaviour.is_empty() {
+        left_out.push("misbehaviour: left out, since the program has no code for it".to_owned());
+    }
     outcome.wall_s = stopwatch.elapsed().as_secs_f64();
     let command = format!("{} --on processes", search::command(word, args.seed, trim));
     if let Some(dir) = &args.report {
