@@ -269,3 +269,15 @@ fn overdue_renewal_happens_when_issuer_connects() {
     assert_eq!(net.warning(2), None);
     assert_eq!(net.nodes[&2].manager.status(net.now).unwrap().expires, net.now + DAY.times(30));
 }
+
+#[test]
+fn new_node_learns_of_a_limited_number_of_members() {
+    let mut net = net();
+    net.found(1, "alpha", Config { peers: 2, ..Config::default() });
+    for n in 2..=4 {
+        net.join(n, 1, Role::Node, Config::default());
+        net.connect(1, n);
+    }
+    let token = net.invite(1, Role::Node, DAY).unwrap();
+    assert_eq!(net.try_join(5, 1, &token).unwrap().peers.len(), 2);
+}

@@ -179,3 +179,28 @@ fn an_allocation_keeps_its_id_when_its_seller_is_upgraded() {
         assert_eq!(found.map(|found| found.allocation), Some(expected), "{mode:?}");
     }
 }
+
+#[test]
+fn a_relay_grants_at_most_its_own_limits() {
+    for mode in [Mode::Direct, Mode::Hold] {
+        let mut world = chain();
+        world.set_config(SC, Config { max_away: HOUR.times(2), max_term: HOUR.times(4), ..Config::default() });
+        world.buy(OrderPlan { mode, ..plan(SC, HOUR.times(12)) });
+        world.deliver_all();
+        if mode == Mode::Hold {
+            world.purchase(1);
+            world.deliver_all();
+        }
+        let bought = world.nodes[C].manager.contracts.get(&world.live(C)[0].id).unwrap();
+        assert_eq!((bought.term, bought.away), (HOUR.times(4), Some(HOUR.times(2))), "{mode:?}");
+    }
+}
+
+#[test]
+fn the_first_term_counts_towards_the_longest_duration() {
+    let mut world = buy(Config { max_total_term: HOUR.times(2), ..Config::default() }, HOUR.times(12));
+    world.run(HOUR.times(2).minus(Span::secs(1)));
+    assert_eq!(world.live(P).len(), 1);
+    world.run(Span::secs(2));
+    assert_eq!([C, P].map(|node| world.live(node).len()), [0, 0]);
+}

@@ -444,3 +444,13 @@ fn unexpected_grant_is_released() {
     let mut other = member(9, Config::default());
     assert!(respond(&mut other, OutgoingRequestId(1), Ok(Response::Contract(record.contract))).is_empty());
 }
+
+#[test]
+fn an_order_is_sent_at_most_as_often_as_the_limit_allows() {
+    let mut world = World::new(Config { tries: 3, ..Config::default() });
+    world.cut = Some((C, P));
+    world.buy(order_plan(id(P), 1, Mode::Direct));
+    world.run(Span::secs(30));
+    let sent = world.sent_requests.iter().filter(|(.., request)| matches!(request, Request::Reserve(_)));
+    assert_eq!((sent.count(), world.refusals(1)), (3, vec![Code::Timeout]));
+}

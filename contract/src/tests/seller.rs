@@ -426,3 +426,41 @@ fn a_seller_without_proof_of_membership_promises_nothing() {
     assert_eq!(code(&send_reserve(&mut world, reserve(order(1, Mode::Direct)))), Some(Code::Unavailable));
     assert_eq!(world.used(P), 0);
 }
+
+#[test]
+fn pending_orders_of_all_buyers_are_limited() {
+    let mut world = World::new(Config { pending: 2, ..Config::default() });
+    let answers = [7, 8, 9].map(|number| {
+        let buyer = signer(number);
+        let theirs = Reserve {
+            endorsement: Endorsement::Member(credentials(buyer.id())),
+            order: Signed::new(Order { buyer: buyer.id(), ..order(1, Mode::Hold) }, &buyer),
+            ..reserve(order(1, Mode::Hold))
+        };
+        code(&world.request(P, buyer.id(), Request::Reserve(theirs)).unwrap())
+    });
+    assert_eq!(answers, [None, None, Some(Code::Overloaded)]);
+}
+
+#[test]
+fn only_the_last_ended_orders_are_remembered_and_shown() {
+    let mut world = World::new(Config { max_keys: 3, ended_shown: 2, ..Config::default() });
+    for (key, mode) in (1..=8).zip([Mode::Direct, Mode::Hold].into_iter().cycle()) {
+        assert_eq!(code(&send_reserve(&mut world, reserve(order(key, mode)))), None);
+        release(&mut world, id(C), id(C), key);
+    }
+    let seller = &world.nodes[P];
+    assert_eq!(seller.tables.keys().filter(|(table, _)| *table == rear_proto::Table::Keys).count(), 3);
+    assert_eq!((seller.manager.contracts().count(), seller.manager.reservations(world.now).count()), (2, 2));
+    assert_eq!(code(&send_reserve(&mut world, reserve(order(8, Mode::Hold)))), Some(Code::Closed));
+}
+
+#[test]
+fn only_the_last_early_releases_of_a_buyer_are_remembered() {
+    let mut world = World::new(Config { max_refusals_per_buyer: 2, ..Config::default() });
+    for key in 1..=3 {
+        release(&mut world, id(C), id(C), key);
+    }
+    let answers = [1, 2, 3].map(|key| code(&send_reserve(&mut world, reserve(order(key, Mode::Direct)))));
+    assert_eq!(answers, [None, Some(Code::Closed), Some(Code::Closed)]);
+}

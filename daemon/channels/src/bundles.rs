@@ -12,6 +12,7 @@ use std::{
 };
 
 use daemon_files::data_dir::write_private_file;
+use daemon_files::measure::free_space;
 use daemon_host::host::AgentHandle;
 use kernel::Digest;
 use orchestrator::intent::{Component, Image, Intent};
@@ -29,22 +30,36 @@ const CLEAN_INTERVAL: Duration = Duration::from_secs(600);
 /// The bundles of a node.
 pub struct Bundles {
     folder: PathBuf,
+    /// Bytes of the disk that must stay free.
+    floor: u64,
     received: Mutex<VecDeque<(Digest, Arc<Vec<u8>>)>>,
 }
 
 impl Bundles {
     /// Creates the store in a folder that only this user can read.
     pub fn new(folder: PathBuf) -> Self {
-        Self { folder, received: Mutex::default() }
+        Self { folder, floor: 0, received: Mutex::default() }
+    }
+
+    /// Keeps this number of bytes of the disk free.
+    #[must_use]
+    pub fn with_floor(self, floor: u64) -> Self {
+        Self { floor, ..self }
     }
 
     /// Stores the bundle of an intent, and returns its digest.
     ///
     /// # Errors
-    /// When it is no bundle, or the disk fails.
+    /// When it is no bundle, or the disk fails or is nearly full.
     pub fn put(&self, bytes: &[u8]) -> Result<Digest, Refusal> {
         Bundle::decode(bytes)?;
         let digest = Digest::of(bytes);
+        // The folder is made with the first bundle.
+        let free = self.folder.parent().and_then(|data| free_space(data).ok());
+        if free.is_some_and(|free| free.saturating_sub(bytes.len() as u64) < self.floor) {
+            let text = "the disk has no room for ConfigMaps and Secrets: free space, or lower storage.floor-mib";
+            return Err(Refusal::new(Code::Storage, text));
+        }
         write_private_file(&self.path(&digest), bytes).map_err(|error| {
             tracing::warn!(error = format!("{error:#}"), "cannot store the values of a pod");
             Refusal::new(Code::Storage, "this node cannot store the contents of ConfigMaps and Secrets")
@@ -192,6 +207,15 @@ mod tests {
         assert!(bundles.load(&digest).is_some());
         bundles.clean(&BTreeSet::new()).unwrap();
         assert!(bundles.load(&digest).is_none());
+    }
+
+    #[test]
+    fn bundles_leave_the_floor_of_the_disk_free() {
+        let root = tempfile::tempdir().unwrap();
+        let bundles = Bundles::new(root.path().join("bundles")).with_floor(u64::MAX);
+        let bytes = Bundle::new([1; 32], [b"secret".to_vec()]).encode();
+        assert_eq!(bundles.put(&bytes).unwrap_err().code(), Code::Storage);
+        assert!(bundles.load(&Digest::of(&bytes)).is_none());
     }
 
     #[test]

@@ -286,11 +286,15 @@ impl Net {
                     Ok(())
                 }
                 Some(transport::Event::DuplicatePeer { peer, kept, refused }) => {
-                    tracing::warn!(
-                        %peer, %kept, %refused,
-                        "two nodes use the same key: the one that started later is refused. Stop one of them, or \
-                         create it again with `tombolo init --join`"
-                    );
+                    // Strangers could otherwise fill the log, and only their own operators can mend it.
+                    let is_member = self.agent.read(move |managers, now| managers.federation.is_live(now, &peer)).await;
+                    if matches!(is_member, Ok(true)) {
+                        tracing::warn!(
+                            %peer, %kept, %refused,
+                            "two nodes use the same key: the one that started later is refused. Stop one of them, or \
+                             create it again with `tombolo init --join`"
+                        );
+                    }
                     Ok(())
                 }
                 Some(transport::Event::DuplicateSelf { by, refused, address }) => {

@@ -133,6 +133,9 @@ mod tests {
         let (purchases, _) = plan(&requests, Vec::new(), &size(), |_| true);
         assert_eq!(purchases.iter().map(|purchase| purchase.pods.len()).collect::<Vec<_>>(), [3, 1]);
         assert_eq!(plan(&[request("a", 9, None)], Vec::new(), &size(), |_| true), (Vec::new(), vec!["a".to_owned()]));
+        let memory = Quantity::bytes(1 << 30);
+        let requests = requests.map(|it| CapacityRequest { resources: Resources { memory, ..it.resources }, ..it });
+        assert_eq!(plan(&requests, Vec::new(), &Resources { memory, ..size() }, |_| true).0.len(), 4);
     }
 
     #[test]

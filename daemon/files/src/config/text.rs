@@ -5,6 +5,8 @@
 
 mod changes;
 mod containers;
+#[cfg(test)]
+mod limits;
 mod offers;
 #[cfg(test)]
 mod reference;
