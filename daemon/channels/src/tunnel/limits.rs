@@ -13,8 +13,6 @@ pub(super) const STANDBY: usize = 2;
 
 /// The time limit for one message of at most a MiB: its duration at 1 Mbit/s.
 pub(super) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Components that are received at once, from all contracts; others wait. Each may take 64 MiB of memory.
-pub(super) const MODULES_AT_ONCE: usize = 4;
 
 /// Timeouts and intervals of the tunnel.
 #[derive(Debug, Clone, Copy)]

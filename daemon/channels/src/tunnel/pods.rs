@@ -172,7 +172,7 @@ pub(super) async fn refresh(
         router.check_is_provider()?;
         let instance = state.environment.instance(router.contract, workload).await.map_err(Failure::Refused)?;
         // Each may take several MiB of memory.
-        let _slot = router.module.acquire().await;
+        let _slot = router.module.for_size(MAX_FILES as u64).acquire().await;
         timeout(TRANSFER_TIMEOUT, messages::answer(&mut stream, Verdict::Go, state.environment.run_number())).await??;
         let ChangedFiles { volumes, bundle } = timeout(FILES_TIMEOUT, messages::read(&mut stream, MAX_FILES)).await??;
         let malformed = |error: serde_json::Error| Refusal::new(Code::Malformed, format!("the volumes: {error}"));

@@ -20,6 +20,7 @@ use super::{
     limits::{INBOUND, STANDBY},
     meter::{Meter, MeterReporter},
     metered::MeteredStream,
+    module_slots::ModuleSlots,
     relay::{NextHop, RelayRouter},
     remote::RemoteEnd,
     secure::Keys,
@@ -46,8 +47,8 @@ pub(super) struct Router {
     senders: Arc<Semaphore>,
     /// Limits the other streams that the remote end opens.
     pub(super) inbound: Arc<Semaphore>,
-    /// Receives one component at a time from each peer, across all its contracts.
-    pub(super) module: Arc<Semaphore>,
+    /// Receives one small and one large component at a time from each peer, across all its contracts.
+    pub(super) module: Arc<ModuleSlots>,
     pub(super) meter: Arc<Meter>,
     /// The stream that is ready for this node's next request.
     pub(super) spare: Spare,
@@ -182,7 +183,7 @@ impl Routers {
             connections: Arc::new(Semaphore::new(streams as usize)),
             senders: Arc::new(Semaphore::new(streams.div_ceil(CONNECTIONS_PER_SENDER) as usize)),
             inbound: Arc::new(Semaphore::new(INBOUND)),
-            module: of_peer.unwrap_or_else(|| Arc::new(Semaphore::new(1))),
+            module: of_peer.unwrap_or_else(|| Arc::new(ModuleSlots::of_peer())),
             // The meter counts all traffic of a contract, across changes of its keys.
             meter: old.map_or_else(|| self.meter(contract), |old| Arc::clone(&old.meter)),
             spare: Spare::default(),

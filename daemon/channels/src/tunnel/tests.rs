@@ -186,7 +186,7 @@ impl Environment for TestEnvironment {
     }
 
     fn largest_module(&self) -> u64 {
-        1 << 20
+        4 << 20
     }
 
     fn has(&self, digest: &Digest) -> bool {

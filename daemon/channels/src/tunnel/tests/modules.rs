@@ -64,11 +64,11 @@ async fn a_component_with_the_wrong_digest_is_refused() {
 #[tokio::test]
 async fn a_component_over_the_limit_is_refused_before_it_is_read() {
     let (mut consumer, mut provider) = pair();
-    let digest = consumer.has_module(&vec![1; (1 << 20) + 1]);
+    let digest = consumer.has_module(&vec![1; (4 << 20) + 1]);
     consumer.tunnels.send_module(1, CONTRACT, digest);
     let refusal = consumer.refusal(1).await;
     assert_eq!(refusal.code(), Code::TooLarge);
-    assert!(refusal.text().contains("1048576"), "{refusal}");
+    assert!(refusal.text().contains("4194304"), "{refusal}");
     assert!(provider.metered(0).await.up < 1000);
 }
 
@@ -127,4 +127,24 @@ async fn one_customers_components_do_not_block_others() {
     for other in &mut others {
         assert!(futures::FutureExt::now_or_never(messages::verdict(other)).is_none());
     }
+}
+
+#[tokio::test]
+async fn slow_large_components_do_not_block_small_ones() {
+    let (_consumer, provider) = strangers(Timeouts::default());
+    let large = vec![0; crate::tunnel::module_slots::SMALL as usize + 1];
+    let mut streams = Vec::new();
+    for n in 1..=5 {
+        let (contract, peer) = (ContractId([n; 16]), Party { node: NodeId([n; 32]), addresses: Vec::new() });
+        provider.tunnels.install(Route { contract, peer, ..route(Side::Provider) });
+        let mut stream = offers(&provider, NodeId([n; 32]), contract, &large).await;
+        if n < 5 {
+            assert_eq!(soon(messages::verdict(&mut stream)).await.unwrap(), Verdict::Go);
+        }
+        streams.push(stream);
+    }
+    // A supernode is the peer of many customers.
+    let mut small = offers(&provider, NodeId([1; 32]), ContractId([1; 16]), b"small").await;
+    assert_eq!(soon(messages::verdict(&mut small)).await.unwrap(), Verdict::Go);
+    assert!(futures::FutureExt::now_or_never(messages::verdict(&mut streams[4])).is_none());
 }
