@@ -45,7 +45,8 @@ pub(crate) fn open_and_repair(dir: &Path, repairs: &Repairs) -> anyhow::Result<(
     tracing::warn!("{} was damaged ({damage}): rebuilding it from the ledger", dir.join(TABLES).display());
     repairs.note(TABLES, Found::Damaged);
     let store = store::repair(dir, &opened).and_then(|_| Store::open(dir));
-    Ok((ledger, unless_full(store)?, opened))
+    let warn = |error: &StoreError| tracing::warn!(%error, "the tables will not be updated until the next start");
+    Ok((ledger, store.inspect_err(warn).ok(), opened))
 }
 
 fn caught_up(dir: &Path, opened: &Opened) -> Result<Store, StoreError> {

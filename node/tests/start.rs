@@ -6,6 +6,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    time::Duration,
 };
 
 use daemon::inventory::ENTRIES;
@@ -13,6 +14,7 @@ use kernel::Digest;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use reqwest::StatusCode;
 use serde_json::Value;
+use tokio::time::{error::Elapsed, sleep, timeout};
 use tombolo::sandbox::{Node, PrivateDisk, Sandbox};
 
 use self::damage::{damage, paths};
@@ -22,18 +24,21 @@ use crate::support::{self, available, fetch, intent, offer, page, refused, rows,
 const ESSENTIAL: [&str; 3] = ["ledger", "node.key", "domain.key"];
 /// Files that protect others, each with that other: the node may refuse to start, or miss a swap, if both are damaged.
 const GUARDS: [(&str, &str); 2] = [("config.last", "config.toml"), ("repairs.json", "api.token")];
-/// Files that only a cluster, a job or a sold service would create.
-const PLANTED: [(&str, &str); 8] = [
-    ("accounts/00000000000000000000000000000000", "{}"),
+/// Files that only an operator, a cluster or FLUIDOS would create.
+const PLANTED: [(&str, &str); 6] = [
     ("authorities.pem", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
-    ("cluster-flavours.json", "[]"),
+    ("cluster-flavours.json", "[[\"flavour\",{}]]"),
     ("daemon.log", "2026-01-01T00:00:00Z  WARN first\n2026-01-01T00:00:01Z  WARN second\n"),
     ("fluidos.json", "{\"open\":{},\"ended\":[]}"),
     ("isolates-pods", "6f1d3c52-7a0e-4c1b-9d5e-0123456789ab"),
-    ("liqo-contracts.json", "[]"),
+    ("liqo-contracts.json", "[[\"contract\",\"cluster\"]]"),
+];
+/// Files of a sold service and of a job, which a start removes since the ledger has neither.
+const LEFTOVERS: [(&str, &str); 2] = [
+    ("accounts/00000000000000000000000000000000", "{}"),
     ("results/00000000000000000000000000000000/journal", "\0\0\0\0"),
 ];
-const MODEL: &str = "the first line of a model\nits second line\n";
+const MODEL: &str = "0.25 0.5 0.125\n0.75 1.0 0.375\n";
 /// Files to damage before each start.
 const AT_ONCE: usize = 6;
 
@@ -66,15 +71,18 @@ impl Rich {
         let reader = node.json(&["token", "create", "reader", "--scope", "read"]).await.unwrap();
         let (reader, state) = (text(&reader, "token").to_owned(), state(&node).await);
         node.stop().await.unwrap();
-        let bundle = format!("bundles/{}", Digest::of(b"some values"));
-        for (name, content) in PLANTED.into_iter().chain([(bundle.as_str(), "some values")]) {
-            let path = node.dir().join(name);
+        let bundle = format!("bundles/{}", Digest::of(b"\0values"));
+        let dir = node.dir().to_owned();
+        let plant = |(name, content): (&str, &str)| {
+            let path = dir.join(name);
             fs::create_dir_all(path.parent().unwrap()).and_then(|()| fs::write(path, content)).unwrap();
-        }
+        };
+        PLANTED.into_iter().chain([(bundle.as_str(), "\0values")]).for_each(plant);
         node.start().await.unwrap();
-        running(&node, &page).await;
-        assert_eq!(repaired(&node).await.replace("accounts was damaged", "").matches(" was ").count(), 0);
+        serving(&node, &page).await.unwrap();
+        assert_eq!(repaired(&node).await, "");
         node.kill().await.unwrap();
+        LEFTOVERS.into_iter().for_each(plant);
         let whole = sandbox.path().join("whole");
         copy(node.dir(), &whole);
         Self { node, whole, page, reader, state, sandbox }
@@ -86,9 +94,9 @@ impl Rich {
 
     /// Starts the node after damage, and checks it.
     async fn check(&mut self, done: &str) {
+        self.node.start().await.unwrap_or_else(|error| panic!("{done}: {error:#}"));
         let is_needed = |path: &&PathBuf| path.starts_with("modules") || path.starts_with("library/blobs");
         let can_run = paths(&self.whole).iter().filter(is_needed).all(|path| self.is_whole(path.to_str().unwrap()));
-        self.node.start().await.unwrap_or_else(|error| panic!("{done}: {error:#}"));
         let (node, told) = (&self.node, repaired(&self.node).await);
         assert_eq!(state(node).await[..2], self.state[..2], "{done}");
         assert!(self.is_whole("config.toml"), "{done}: the settings have changed");
@@ -114,17 +122,22 @@ impl Rich {
             assert_eq!(blob.text().await.unwrap(), MODEL, "{done}");
         }
         if can_run {
-            let serves = |intent: &Value| {
-                text(intent, "phase") == "Running" && intent["workloads"][0]["endpoints"][0].is_object()
-            };
-            let path = format!("/v1/intents/{}", self.page);
-            let intent = node.until(&path, serves).await.unwrap_or_else(|error| panic!("{done}: {error:#}"));
-            fetch(&intent).await.unwrap_or_else(|error| panic!("{done}: {error}"));
+            serving(node, &self.page).await.unwrap_or_else(|error| panic!("{done}: {error}\n{}", node.log()));
             assert_eq!(state(node).await, self.state, "{done}");
         }
         assert!(!node.log().contains("panicked"), "{done}: {}", node.log());
         self.node.stop().await.unwrap_or_else(|error| panic!("{done}: {error:#}"));
     }
+}
+
+/// Waits until the page of an intent answers.
+async fn serving(node: &Node, id: &str) -> Result<(), Elapsed> {
+    let answers = async {
+        while fetch(&node.get(&format!("/v1/intents/{id}")).await.unwrap()).await.is_err() {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(Duration::from_secs(120), answers).await
 }
 
 /// Returns a node's intents, its capacity, and its contracts.

@@ -74,6 +74,7 @@ impl LastConfig {
         let damage = match fs::read(path) {
             // Without a copy, only the parser judges, and it names the line.
             _ if !has_copy => None,
+            Ok(bytes) if bytes.is_empty() && copy.is_none() => Some("it is empty"),
             Ok(bytes) => damage(&bytes, copy.as_deref().unwrap_or_default()),
             Err(error) => (error.kind() == io::ErrorKind::IsADirectory).then_some("it is a folder"),
         };
@@ -114,7 +115,9 @@ fn damage(bytes: &[u8], last: &str) -> Option<&'static str> {
     }
     let is_known = |line: &str| line.len() > 1 && last.lines().any(|known| known == line);
     let first = text.lines().map(str::trim).find(|line| !line.is_empty());
-    let is_foreign = first.is_some_and(|first| !is_like_toml(first)) && !text.lines().any(is_known);
+    // Some binary files start with words.
+    let is_binary = text.contains(char::REPLACEMENT_CHARACTER) && !text.contains(['=', '#']);
+    let is_foreign = (is_binary || first.is_some_and(|first| !is_like_toml(first))) && !text.lines().any(is_known);
     is_foreign.then_some("it has the content of another file")
 }
 

@@ -46,7 +46,9 @@ pub(super) fn damage(root: &Path, name: &Path, others: &[PathBuf], rng: &mut Std
             return format!("a folder for {name:?}");
         }
         2 | 3 => {
-            let others: Vec<_> = others.iter().filter(|other| *other != name && root.join(other).is_file()).collect();
+            let is_file = |other: &&PathBuf| *other != name && root.join(other).is_file();
+            let is_edit = |other: &&PathBuf| is_like_edit(root, name, other) || is_like_edit(root, other, name);
+            let others: Vec<_> = others.iter().filter(is_file).filter(|other| !is_edit(other)).collect();
             let (other, between) = (others.choose(rng).unwrap(), root.join("between"));
             for (from, to) in [(&path, &between), (&root.join(other), &path), (&between, &root.join(other))] {
                 fs::rename(from, to).unwrap();
@@ -78,4 +80,10 @@ fn place(bytes: &[u8], rng: &mut StdRng) -> usize {
     let end = bytes.trim_ascii_end().iter().rposition(|byte| *byte == b'\n').unwrap_or(bytes.len());
     let at = rng.random_range(0..end.max(1));
     (1..=at).rev().find(|at| !bytes[at - 1..=*at].contains(&b'\n')).unwrap_or(0)
+}
+
+/// Returns whether other TOML would take the place of the configuration, which the node refuses as a wrong edit.
+fn is_like_edit(root: &Path, place: &Path, other: &Path) -> bool {
+    let table = || fs::read_to_string(root.join(other)).ok()?.parse::<toml::Table>().ok();
+    place == Path::new("config.toml") && table().is_some_and(|table| !table.is_empty())
 }
