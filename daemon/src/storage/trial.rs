@@ -18,7 +18,7 @@ const READ_TABLES: &str = "read-tables";
 const DAMAGED: u8 = 65;
 /// Time for small tables on a busy machine, and bytes that a slow disk reads in each further second. Tables that take longer are only
 /// rebuilt needlessly.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const BYTES_PER_SECOND: u64 = 10 << 20;
 /// Memory for the reader, beside the size of the tables: many times its need.
 const MEMORY: u64 = 1 << 30;
