@@ -3,7 +3,10 @@
 //! The *room* is the space that the owner's files leave. Customers together leave one part of it to the owner. A single customer, and
 //! any contract beyond its allowance, leaves another part to the other customers. A file counts once, however many workloads use it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+};
 
 use kernel::{Digest, NodeId, Quantity};
 use rear_proto::{Code, Refusal};
@@ -58,15 +61,14 @@ impl Claims {
             let of_customer = bytes(&self.with(wanted, |_, customer| *customer == by.customer));
             let allowance = by.storage.max(limits.least_allowance);
             if of_customer > for_one {
-                let text = format!("its files take {}, and one customer may have {}", size(of_customer), size(for_one));
-                return Err(refusal(&text, ""));
+                let (most, wanted) = (size(for_one), size(of_customer));
+                return Err(refusal(format!("one customer may have {most} of library.size, not {wanted}")));
             }
             if all > for_all {
-                return Err(refusal("the files of other customers take the room", ""));
+                return Err(refusal("other customers fill library.size"));
             }
             if of_contract > allowance && all > for_one {
-                let text = format!("its files take {}, and the contract allows {}", size(of_contract), size(allowance));
-                return Err(refusal(&text, "request more storage, or "));
+                return Err(refusal(format!("request more storage: the files take {}", size(of_contract))));
             }
         }
         self.0.entry(by.instance.clone()).or_insert_with(|| (by.customer, Blobs::new())).1.extend(wanted);
@@ -88,10 +90,9 @@ fn size(bytes: u64) -> Quantity {
     Quantity::bytes(if bytes >> 20 > 0 { bytes >> 20 << 20 } else { bytes })
 }
 
-fn refusal(why: &str, remedy: &str) -> Refusal {
-    let text =
-        format!("the provider's library has no space for this customer: {why}: {remedy}ask it to raise library.size");
-    Refusal::new(Code::Storage, text)
+/// Returns a refusal that is short, since the reason of a workload starts with a long reference.
+fn refusal(why: impl Display) -> Refusal {
+    Refusal::new(Code::Storage, format!("no space at the provider: {why}"))
 }
 
 #[cfg(test)]
