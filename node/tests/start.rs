@@ -1,4 +1,4 @@
-//! A node starts from its ledger and keys, whatever has happened to its other files, and tells its losses.
+//! A node starts from its ledger and keys, also if its other files are damaged, and tells its losses.
 
 mod damage;
 

@@ -89,12 +89,8 @@ impl Repairs {
 
     /// Stores the present files as those that the next start expects.
     pub fn remember(&self) {
-        let digest = |entry: &Entry| match entry.shape {
-            Shape::File | Shape::Credential => fs::read(self.folder.join(entry.name)).ok().map(|it| Digest::of(&it)),
-            Shape::Unread | Shape::Files | Shape::Digests | Shape::Folders | Shape::Folder | Shape::Own => None,
-        };
         let mut record = self.record();
-        record.existing = self.existing().map(|entry| (entry.name.to_owned(), digest(entry))).collect();
+        record.existing = self.existing().map(|entry| (entry.name.to_owned(), self.digest(entry))).collect();
         self.store(&record);
     }
 
@@ -103,7 +99,7 @@ impl Repairs {
         let mut record = self.record();
         let before = record.clone();
         for entry in self.existing() {
-            record.existing.entry(entry.name.to_owned()).or_default();
+            record.existing.entry(entry.name.to_owned()).or_insert_with(|| self.digest(entry));
         }
         for Entry { name, .. } in ENTRIES {
             let Ok(aside) = fs::symlink_metadata(SmallFile::new(self.folder.join(name)).aside()) else { continue };
@@ -127,7 +123,15 @@ impl Repairs {
     }
 
     fn existing(&self) -> impl Iterator<Item = &'static Entry> {
-        ENTRIES.iter().filter(|entry| entry.loss != Loss::Transient && self.folder.join(entry.name).exists())
+        ENTRIES.iter().filter(|entry| self.folder.join(entry.name).exists())
+    }
+
+    /// Returns the digest of a small file.
+    fn digest(&self, entry: &Entry) -> Option<Digest> {
+        match entry.shape {
+            Shape::File | Shape::Credential => fs::read(self.folder.join(entry.name)).ok().map(|it| Digest::of(&it)),
+            Shape::Unread | Shape::Files | Shape::Digests | Shape::Folders | Shape::Folder | Shape::Own => None,
+        }
     }
 
     /// Returns whether an entry is missing by itself, and not with its folder.

@@ -1,3 +1,5 @@
+//! Starts on data directories whose files have changed.
+
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -59,6 +61,14 @@ fn the_tokens_of_the_api_and_of_the_registry_never_change_places() {
     fs::write(data.api_token(), "c".repeat(40)).unwrap();
     start(&data, NOW);
     assert_eq!(*data.token().unwrap(), "c".repeat(40), "the operator may choose a token");
+}
+
+#[test]
+fn the_id_of_a_cluster_never_becomes_the_token() {
+    let cluster = "6f1d3c52-7a0e-4c1b-9d5e-0123456789ab";
+    let (_dir, data) = started(&[("api.token", &"a".repeat(64)), ("isolates-pods", cluster)]);
+    fs::rename(data.isolation(), data.api_token()).unwrap();
+    assert!(start(&data, NOW).contains("api.token was damaged") && !data.api_token().exists());
 }
 
 #[test]
