@@ -105,6 +105,11 @@ chaos faults="100" *args:
     cargo build
     .ci/chaos target/debug/tombolo {{ faults }} {{ args }}
 
+# Three domains under a random mix of users' work and faults, such as `just soak 2` (wants root, Docker and faketime)
+soak hours *args:
+    cargo build
+    python3 -B .ci/soak target/debug/tombolo {{ hours }} {{ args }}
+
 # Runs jobs at three providers with Docker: faults, overhead (wants root, parallel and sshd) or many
 jobs part="faults":
     cargo build
