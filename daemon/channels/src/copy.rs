@@ -3,7 +3,6 @@
 use std::{
     future::poll_fn,
     io,
-    mem::MaybeUninit,
     pin::Pin,
     task::{Context, Poll, ready},
 };
@@ -44,8 +43,8 @@ impl Direction {
         from: &mut (impl AsyncRead + Unpin + ?Sized),
         to: &mut (impl AsyncWrite + Unpin + ?Sized),
     ) -> Poll<io::Result<()>> {
-        let mut piece = [MaybeUninit::uninit(); PIECE];
-        let mut piece = ReadBuf::uninit(&mut piece);
+        let mut piece = [0; PIECE];
+        let mut piece = ReadBuf::new(&mut piece);
         for _ in 0..PIECES_AT_ONCE {
             if !self.held.is_empty() {
                 let written = write(cx, to, &self.held)?;

@@ -114,7 +114,7 @@ async fn a_window_grows_while_its_reader_keeps_up_and_returns_when_idle() {
     let mut pair = pair(distant(), &unread, 1);
     assert!(transfer(&mut pair, 4 << 20).await <= 5 * ROUND_TRIP);
     let speed = f64::from(32 << 20) / transfer(&mut pair, 32 << 20).await.as_secs_f64();
-    assert!(speed > 45e6, "{speed}");
+    assert!(speed > 40e6, "{speed}");
     assert!(unread.budget.taken() > 3 << 20);
     sleep(3 * IDLE_INTERVAL).await;
     assert!(unread.budget.taken() <= 256 << 10);

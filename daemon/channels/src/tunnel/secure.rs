@@ -225,7 +225,10 @@ impl<S: AsyncRead + Unpin> Secure<S> {
             if *filled == wanted && wanted > HEAD {
                 return Poll::Ready(Ok(wanted));
             }
-            record.resize(wanted, 0);
+            if record.len() < wanted {
+                let head = std::mem::replace(record, vec![0; wanted]);
+                record[..head.len()].copy_from_slice(&head);
+            }
             let mut buffer = ReadBuf::new(&mut record[*filled..wanted]);
             ready!(Pin::new(&mut self.io).poll_read(cx, &mut buffer))?;
             match buffer.filled().len() {
