@@ -40,7 +40,6 @@ const REMEMBERED: usize = 1024;
 /// Intents whose version is remembered; a forgotten one counts as changed.
 const MAX_INTENTS: usize = 8192;
 
-
 /// Low bits of a number that count the changes of a run. All numbers stay below 2^53, which JavaScript represents
 /// exactly.
 const COUNTED: u32 = 20;
