@@ -23,7 +23,11 @@ use rear_proto::{
     story::Action,
 };
 
-use crate::{capacity::report_step, messages::Context, setbacks::Source};
+use crate::{
+    capacity::report_step,
+    messages::Context,
+    setbacks::{Setbacks, Source},
+};
 
 /// Maximum number of reasons in a summary of refusals: about as many as a person reads.
 const REASONS: usize = 3;
@@ -300,17 +304,19 @@ impl Search {
         }
     }
 
-    /// Returns the next candidate. One that `is_last` comes after all others, also after those that a discovery may still find.
-    pub(crate) fn next(&mut self, may_discover: bool, is_last: impl Fn(&Attempt) -> bool) -> Option<Attempt> {
+    /// Returns the next candidate. Those with a setback come after all others, also after those that a discovery may still
+    /// find, and the longest pause last.
+    pub(crate) fn next(&mut self, may_discover: bool, now: Time, setbacks: &Setbacks) -> Option<Attempt> {
         while let Some(attempt) = self.queue.pop_front() {
             self.postponed.retain(|other| (other.seller.node, other.flavour) != (attempt.seller.node, attempt.flavour));
             // Only one provider has the data, and an order that goes on by another path or term has had its turn.
             let goes_on = attempt.is_plain || attempt.is_detour;
-            if self.data.is_some() || goes_on || !is_last(&attempt) {
+            if self.data.is_some() || goes_on || !setbacks.is_last(now, attempt.source) {
                 return Some(attempt);
             }
             self.postponed.push_back(attempt);
         }
+        self.postponed.make_contiguous().sort_by_key(|attempt| setbacks.pause_left(now, attempt.source));
         if may_discover { None } else { self.postponed.pop_front() }
     }
 

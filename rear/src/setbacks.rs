@@ -87,6 +87,11 @@ impl Setbacks {
             || self.sources.range(all).filter(|(_, setback)| is_paused(setback)).nth(OFFERS_OF_A_PARTNER - 1).is_some()
     }
 
+    /// Returns the rest of a source's own pause.
+    pub(crate) fn pause_left(&self, now: Time, source: Source) -> Span {
+        self.sources.get(&source).map_or(Span::ZERO, |setback| now.until(setback.until))
+    }
+
     pub(crate) fn note_fault(&mut self, now: Time, source: Source, fault: Fault) {
         let setback = self.entry(now, source);
         let recovered = u32::try_from(now.since(setback.until).0 / RECOVERY.0).unwrap_or(u32::MAX);

@@ -229,7 +229,7 @@ impl Manager {
         let Some(request) = self.requests.get_mut(&id) else { return };
         let Some(search) = &mut request.search else { return };
         let may_discover = search.rounds < self.config.rounds && (search.rounds == 0 || search.has_tried);
-        if let Some(attempt) = search.next(may_discover, |attempt| self.setbacks.is_last(cx.now, attempt.source)) {
+        if let Some(attempt) = search.next(may_discover, cx.now, &self.setbacks) {
             search.tried.insert((attempt.seller.node, attempt.flavour));
             search.has_tried = true;
             search.current = Some(attempt.clone());

@@ -522,3 +522,15 @@ fn an_undelivered_offer_of_a_partner_costs_neither_its_neighbours_nor_the_supern
     n.handle(acquire(SELECTOR, Mode::Direct));
     assert_eq!(placed_order(&n.handle(all())).flavour, FlavourId([11; 16]));
 }
+
+#[test]
+fn among_sellers_with_setbacks_the_worst_is_last_however_cheap_it_is() {
+    use crate::setbacks::{Fault, Source};
+    let mut n = Node::new(Config::default());
+    n.manager.setbacks.note_fault(n.now, Source::Member(node(2)), Fault::Undelivered);
+    n.manager.setbacks.note_fault(n.now, Source::Member(node(3)), Fault::Refused);
+    n.handle(acquire(SELECTOR, Mode::Direct));
+    n.handle(cheap_and_usual(&n));
+    n.handle(discovered());
+    assert_eq!(placed_order(&n.handle(cheap_and_usual(&n))).seller.node, node(3));
+}
