@@ -98,7 +98,7 @@ fn repeated_reordered_late_and_padded_messages_break_nothing() {
             if cfg!(debug_assertions) {
                 scenario.length = Span::secs(20);
             }
-            assert!(costs(scenario).all(|costs| costs.nodes[0].offers > 0));
+            assert!(costs(scenario).all(|costs| costs.longest_delay <= costs.bound));
         }
     }
 }

@@ -42,7 +42,7 @@ pub struct NodeCosts {
     pub offers: usize,
     /// Its holds and unused contracts.
     pub unused: usize,
-    /// The mean share of the honest nodes' processors that these took, from 0 to 1.
+    /// The mean share of the honest nodes' processors that these took without a relay, from 0 to 1.
     pub unused_share: f64,
     /// Rows that name it, at the end.
     pub rows: usize,

@@ -153,7 +153,7 @@ impl Watched {
         for (_, part, cpu) in sales.filter(|(buyer, ..)| *buyer == self.id) {
             unused += 1;
             self.unused.0 += 1;
-            self.unused.1 += if part == Part::Consumer { 0 } else { cpu.to_millis() };
+            self.unused.1 += if part == Part::Provider { cpu.to_millis() } else { 0 };
         }
         if let Some((_, rating)) = managers.rear.ratings().find(|(peer, _)| *peer == self.id) {
             self.costs.rating = Some(self.costs.rating.unwrap_or(1.0).min(rating.score()));

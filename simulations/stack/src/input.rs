@@ -2,6 +2,7 @@
 
 use kernel::Span;
 use simulations::{
+    misbehaviour::Misbehaving,
     plan::{Plan, PlanError, Trim},
     scenario::{Disks, Links, Scenario},
 };
@@ -31,6 +32,8 @@ pub struct SimulationInput {
     pub name: String,
     /// The nodes, intents and faults.
     pub plan: Plan,
+    /// The nodes of the plan that misbehave.
+    pub misbehaving: Misbehaving,
     /// The properties of the network.
     pub links: Links,
     /// The properties of the disks.
@@ -52,9 +55,11 @@ impl SimulationInput {
     /// # Errors
     /// If the scenario asks for something impossible.
     pub fn of(scenario: &Scenario, seed: u64, trim: &Trim) -> Result<Self, PlanError> {
+        let plan = Plan::new(scenario, seed, trim)?;
         Ok(Self {
             name: scenario.name.clone(),
-            plan: Plan::new(scenario, seed, trim)?,
+            misbehaving: Misbehaving::new(scenario, &plan),
+            plan,
             links: scenario.links,
             disks: scenario.disks,
             phases: PhaseDurations { quiet: scenario.quiet, ..PhaseDurations::default() },

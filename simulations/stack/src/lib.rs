@@ -17,6 +17,7 @@ mod fault_schedule;
 mod input;
 mod machine;
 mod membership;
+mod misbehaviour;
 mod network;
 mod trace;
 mod users;

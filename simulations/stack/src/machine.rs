@@ -22,13 +22,14 @@ use daemon::{
 use kernel::Time;
 use rear_proto::{Row, Signer};
 use sha2::{Digest as _, Sha256};
-use simulations::plan::NodeNo;
+use simulations::{plan::NodeNo, scenario::Misbehaviour};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     clock::VirtualClock,
     disk::Disk,
+    misbehaviour::{self, Witness},
     network::{Loopback, Network},
     trace::Trace,
     users::{Partnership, PlannedIntent},
@@ -63,6 +64,10 @@ pub(crate) struct Machine {
     pub(crate) invites: Vec<Arc<Partnership>>,
     /// The partnerships for which this node's operator accepts the invitation.
     pub(crate) accepts: Vec<Arc<Partnership>>,
+    /// Its misbehaviour; empty if it is honest.
+    pub(crate) misbehaviour: Vec<Misbehaviour>,
+    /// Set in a world with misbehaviour.
+    pub(crate) witness: Option<Arc<Witness>>,
     pub(crate) trace: Trace,
     pub(crate) state: Mutex<State>,
     pub(crate) events: Arc<AtomicU64>,
@@ -114,7 +119,9 @@ impl Machine {
         let rows = self.disk.rows();
         let clock = VirtualClock::start(START_MS, Arc::clone(&self.clock_offset_ms));
         let run = NodeRun::next(&rows, Arc::new(clock))?;
-        let (commit_log, durable) = self.disk.open();
+        let (commit_log, mut durable) = self.disk.open();
+        let witness = self.witness.as_ref().filter(|_| !self.misbehaviour.is_empty());
+        let byzantine = witness.map(|it| it.intercept(&self.misbehaviour, derive("misbehaviour"), &mut durable));
         let (reporter, reports) = mpsc::channel(DRIVER_QUEUE);
         let mut config = transport_config(&self.config, self.secret);
         config.chance = derive("transport").iter().fold(0, |sum, byte| (sum << 8) ^ u64::from(*byte));
@@ -140,12 +147,19 @@ impl Machine {
             port_binder: Arc::new(Loopback),
             decode_pool: DecodePool::without_threads(),
             seed: derive("mind"),
-            observer: Box::new(InvariantWitness { machine: Arc::clone(&self), grants: Grants::default() }),
+            observer: Box::new(InvariantWitness {
+                machine: Arc::clone(&self),
+                grants: Grants::default(),
+                next_sample: Time(0),
+            }),
             failpoint: Failpoint::default(),
         };
         let mut node = RunningNode::start(platform, &self.config).await?;
         for intent in &self.intents {
             node.tasks.spawn(stopped_by(node.stop(), intent.clone().follow(node.agent_handle.clone())));
+        }
+        if let Some(byzantine) = byzantine {
+            node.tasks.spawn(stopped_by(node.stop(), misbehaviour::operate(byzantine, node.agent_handle.clone())));
         }
         for invite in &self.invites {
             node.tasks.spawn(stopped_by(node.stop(), Arc::clone(invite).invite(node.agent_handle.clone())));
@@ -173,6 +187,7 @@ async fn stopped_by(stop: CancellationToken, task: impl Future<Output = ()>) {
 struct InvariantWitness {
     machine: Arc<Machine>,
     grants: Grants,
+    next_sample: Time,
 }
 
 impl Observer for InvariantWitness {
@@ -183,8 +198,17 @@ impl Observer for InvariantWitness {
 
     fn after_decision(&mut self, now: Time, batch: &Batch, managers: &Managers) {
         self.machine.trace.note(format_args!("{} decided {batch:?}", now.0));
-        if let Err(violation) = self.grants.check(managers) {
+        if let Some(witness) = &self.machine.witness {
+            witness.see(&self.machine, batch, managers, &mut self.next_sample);
+        }
+        if self.machine.misbehaviour.is_empty()
+            && let Err(violation) = self.grants.check(managers)
+        {
             self.machine.state().violations.push((now, violation.number, violation.what));
         }
+    }
+
+    fn needs_all_outputs(&self) -> bool {
+        !self.machine.misbehaviour.is_empty()
     }
 }

@@ -48,6 +48,9 @@ fn main() -> anyhow::Result<ExitCode> {
     for part in &report.left_out {
         eprintln!("left out: {part}");
     }
+    if let Some(costs) = &report.outcome.measures.misbehaviour {
+        eprintln!("misbehaviour: {}", serde_json::to_string(costs)?);
+    }
     if args.intents {
         for intent in &report.intents {
             eprintln!("{}", serde_json::to_string(intent)?);

@@ -22,9 +22,10 @@ use daemon::{clock::Stopwatch, config::Config};
 use kernel::{Digest, DomainKey, IntentId, Rng, Time};
 use rear_proto::membership::Role;
 use simulations::{
+    misbehaviour::{Misbehaving, Watch},
     outcome::{Measures, Outcome, Tally, Violation},
     plan::{NodeNo, Plan},
-    scenario::{Disks, LinkSpec},
+    scenario::LinkSpec,
 };
 
 use crate::{
@@ -34,6 +35,7 @@ use crate::{
     input::SimulationInput,
     machine::{Machine, START_MS},
     membership,
+    misbehaviour::{Witness, intent_times},
     trace::{Text, Trace},
     users::{IntentOutcome, Partnership, PlannedIntent},
     workloads::ComponentStore,
@@ -59,7 +61,8 @@ pub struct Report {
     pub left_out: Vec<String>,
 }
 
-/// Runs a simulation with a seed; writes the trace to `text`, if given.
+/// Runs a simulation with a seed; writes the trace to `text`, if given. One with misbehaviour is compared with a second run, in
+/// which all nodes are honest.
 ///
 /// # Errors
 /// If the simulation can't be created, or a node fails for a reason other than a simulated fault.
@@ -68,6 +71,7 @@ pub fn run(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Re
     let mut world = World::new(input, seed, text)?;
     let (settle, quiet) = (input.phases.settle.to_std(), input.phases.quiet.to_std());
     let length = settle + input.plan.length.to_std();
+    let honest: Vec<_> = world.machines.iter().filter(|machine| machine.misbehaviour.is_empty()).cloned().collect();
     let mut violations = Vec::new();
     let mut schedule = FaultSchedule::new(&input.plan, settle, length);
     while world.age() < length + quiet {
@@ -76,13 +80,25 @@ pub fn run(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Re
         }
         world.step()?;
         if world.age().as_millis() % 1000 == 0 {
-            audit::check_running(&world.machines, world.age(), &mut violations)?;
+            audit::check_running(&honest, world.age(), &mut violations)?;
         }
     }
     world.end()?;
-    audit::check_ended(&world.machines, world.age(), &mut violations);
+    audit::check_ended(&honest, world.age(), &mut violations);
     let intents = world.intent_outcomes();
-    audit::check_liveness(&intents, world.age(), input, &mut violations);
+    let is_judged = |intent: &&IntentOutcome| honest.iter().any(|machine| machine.name == intent.node);
+    let judged: Vec<_> = intents.iter().filter(is_judged).cloned().collect();
+    audit::check_liveness(&judged, world.age(), input, &mut violations);
+    let mut measures = Measures::default();
+    if let Some(witness) = world.machines.first().and_then(|machine| machine.witness.as_ref()) {
+        let usual = run(&SimulationInput { misbehaving: Misbehaving::default(), ..input.clone() }, seed, None)?;
+        let (watch, exceeded) = witness.finish(&world.machines);
+        let (mut costs, unrated) = watch.finish();
+        let (with, without) = (intent_times(input, &intents), intent_times(input, &usual.intents));
+        let late = costs.compare(&with, &without, input.plan.length);
+        violations.extend([exceeded, late, unrated].into_iter().flatten());
+        measures.misbehaviour = Some(costs);
+    }
     violations.extend(world.machines.iter().flat_map(|machine| {
         let state = std::mem::take(&mut machine.state().violations);
         state.into_iter().map(|(at, number, detail)| Violation {
@@ -102,7 +118,7 @@ pub fn run(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Re
         trace_hash: world.trace.hash(),
         violations,
         intents: tally(&intents),
-        measures: Measures::default(),
+        measures,
     };
     Ok(Report { outcome, intents, left_out: schedule.left_out })
 }
@@ -117,7 +133,7 @@ struct World {
 
 impl World {
     fn new(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Result<Self> {
-        let SimulationInput { plan, links, disks, phases, .. } = input;
+        let SimulationInput { links, phases, .. } = input;
         let mut rng = Rng::from_number(seed);
         let mut sim = turmoil::Builder::new()
             .rng_seed(rng.number())
@@ -131,7 +147,7 @@ impl World {
             .build();
         let trace = Trace::new(text);
         let events = Arc::new(AtomicU64::new(0));
-        let machines = machines(plan, disks, phases.settle.to_std(), &trace, &events, &mut rng)?;
+        let machines = machines(input, &trace, &events, &mut rng)?;
         for machine in &machines {
             let machine = Arc::clone(machine);
             sim.host(machine.ip, move || Arc::clone(&machine).run_node());
@@ -256,13 +272,14 @@ fn for_each_pair(inside: &[IpAddr], outside: &[IpAddr], apply: impl Fn(IpAddr, I
 
 /// Creates the machines of a plan.
 fn machines(
-    plan: &Plan,
-    disks: &Disks,
-    settle: Duration,
+    input: &SimulationInput,
     trace: &Trace,
     events: &Arc<AtomicU64>,
     rng: &mut Rng,
 ) -> anyhow::Result<Vec<Arc<Machine>>> {
+    let (mut plan, disks, settle) = (input.plan.clone(), &input.disks, input.phases.settle.to_std());
+    input.misbehaving.add_offers(&mut plan);
+    let plan = &plan;
     let ips: Vec<IpAddr> = (0..plan.nodes.len()).map(ip).collect();
     let addresses: Vec<Vec<String>> = plan
         .nodes
@@ -291,6 +308,9 @@ fn machines(
             Some((first(a)?, first(b)?, Partnership::new(name(a), name(b))))
         })
         .collect();
+
+    let watch = || Watch::new(&input.misbehaving, plan, |node| created[node as usize].signer.id());
+    let witness = (!input.misbehaving.is_empty()).then(|| Arc::new(Witness::new(watch(), input)));
 
     let mut machines = Vec::new();
     for (number, (created, node)) in created.into_iter().zip(&plan.nodes).enumerate() {
@@ -321,8 +341,11 @@ fn machines(
             components.put(COMPONENT.to_vec());
         }
         let identity = Identity { signer: created.signer.clone(), domain: keys[node.domain as usize], role: node.role };
+        let node_number = u32::try_from(number).context("there are too many nodes")?;
         machines.push(Arc::new(Machine {
-            number: u32::try_from(number).context("there are too many nodes")?,
+            number: node_number,
+            misbehaviour: input.misbehaving.of(node_number).unwrap_or_default().to_vec(),
+            witness: witness.clone(),
             name: node.name.clone(),
             ip: ips[number],
             secret: created.secret,

@@ -62,6 +62,7 @@ impl PlanBuilder {
         Self(SimulationInput {
             name: "plan".to_owned(),
             plan,
+            misbehaving: Default::default(),
             links: Links::default(),
             disks: Disks::default(),
             phases: PhaseDurations::default(),
