@@ -16,7 +16,7 @@ use kernel::{NodeId, Time};
 use ledger::{
     Frames, LEDGER, Ledger,
     row::{Row, Tables},
-    store::{Store, TABLES},
+    store::{Store, StoreError, TABLES},
 };
 use rear_proto::Table;
 use serde::Serialize;
@@ -146,7 +146,7 @@ impl StoppedNode {
     /// Opens the ledger; `None` if another process has it.
     ///
     /// # Errors
-    /// When the ledger or the tables are missing, damaged, or written by a newer program.
+    /// When the ledger is missing, damaged, older than the tables, or written by a newer program.
     pub fn open(data: &DataDir) -> anyhow::Result<Option<Self>> {
         let id = data.signer()?.id();
         // Opening a missing ledger would create an empty one.
@@ -154,8 +154,12 @@ impl StoppedNode {
         if matches!(ledger::DirLock::take(data.path()), Err(ledger::LockError::InUse { .. })) {
             return Ok(None);
         }
-        // The tables tell whether the ledger is an older copy.
-        let (ledger, _, _) = storage::open(data.path())?;
+        let (ledger, _) = Ledger::open(data.path(), storage::patient_options())?;
+        // The tables tell whether the ledger is an older copy. Their other errors don't matter, since they are written anew.
+        let (applied, last) = (Store::open(data.path()).and_then(|store| store.applied()), ledger.last_seq());
+        if let Some(applied) = applied.ok().filter(|applied| *applied > last) {
+            return Err(StoreError::Ahead { dir: data.path().join(TABLES), applied, ledger: last }.into());
+        }
         Ok(Some(Self { id, ledger, dir: data.path().to_owned() }))
     }
 
