@@ -316,6 +316,7 @@ impl Driver for Containers {
             keeps_data: AtomicBool::new(false),
             kept_bytes: AtomicU64::new(0),
             needs_room: AtomicBool::new(false),
+            is_frozen: AtomicBool::new(false),
             seeding: Arc::default(),
         });
         self.workloads.insert(&id, &workload)?;

@@ -49,6 +49,8 @@ pub(super) struct ContainerPlan<'a> {
     /// Its GPUs, by their names for the engine.
     pub(super) gpus: &'a [String],
     pub(super) mounts: &'a [PlannedMount],
+    /// Numbers of the volumes that it may only read, also through writable mounts.
+    pub(super) frozen: &'a [usize],
     /// Folder with the files of [`PodNames`](super::names::PodNames).
     pub(super) names: &'a Path,
     /// Variables, as the engine takes them.
@@ -121,14 +123,29 @@ impl Engine {
         plan: ContainerPlan<'_>,
         volumes: &[String],
     ) -> Result<Option<String>, Error> {
-        let ContainerPlan { spec, container, image, limits, gpus, mounts, names, variables, command, args, program } =
-            plan;
+        let ContainerPlan {
+            spec,
+            container,
+            image,
+            limits,
+            gpus,
+            mounts,
+            frozen,
+            names,
+            variables,
+            command,
+            args,
+            program,
+        } = plan;
         // Those of the engine are writable files on this machine's disk, which no limit includes.
         let mut files: Vec<_> = NAME_FILES.iter().map(|file| (names.join(file), format!("/etc/{file}"))).collect();
         let mut mounted = Vec::new();
         for mount in mounts {
             match &mount.source {
-                Source::Volume(number) => mounted.push(self.mount(mount, &volumes[*number]).await?),
+                Source::Volume(number) => {
+                    let made = self.mount(mount, &volumes[*number]).await?;
+                    mounted.push(if frozen.contains(number) { Mount { read_only: Some(true), ..made } } else { made });
+                }
                 Source::Here(path) => files.push((path.clone(), mount.path.clone())),
             }
         }

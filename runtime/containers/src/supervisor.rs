@@ -157,6 +157,7 @@ impl Supervisor<'_> {
                 limits: member.limits,
                 gpus: &member.gpus,
                 mounts: &member.mounts,
+                frozen: workload.frozen_volumes(),
                 names: &workload.folder,
                 variables: variables.to_engine(),
                 command: expand(&member.container.command).map_err(Ended::Final)?,

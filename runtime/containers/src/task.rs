@@ -294,9 +294,7 @@ impl PodTask {
         let Workload { spec, engine, folder, logs, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
         let volumes = Arc::new(self.start_namespace(members, is_adopted).await?);
-        if let Err(reason) = self.workload.admit(is_adopted).await {
-            return self.evict(members, reason).await;
-        }
+        self.workload.open_account(is_adopted).await;
         let mut names =
             PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs)).await;
         names.publish().await.map_err(|error| {

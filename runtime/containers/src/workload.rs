@@ -43,6 +43,8 @@ pub(super) struct Workload {
     pub(super) kept_bytes: AtomicU64,
     /// Whether it was stopped to make room on the engine's disk, and waits for room.
     pub(super) needs_room: AtomicBool,
+    /// Whether its kept volumes are read-only, because they have kept growing beyond their limit.
+    pub(super) is_frozen: AtomicBool,
     /// Held while a container starts whose image may fill a kept volume.
     pub(super) seeding: Arc<Mutex<()>>,
     /// Held while files are copied from or into a container.

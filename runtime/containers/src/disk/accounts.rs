@@ -12,7 +12,7 @@ use driver::pod::{LEAST_DISK, PodSpec};
 pub(super) const NOTABLE: u64 = 16 << 20;
 /// Growth counts for one to two times this long: a pod that has filled the disk can't grow any more.
 const RECENT: Duration = Duration::from_secs(60);
-/// The most that kept volumes may exceed their limit at a start: more than a fast disk takes between two measurements.
+/// The most that writable kept volumes exceed their limit: more than a fast disk takes between two measurements.
 const MAX_EXCESS: u64 = 16 << 30;
 
 /// The limit for which a pod must stop.
@@ -44,8 +44,17 @@ struct Account {
     grows: bool,
     /// Its bytes at two earlier times, and the later of these times; `None` before its first measurement.
     earlier: Option<([u64; 2], Duration)>,
-    /// The bytes with which it has started beyond its limit, until it is within the limit again.
-    started_with: Option<u64>,
+    /// Set from a start with kept volumes beyond its limit, until it is within the limit again.
+    overdraft: Option<Overdraft>,
+}
+
+/// Kept volumes beyond their limit. The pod may run with them: otherwise its owner could neither delete nor copy the files.
+#[derive(Debug, Clone, Copy)]
+struct Overdraft {
+    /// Their bytes at the first such start.
+    first: u64,
+    /// The limit of the pod in this run.
+    ceiling: u64,
 }
 
 impl Account {
@@ -64,26 +73,32 @@ impl Account {
 }
 
 impl Accounts {
-    /// Notes that the containers of a pod are about to run, and returns whether they may. `kept` has the bytes of its kept volumes,
-    /// or `None` if the pod runs already.
+    /// Notes that the containers of a pod are about to run, and returns whether they may write to its kept volumes. `kept` has the
+    /// bytes of these, or `None` if the pod runs already.
     ///
-    /// A pod whose volumes exceed its limit starts again, so that it can delete files, unless it has used such starts to write
-    /// more. A worker always deletes the files of its last task.
+    /// Each run can add the writes between two measurements. So volumes beyond the limit stay writable only until they have grown
+    /// further. A worker needs no overdraft: it deletes the files of its last task.
     pub(crate) fn start(&mut self, spec: &PodSpec, kept: Option<u64>, now: Duration) -> bool {
-        let before = self.0.get(&spec.id).and_then(|account| account.started_with);
+        let before = self.0.get(&spec.id).and_then(|account| account.overdraft);
         let (bytes, limit) = (kept.unwrap_or_default(), spec.disk_bytes());
-        let started_with = (bytes > limit).then(|| before.unwrap_or(bytes).min(bytes));
-        let has_grown = started_with.is_some_and(|first| bytes - first >= NOTABLE) && !spec.pod.has_worker();
-        let runs = !has_grown && bytes.saturating_sub(limit) <= MAX_EXCESS;
         let (request, storage) = (spec.limits.storage_bytes, spec.within.storage.to_units());
         let earlier = kept.map(|bytes| ([bytes; 2], now));
-        let account = Account { request, storage, limit, bytes, runs, grows: false, earlier, started_with };
+        let mut account =
+            Account { request, storage, limit, bytes, runs: true, grows: false, earlier, overdraft: None };
+        let excess = bytes.saturating_sub(self.limit_beside_others(&spec.id, &account));
+        let first = before.map_or(bytes, |before| before.first.min(bytes));
+        let is_writable = excess == 0 || excess <= MAX_EXCESS && bytes - first < NOTABLE;
+        if excess > 0 && !(is_writable && spec.pod.has_worker()) {
+            let ceiling = if is_writable { first.saturating_add(NOTABLE) } else { bytes.saturating_add(LEAST_DISK) };
+            account.overdraft = Some(Overdraft { first, ceiling });
+        }
         self.0.insert(spec.id.clone(), account);
-        runs
+        is_writable
     }
 
     /// Notes a measurement of a pod.
     pub(crate) fn measured(&mut self, id: &str, bytes: u64, now: Duration) {
+        let is_within = self.0.get(id).is_some_and(|own| bytes <= self.limit_beside_others(id, own));
         let Some(account) = self.0.get_mut(id) else { return };
         account.grows = account.earlier.is_some() && bytes > account.bytes;
         account.earlier = match account.earlier {
@@ -92,7 +107,7 @@ impl Accounts {
             recent => recent,
         };
         account.bytes = bytes;
-        account.started_with = account.started_with.filter(|_| bytes > account.limit);
+        account.overdraft = account.overdraft.filter(|_| !is_within);
     }
 
     /// Notes that only the kept volumes of a pod are left.
@@ -109,17 +124,20 @@ impl Accounts {
     /// Returns the bytes that a pod may still write; `None` before its start.
     pub(crate) fn headroom(&self, id: &str) -> Option<u64> {
         let own = self.0.get(id)?;
-        Some(self.limit_beside_others(id, own).saturating_sub(own.bytes))
+        let limit = own.overdraft.map_or_else(|| self.limit_beside_others(id, own), |overdraft| overdraft.ceiling);
+        Some(limit.saturating_sub(own.bytes))
     }
 
     /// Returns the limit for which a pod must stop now; `is_pressing` if pods must make room on the engine's disk.
     pub(crate) fn verdict(&self, id: &str, is_pressing: bool) -> Option<Excess> {
         let own = self.0.get(id)?;
         let is_meant = |found: Option<(&String, &Account)>| found.is_some_and(|(other, _)| other == id);
-        let sharing = self.of_contract(id).filter(|(_, it)| it.runs && it.request == 0 && it.beyond_request() > 0);
+        let sharing = self
+            .of_contract(id)
+            .filter(|(_, it)| it.runs && it.overdraft.is_none() && it.request == 0 && it.beyond_request() > 0);
         let filling =
             self.0.iter().filter(|(_, it)| it.runs && (it.beyond_request() > 0 || it.recent_growth() >= NOTABLE));
-        if own.bytes > own.limit {
+        if own.bytes > own.overdraft.map_or(own.limit, |overdraft| overdraft.ceiling) {
             Some(Excess::Own(own.limit))
         } else if own.bytes > self.limit_beside_others(id, own)
             && is_meant(sharing.max_by_key(|(_, it)| (it.grows, it.bytes)))

@@ -37,20 +37,23 @@ impl Excess {
 }
 
 impl Workload {
-    /// Opens the pod's account before its containers run.
-    ///
-    /// # Errors
-    /// If its kept volumes forbid that.
-    pub(crate) async fn admit(&self, is_adopted: bool) -> Result<(), Reason> {
+    /// Opens the pod's account before its containers run, and decides whether they may write to its kept volumes.
+    pub(crate) async fn open_account(&self, is_adopted: bool) {
         let disk = &self.engine.disk;
         let kept = if is_adopted { None } else { Some(self.measure_kept().await) };
-        if disk.accounts().start(&self.spec, kept, disk.age()) {
-            return Ok(());
+        let is_writable = disk.accounts().start(&self.spec, kept, disk.age());
+        self.is_frozen.store(!is_writable, Ordering::Relaxed);
+        if !is_writable {
+            self.logs.note(
+                "its persistent volumes are read-only, since they have kept growing beyond their storage: copy the files with \
+                 `tombolo cp`, or run `tombolo delete` and `tombolo intents restore` for another chance to delete some",
+            );
         }
-        let limit = Quantity::bytes(self.spec.disk_bytes());
-        let text =
-            format!("its volumes exceed the limit of {limit} on the disk: request more storage, or delete the data");
-        Err(Reason::new(Cause::DiskLimit, text))
+    }
+
+    /// Returns the numbers of the volumes that containers may only read, also through writable mounts.
+    pub(crate) fn frozen_volumes(&self) -> &[usize] {
+        self.kept_volumes.get().filter(|_| self.is_frozen.load(Ordering::Relaxed)).map_or(&[], Vec::as_slice)
     }
 
     /// Notes and returns the bytes of the volumes that stay. Only the program in the namespace can read them.

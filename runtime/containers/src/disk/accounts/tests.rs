@@ -104,8 +104,15 @@ fn restarts_let_a_pod_delete_kept_files_but_not_add_to_them() {
         [true, true, true, true, false, false]
     );
 
+    all.writes(&spec.id, 500);
+    assert_eq!(all.stopping(false), []);
+
     let mut all = Accounts::default();
     assert!(starts(&mut all, &spec, 400));
+    all.writes(&spec.id, 410);
+    assert_eq!(all.stopping(false), []);
+    all.writes(&spec.id, 420);
+    assert_eq!(all.stopping(false), [("shop/database", Excess::Own(300 << 20))]);
     all.writes(&spec.id, 10);
     assert!(starts(&mut all, &spec, 900));
     assert!(!starts(&mut Accounts::default(), &spec, 301 + (MAX_EXCESS >> 20)));
