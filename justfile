@@ -79,6 +79,10 @@ fuzz check seconds="60":
     cargo fuzz run --fuzz-dir fuzz/targets --sanitizer none {{ check }} -- \
         -max_total_time={{ seconds }} -timeout=10 -rss_limit_mb=4096 -max_len=65536
 
+# The same for every parser, one on each processor; each run continues with the inputs that earlier ones have found
+fuzz-all seconds="3600":
+    cargo fuzz list --fuzz-dir fuzz/targets | xargs -P "$(nproc)" -I CHECK just fuzz CHECK {{ seconds }}
+
 # Licences, sources, and versions of crates (wants cargo-deny)
 licences:
     cargo deny check licenses bans sources
