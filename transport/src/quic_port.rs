@@ -9,10 +9,10 @@ use std::{
 use libp2p::{
     Multiaddr,
     core::{
-        Transport,
+        Endpoint, Transport,
         transport::{DialOpts, ListenerId, PortUse, TransportError, TransportEvent},
     },
-    quic::tokio::Transport as Quic,
+    quic::{Config, tokio::Transport as Quic},
 };
 
 use crate::listen;
@@ -20,13 +20,15 @@ use crate::listen;
 /// QUIC that chooses the local port of each dial.
 pub(crate) struct FromListeningPort {
     quic: Quic,
+    /// Has no listeners, and makes the dials that none of them can send, all from one port. A port for each would take 3 MB of buffers.
+    dialler: Quic,
     /// The addresses to which its listeners are bound.
     bound: Vec<IpAddr>,
 }
 
 impl FromListeningPort {
-    pub(crate) const fn new(quic: Quic) -> Self {
-        Self { quic, bound: Vec::new() }
+    pub(crate) fn new(config: Config) -> Self {
+        Self { quic: Quic::new(config.clone()), dialler: Quic::new(config), bound: Vec::new() }
     }
 }
 
@@ -57,6 +59,8 @@ impl Transport for FromListeningPort {
     fn dial(&mut self, address: Multiaddr, mut options: DialOpts) -> Result<Self::Dial, TransportError<Self::Error>> {
         if listen::ip(&address).is_some_and(|to| can_send(&self.bound, to)) {
             options.port_use = PortUse::Reuse;
+        } else if options.role == Endpoint::Dialer && options.port_use == PortUse::New {
+            return self.dialler.dial(address, DialOpts { port_use: PortUse::Reuse, ..options });
         }
         self.quic.dial(address, options)
     }
@@ -73,7 +77,34 @@ impl Transport for FromListeningPort {
 mod tests {
     use std::net::{Ipv4Addr, Ipv6Addr};
 
+    use libp2p::identity::Keypair;
+
     use super::*;
+
+    fn transport() -> FromListeningPort {
+        FromListeningPort::new(Config::new(&Keypair::generate_ed25519()))
+    }
+
+    async fn next_event(
+        transport: &mut FromListeningPort,
+    ) -> TransportEvent<<Quic as Transport>::ListenerUpgrade, <Quic as Transport>::Error> {
+        std::future::poll_fn(|cx| Pin::new(&mut *transport).poll(cx)).await
+    }
+
+    #[tokio::test]
+    async fn dials_that_no_listener_can_send_share_one_port() {
+        let (mut server, mut client) = (transport(), transport());
+        server.listen_on(ListenerId::next(), "/ip4/127.0.0.1/udp/0/quic-v1".parse().unwrap()).unwrap();
+        let address = next_event(&mut server).await.into_new_address().unwrap();
+        let mut sources = Vec::new();
+        for _ in 0..2 {
+            let options = DialOpts { role: Endpoint::Dialer, port_use: PortUse::New };
+            let dial = tokio::spawn(client.dial(address.clone(), options).unwrap());
+            let (upgrade, source) = next_event(&mut server).await.into_incoming().unwrap();
+            sources.push((source, upgrade.await.unwrap(), dial.await.unwrap().unwrap()));
+        }
+        assert_eq!(sources[0].0, sources[1].0);
+    }
 
     #[test]
     fn only_listeners_on_all_addresses_send_dials() {

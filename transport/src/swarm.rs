@@ -124,7 +124,7 @@ where
 fn transport_by_number(config: &Config, key: &Keypair) -> io::Result<Network> {
     let tcp = upgraded(tcp::tokio::Transport::new(tcp::Config::new().nodelay(true)), key)?;
 
-    let quic = FromListeningPort::new(quic::tokio::Transport::new(quic(config, key)));
+    let quic = FromListeningPort::new(quic(config, key));
 
     let both = quic.or_transport(tcp).map(|either, _| match either {
         Either::Left((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
