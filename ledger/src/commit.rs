@@ -296,9 +296,7 @@ impl<T> Worker<T> {
         }
         for entry in group {
             self.release_output(entry.output);
-            if self.store.is_some() {
-                self.pending_rows.extend(entry.rows.into_iter().map(|row| ((row.table, row.key), row.value)));
-            }
+            self.note_rows(entry.rows);
         }
         self.queue.done();
         if count > 0 {
@@ -311,6 +309,9 @@ impl<T> Worker<T> {
     }
 
     fn apply_pending_rows(&mut self) {
+        if self.tidying.are_tables_behind {
+            return;
+        }
         let rows = std::mem::take(&mut self.pending_rows);
         let rows: Vec<_> = rows.into_iter().map(|((table, key), value)| Row { table, key, value }).collect();
         let seq = self.ledger.last_seq();

@@ -3,7 +3,7 @@
 //! Batches wait meanwhile. So a busy node compacts only a file that is long and half waste, and a quiet one much earlier.
 
 use super::{CommitError, Worker, health};
-use crate::ledger::CompactError;
+use crate::{ledger::CompactError, row::Row};
 
 /// Waste in the file, beyond a quarter of its rows, that the next quiet moment removes; and that a regular round removes.
 const MUCH_WASTE: u64 = 1024 * 1024;
@@ -15,9 +15,13 @@ const TABLES_FACTOR: u64 = 4;
 const TABLES_SLACK: u64 = 8 * 1024;
 /// Most rows, in bytes, that a busy node writes to new tables: that takes less time than a compaction.
 const BUSY_REFILL: u64 = 32 * 1024 * 1024;
+/// Deleted rows in one batch from which the tables wait to be replaced: sled takes kilobytes of memory for each, and keeps them.
+const MANY_DELETED: usize = 2048;
 
 #[derive(Default)]
 pub(super) struct Tidying {
+    /// Whether the tables have stayed at an earlier batch.
+    pub(super) are_tables_behind: bool,
     idle_times: u64,
     /// Whether the latest compaction has failed or found no room; then only regular rounds try again.
     has_failed: bool,
@@ -28,6 +32,18 @@ pub(super) struct Tidying {
 }
 
 impl<T> Worker<T> {
+    /// Notes the rows of a durable batch for the tables.
+    pub(super) fn note_rows(&mut self, rows: Vec<Row>) {
+        if rows.iter().filter(|row| row.value.is_none()).count() >= MANY_DELETED {
+            (self.tidying.are_tables_behind, self.tidying.are_tables_checked) = (true, false);
+        }
+        if self.tidying.are_tables_behind {
+            self.pending_rows.clear();
+        } else if self.store.is_some() {
+            self.pending_rows.extend(rows.into_iter().map(|row| ((row.table, row.key), row.value)));
+        }
+    }
+
     /// Tidies between two groups of batches.
     pub(super) fn tidy_while_busy(&mut self) -> Result<(), CommitError> {
         if self.ledger.wants_compaction() {
@@ -88,7 +104,7 @@ impl<T> Worker<T> {
         self.tidying.are_tables_checked = true;
         let expected = self.ledger.live_size().saturating_mul(TABLES_FACTOR);
         let allowed = expected + self.tidying.tables_excess + TABLES_SLACK;
-        if self.store.as_ref().is_none_or(|store| store.size() <= allowed) {
+        if self.store.as_ref().is_none_or(|store| !self.tidying.are_tables_behind && store.size() <= allowed) {
             return;
         }
         // The tables may be the only sign that the ledger is damaged, so they stay then.
@@ -97,6 +113,7 @@ impl<T> Worker<T> {
         self.pending_rows.clear();
         match store.refill(&rows, self.ledger.last_seq()) {
             Ok(store) => {
+                self.tidying.are_tables_behind = false;
                 self.tidying.tables_excess = store.size().saturating_sub(expected);
                 self.monitor.applied(self.ledger.last_seq());
                 self.store = Some(store);
