@@ -138,7 +138,12 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/reservations/{id}/purchase", routes::purchase, "Signs the contract of a reservation")
         .list(Read, "/v1/contracts", routes::contracts, "Contracts, also ended ones")
         .post(Operate, "/v1/contracts/{id}/renew", routes::renew, "Renews a contract")
-        .post(Admin, "/v1/archives", super::archives::add, "Removes contracts that `tombolo archive` has stored in a file")
+        .post(
+            Admin,
+            "/v1/archives",
+            super::archives::add,
+            "Removes contracts that `tombolo archive` has stored in a file",
+        )
         .post(Operate, "/v1/release", routes::release, "Releases a reservation, a contract or an allocation")
         .post(
             Operate,
