@@ -138,8 +138,7 @@ impl WithArchives {
 }
 
 fn copy(rows: &[Row]) -> LedgerCopy<'_> {
-    let mut starts = rows.iter().rev().filter(|row| row.table == Table::Starts);
-    let until = starts.find_map(|row| daemon_host::run::last_reported(row.value.as_deref()?));
+    let until = rows.iter().rev().find_map(daemon_host::run::last_reported);
     LedgerCopy { owner: federation::owner(rows), rows, until }
 }
 

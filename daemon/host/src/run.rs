@@ -31,12 +31,13 @@ impl Record for Starts {
     }
 }
 
-/// Reads the time from a row in the table of starts.
-pub fn last_reported(value: &[u8]) -> Option<Time> {
+/// Reads the time from the row that has it. Other rows of its table may decode in the same way, so the key decides.
+pub fn last_reported(row: &Row) -> Option<Time> {
+    let value = row.value.as_deref().filter(|_| row.table == Table::Starts && row.key == STARTS_KEY)?;
     record::decode::<Starts>(Table::Starts, value).ok().map(|starts| starts.latest)
 }
 
-/// The key of the one row in the table of starts.
+/// The key of that row in the table of starts.
 const STARTS_KEY: &[u8] = b"starts";
 
 /// One run of a node, from start to stop: its number and its clock.
@@ -78,6 +79,13 @@ impl NodeRun {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn other_rows_of_the_table_report_no_time() {
+        let value = Some([&1u16.to_le_bytes()[..], &codec::encode(&(Time(0), Time(5)))].concat());
+        let time = |key: &[u8]| last_reported(&Row { table: Table::Starts, key: key.to_vec(), value: value.clone() });
+        assert_eq!([time(STARTS_KEY), time(b"unused")], [Some(Time(5)), None]);
+    }
 
     #[test]
     fn starts_that_an_earlier_program_kept_are_read() {
