@@ -355,6 +355,19 @@ fn before_stop(action: &PreStop, version: ClusterVersion) -> LifecycleHandler {
     }
 }
 
+/// Gives a pod less time to stop. API servers refuse a longer wait before the stop, and older ones also a wait of no time.
+pub(super) fn shorten_grace(pod: &mut PodObjectSpec, seconds: i64) {
+    pod.termination_grace_period_seconds = Some(seconds);
+    for container in pod.init_containers.iter_mut().flatten().chain(&mut pod.containers) {
+        if seconds == 0 {
+            container.lifecycle = None;
+        }
+        if let Some(sleep) = container.lifecycle.as_mut().and_then(|it| it.pre_stop.as_mut()?.sleep.as_mut()) {
+            sleep.seconds = sleep.seconds.min(seconds);
+        }
+    }
+}
+
 const fn restart_policy(restart: Restart) -> &'static str {
     match restart {
         Restart::Always => "Always",

@@ -189,8 +189,8 @@ impl PodTask {
         self.place(pod.spec.get_or_insert_default())?;
         // The kubelet grants this time after the pod's deadline, too.
         if self.workload.grace < spec.grace() {
-            let seconds = i64::try_from(self.workload.grace.as_secs()).ok();
-            pod.spec.get_or_insert_default().termination_grace_period_seconds = seconds;
+            let seconds = i64::try_from(self.workload.grace.as_secs()).unwrap_or(i64::MAX);
+            super::manifest::shorten_grace(pod.spec.get_or_insert_default(), seconds);
         }
         for mut secret in secrets {
             secret.metadata.owner_references.clone_from(&owners);

@@ -136,3 +136,13 @@ async fn own_grace_period_extends_no_limit_beyond_that_of_the_provider() {
         assert_eq!(provider.object(&pod)["spec"]["terminationGracePeriodSeconds"], expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn wait_before_a_stop_fits_into_the_grace_period_of_the_provider() {
+    let mut setup = crate::provider::Setup::new();
+    setup.longest_grace = Duration::from_secs(10);
+    let provider = setup.start().await;
+    let wait = Some(rear_proto::pod::PreStop::Sleep(15));
+    let pod = provider.run(web_with(|spec| spec.pod.containers[0].pre_stop = wait)).await;
+    assert_eq!(provider.object(&pod)["spec"]["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"], 10);
+}
