@@ -23,6 +23,11 @@ impl Store {
         lock(&self.state).guests.insert(digest);
     }
 
+    /// Returns whether a blob is a guest.
+    pub fn is_guest(&self, digest: Digest) -> bool {
+        lock(&self.state).guests.contains(&digest)
+    }
+
     /// Returns the bytes that these blobs take or have reserved, together with the free ones of the quota and the disk.
     pub fn room_with(&self, digests: &BTreeSet<Digest>) -> u64 {
         let state = lock(&self.state);

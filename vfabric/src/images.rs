@@ -23,6 +23,12 @@ impl Manager {
         }
     }
 
+    /// Returns the program of an instance on this node.
+    pub fn image_of(&self, instance: &Instance) -> Option<&Image> {
+        let hosted = self.hosted_allocations.get(&instance.allocation)?.workloads.get(&instance.workload)?;
+        Some(&hosted.workload.image)
+    }
+
     /// Returns the programs of all workloads on this node.
     pub fn images_here(&self) -> impl Iterator<Item = &Image> {
         let hosted = self.hosted_allocations.values().flat_map(|allocation| allocation.workloads.values());

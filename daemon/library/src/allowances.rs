@@ -29,18 +29,30 @@ pub(super) type Blobs = BTreeSet<(Digest, u64)>;
 pub(super) struct Claimant {
     pub(super) instance: Instance,
     pub(super) customer: NodeId,
+    /// Tells the versions of the workload apart.
+    pub(super) program: Digest,
     /// The storage of its contract, in bytes.
     pub(super) storage: u64,
 }
 
-/// The blobs that the workloads of customers use, or are copying.
+/// The blobs that the workloads of customers use, or are copying, each with its customer and its program.
 #[derive(Debug, Default)]
-pub(super) struct Claims(BTreeMap<Instance, (NodeId, Blobs)>);
+pub(super) struct Claims(BTreeMap<Instance, (NodeId, Digest, Blobs)>);
 
 impl Claims {
     /// Forgets the workloads that are gone.
     pub(super) fn retain(&mut self, hosted: &BTreeSet<Instance>) {
         self.0.retain(|instance, _| hosted.contains(instance));
+    }
+
+    /// Forgets the former version of a workload that was changed in its place.
+    pub(super) fn forget_former(&mut self, by: &Claimant) {
+        self.0.retain(|instance, (_, program, _)| *instance != by.instance || *program == by.program);
+    }
+
+    /// Adds blobs to those of a workload, whatever the limits.
+    pub(super) fn note(&mut self, by: &Claimant, wanted: &Blobs) {
+        self.0.entry(by.instance.clone()).or_insert_with(|| (by.customer, by.program, Blobs::new())).2.extend(wanted);
     }
 
     /// Returns the blobs of all workloads, with `wanted`.
@@ -71,13 +83,13 @@ impl Claims {
                 return Err(refusal(format!("request more storage: the files take {}", size(of_contract))));
             }
         }
-        self.0.entry(by.instance.clone()).or_insert_with(|| (by.customer, Blobs::new())).1.extend(wanted);
+        self.note(by, wanted);
         Ok(())
     }
 
     fn with(&self, wanted: &Blobs, is_meant: impl Fn(&Instance, &NodeId) -> bool) -> Blobs {
-        let meant = self.0.iter().filter(|(instance, (customer, _))| is_meant(instance, customer));
-        meant.flat_map(|(_, (_, blobs))| blobs).chain(wanted).copied().collect()
+        let meant = self.0.iter().filter(|(instance, (customer, _, _))| is_meant(instance, customer));
+        meant.flat_map(|(_, (_, _, blobs))| blobs).chain(wanted).copied().collect()
     }
 }
 
@@ -106,7 +118,7 @@ mod tests {
     /// Claims one file for a workload; returns the sentence of a refusal.
     fn claim(claims: &mut Claims, customer: u8, contract: u8, storage: u64, file: &str, size: u64) -> Option<String> {
         let instance = Instance { allocation: AllocationId([contract; 16]), workload: file.to_owned() };
-        let by = Claimant { instance, customer: NodeId([customer; 32]), storage };
+        let by = Claimant { instance, customer: NodeId([customer; 32]), program: Digest::of(b"first"), storage };
         let (wanted, limits) =
             ([(Digest::of(file.as_bytes()), size)], FileLimits { least_allowance: 20, kept_share: 10 });
         claims.add(&by, &wanted.into(), ROOM, limits).err().map(|refusal| refusal.text())
@@ -121,6 +133,19 @@ mod tests {
         assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
         assert!(claim(&mut claims, 1, 2, ROOM, "more", 1).is_some());
         assert_eq!(claim(&mut claims, 2, 3, 0, "small", 20), None);
+    }
+
+    #[test]
+    fn files_of_the_former_version_of_a_workload_do_not_count() {
+        let mut claims = Claims::default();
+        assert_eq!(claim(&mut claims, 1, 1, 0, "model", 800), None);
+        let instance = Instance { allocation: AllocationId([1; 16]), workload: "model".to_owned() };
+        let mut by = Claimant { instance, customer: NodeId([1; 32]), program: Digest::of(b"first"), storage: 0 };
+        claims.forget_former(&by);
+        assert_eq!(bytes(&claims.all(&Blobs::new())), 800);
+        by.program = Digest::of(b"second");
+        claims.forget_former(&by);
+        assert_eq!(bytes(&claims.all(&Blobs::new())), 0);
     }
 
     #[test]

@@ -131,7 +131,8 @@ impl Parts {
         let sold = self.library.0.agent.read(move |managers, _| {
             let (contract, (customer, partition)) =
                 managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
-            Some((contract, Claimant { instance, customer, storage: partition.storage.to_units() }))
+            let program = Digest::of(format!("{:?}", managers.vfabric.image_of(&instance)).as_bytes());
+            Some((contract, Claimant { instance, customer, program, storage: partition.storage.to_units() }))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
         let customer = sold.map(|(contract, claimant)| Customer { customers: &*self.customers, contract, claimant });
@@ -214,6 +215,12 @@ impl Parts {
         let (hosted, own) = known.await.map_err(|_| Refusal::from(Code::Unavailable))?;
         wanted.retain(|(digest, size)| !own.contains(digest) || store.size(*digest) != Some(*size));
         claims.retain(&hosted);
+        claims.forget_former(by);
+        // Workloads from before a restart keep their files, also if the room has shrunk since.
+        if wanted.iter().all(|(digest, size)| store.size(*digest) == Some(*size) && !store.is_guest(*digest)) {
+            claims.note(by, &wanted);
+            return Ok(());
+        }
         let digests = claims.all(&wanted).into_iter().map(|(digest, _)| digest).collect();
         if claims.add(by, &wanted, store.room_with(&digests), self.limits).is_ok() {
             return Ok(());
