@@ -32,7 +32,7 @@ pub struct CompilerProcess {
     pub program: PathBuf,
     /// The arguments with which the program is the compiler.
     pub args: Vec<OsString>,
-    /// Directory for compiled code, which the driver runs. Nobody else may write to it, and the driver removes other files.
+    /// Directory for compiled code, which the driver runs. Nobody else may write to it.
     pub directory: PathBuf,
     /// Space for compiled code in the directory, in bytes; 1 GiB by default.
     pub directory_bytes: u64,

@@ -68,7 +68,7 @@ impl Drop for Draft {
 }
 
 impl Store {
-    /// Opens the directory, and removes everything in it that this engine can't use.
+    /// Opens the directory, and removes drafts and the outcomes that this engine can't use. Other files may be the operator's.
     pub(super) fn open(directory: &Path, engine: u64, limit: u64) -> io::Result<Self> {
         let store = Self { directory: std::path::absolute(directory)?, engine, limit, index: Mutex::default() };
         for path in [&store.directory, &store.loading()] {
@@ -84,7 +84,7 @@ impl Store {
             let known = name.to_str().and_then(parse).filter(|(digest, it)| store.path(*digest, *it).ends_with(&name));
             match known {
                 Some(known) if metadata.is_file() => found.push((metadata.modified()?, known, metadata.len())),
-                _ if name == LOADING => {}
+                _ if !name.to_str().is_some_and(is_own) => {}
                 _ => drop(fs::remove_file(file.path()).or_else(|_| fs::remove_dir_all(file.path()))),
             }
         }
@@ -185,6 +185,11 @@ impl Store {
         };
         self.directory.join(format!("{digest}.{:016x}.{outcome}", self.engine))
     }
+}
+
+/// Returns whether a name is that of an outcome or a draft.
+fn is_own(name: &str) -> bool {
+    parse(name).is_some() || name.strip_suffix(".part").is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 fn parse(name: &str) -> Option<(Digest, Outcome)> {

@@ -251,3 +251,16 @@ async fn invalid_and_damaged_modules_fail_with_their_reason() {
     assert_eq!(reason(digest).await, CacheError::Damaged(digest).to_string());
     assert_eq!(bench.files().len(), 0);
 }
+
+#[test]
+fn a_start_removes_drafts_and_the_outcomes_of_other_engines_but_no_other_files() {
+    let bench = Bench::new();
+    let folder = bench.directory.path().join("compiled");
+    fs::create_dir(&folder).unwrap();
+    let former = format!("{}.{:016x}.time-5", Digest::of(b"module"), 0);
+    for name in ["1.part", former.as_str(), "notes.txt"] {
+        fs::write(folder.join(name), "").unwrap();
+    }
+    drop(bench.start(|_| {}));
+    assert_eq!(bench.files(), [folder.join("notes.txt")]);
+}
