@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use driver::logs::lock;
-use driver::pod::{Place, contract_disk_bytes};
+use driver::pod::{LEAST_DISK, Place, contract_disk_bytes};
 use k8s_openapi::api::core::v1::{
     Container, LimitRange, LimitRangeItem, LimitRangeSpec, Namespace, PodSpec, ResourceQuota, ResourceQuotaSpec,
 };
@@ -63,7 +63,11 @@ impl Cluster {
         let all = amounts(&within.saturating_add(&overhead(&self.overhead, within)));
         let mut hard: BTreeMap<_, _> = all.map(|(name, amount)| (format!("limits.{name}"), amount)).into();
         hard.insert("requests.storage".to_owned(), Quantity(within.storage.to_units().to_string()));
-        hard.insert("limits.ephemeral-storage".to_owned(), Quantity(contract_disk_bytes(within).to_string()));
+        // Earlier versions gave each pod without a request all storage. Such pods run on, and must leave room for the others.
+        let has_all = |limit: &u64| *limit > LEAST_DISK && *limit == within.storage.to_units();
+        let limits = self.pods.disk_limits(name).into_iter().filter(has_all);
+        let disk = limits.fold(contract_disk_bytes(within), u64::saturating_add);
+        hard.insert("limits.ephemeral-storage".to_owned(), Quantity(disk.to_string()));
         hard.extend(self.gpu_quota(within, place));
         let spec = Some(ResourceQuotaSpec { hard: Some(hard), ..ResourceQuotaSpec::default() });
         self.apply(name, ResourceQuota { metadata: metadata(), spec, status: None }).await?;

@@ -15,6 +15,12 @@ use tokio::sync::watch;
 pub(super) type Key = (String, String);
 type Seen = watch::Sender<Option<Arc<Pod>>>;
 
+/// Returns the limit of a pod on the disk, which its first container has.
+fn disk_limit(pod: &Pod) -> Option<u64> {
+    let limits = pod.spec.as_ref()?.containers.first()?.resources.as_ref()?.limits.as_ref()?;
+    Some(super::machine::resources(limits).storage.to_units())
+}
+
 /// The latest known state of each pod.
 #[derive(Default)]
 pub(super) struct Pods(Mutex<BTreeMap<Key, Seen>>);
@@ -23,6 +29,12 @@ impl Pods {
     /// Returns the states of a pod, from now on; `None` while it doesn't exist, or isn't known yet.
     pub(super) fn follow(&self, key: &Key) -> watch::Receiver<Option<Arc<Pod>>> {
         lock(&self.0).entry(key.clone()).or_default().subscribe()
+    }
+
+    /// Returns the most bytes that each pod of a namespace may write.
+    pub(super) fn disk_limits(&self, namespace: &str) -> Vec<u64> {
+        let of = |(_, seen): (&Key, &Seen)| seen.borrow().as_deref().and_then(disk_limit);
+        lock(&self.0).iter().filter(|(key, _)| key.0 == namespace).filter_map(of).collect()
     }
 
     /// Forgets a pod that nobody follows any more.

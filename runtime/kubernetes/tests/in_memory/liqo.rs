@@ -131,7 +131,8 @@ async fn provider_with_a_damaged_file_denies_its_slices_and_stores_new_agreement
 #[tokio::test(start_paused = true)]
 async fn provider_that_cannot_store_the_agreement_declines() {
     let (provider, folder) = (peered().await, tempfile::tempdir().unwrap());
-    let liqo = start(&provider, &folder.path().join("missing"));
+    std::fs::write(folder.path().join("file"), "").unwrap();
+    let liqo = start(&provider, &folder.path().join("file/below"));
     assert_eq!(liqo.agree(CONTRACT, &id("alpha")).await, Err(Obstacle::Unusable));
 }
 

@@ -83,6 +83,17 @@ async fn pods_without_a_request_divide_the_storage_and_the_quota_holds_the_sum()
 }
 
 #[tokio::test(start_paused = true)]
+async fn pods_with_all_storage_as_in_earlier_versions_leave_room_for_others() {
+    let provider = Provider::new().await;
+    for (name, storage_bytes) in [("a", 4 << 30), ("b", 4 << 30), ("c", 0)] {
+        let mut spec = workload(&format!("shop/{name}"));
+        (spec.limits.cpu_millis, spec.limits.memory_bytes, spec.limits.storage_bytes) = (100, 16 << 20, storage_bytes);
+        (spec.within.storage, spec.within.pods) = (kernel::Quantity::bytes(4 << 30), kernel::Quantity::units(4));
+        provider.run(spec).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn overhead_of_the_runtime_class_comes_on_top_of_the_contract() {
     let provider = Setup::new().with_runtime_class().start().await;
     for id in [WEB, "shop/cache"] {
