@@ -50,7 +50,7 @@ impl Claims {
         self.0.retain(|instance, (_, program, _)| *instance != by.instance || *program == by.program);
     }
 
-    /// Adds blobs to those of a workload, whatever the limits.
+    /// Adds blobs to those of a workload, also beyond the limits.
     pub(super) fn note(&mut self, by: &Claimant, wanted: &Blobs) {
         self.0.entry(by.instance.clone()).or_insert_with(|| (by.customer, by.program, Blobs::new())).2.extend(wanted);
     }
