@@ -184,6 +184,8 @@ class World:
             Node(self, "gamma-1", *self.gamma.invitation(), settings=PROVIDER),
         ]
         self.busy = list(self.nodes)
+        # It never restarts.
+        self.first_program = program
         self.idle = Node(self, "idle", *self.alpha.invitation())
         self.service = Service(self.providers[1])
         for one, other in ((self.alpha, self.beta), (self.alpha, self.gamma), (self.beta, self.gamma)):

@@ -142,7 +142,14 @@ fn open_components(
     compiler.directory_bytes = config.runtime.compiled_mib.saturating_mul(MIB);
     compiler.memory_bytes = config.runtime.compile_memory_mib.saturating_mul(MIB);
     compiler.time = config.runtime.compile_time.to_std();
-    let driver = Wasm::with_compiler(settings, Arc::clone(&cache), events, compiler)?;
+    let driver = match Wasm::with_compiler(settings.clone(), Arc::clone(&cache), events.clone(), compiler) {
+        // A node also starts if its disk has no room for the compiler's folders.
+        Err(error) if measure::free_space(data.path()).is_ok_and(|free| free < MIB) => {
+            tracing::warn!(%error, "the disk is full: components are compiled without limits until the next start");
+            Wasm::new(settings, Arc::clone(&cache), events)?
+        }
+        opened => opened?,
+    };
     Ok((cache, driver))
 }
 

@@ -94,8 +94,8 @@ pub(crate) fn fits<'a>(
     let (mut left, mut count) = (*partition, 0);
     for other in others {
         count += 1;
-        // The others did fit, so there is no shortage. If there were one, nothing would be left.
-        left = left.checked_sub(&takes(other, partition)).unwrap_or_default();
+        // The others did fit, but the data of stopped workloads may have taken their storage since.
+        left = left.saturating_sub(&takes(other, partition));
     }
     if count >= most {
         return Err(refused(format!("the limit of {most} pods is reached")));

@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// The size of one read: one record of a contract's stream.
 const PIECE: usize = 16 << 10;
 /// Pieces after which the other direction and other tasks get a turn.
-const PIECES_AT_ONCE: usize = 32;
+const PIECES_AT_ONCE: usize = 4;
 
 /// Copies until both directions have ended, or one has failed. The end of a reader shuts its writer down.
 pub(crate) async fn both_ways(

@@ -133,6 +133,11 @@ pub trait Opener: Send + Sync + 'static {
         max_wait: Duration,
     ) -> io::Result<Box<dyn Stream>>;
 
+    /// Returns whether a new stream to a replica has to wait until another one ends.
+    fn is_full(&self, _target: &Target) -> bool {
+        false
+    }
+
     /// Opens a stream to a TCP port in the same way.
     async fn open(&self, target: &Target, port: u16, max_wait: Duration) -> io::Result<Box<dyn Stream>> {
         self.open_with(Protocol::Tcp, target, port, max_wait).await
@@ -329,11 +334,19 @@ async fn carry(
     mut client: Client<Box<dyn Stream>>,
     place: &Place,
 ) -> io::Result<()> {
-    let mut connecting = std::pin::pin!(connect(opener, destinations));
+    let mut connecting = std::pin::pin!(connect(opener, destinations.clone()));
     let connected = match tokio::time::timeout(DISPLACE_AFTER, &mut connecting).await {
         Ok(connected) => connected,
         Err(_) => {
-            place.make_room(SHARE);
+            // A slow line or a busy workload is no reason to end a connection.
+            let replicas = destinations.borrow().replicas.clone();
+            let is_full = match &replicas {
+                Replicas::One(target) => opener.is_full(target),
+                Replicas::Several(spread) => spread.is_full(opener),
+            };
+            if is_full {
+                place.make_room(SHARE);
+            }
             connecting.await
         }
     };

@@ -4,6 +4,7 @@
 
 use std::{
     fs,
+    os::unix::process::CommandExt as _,
     path::Path,
     process::{Child, Command, ExitCode, Stdio},
     time::Duration,
@@ -35,6 +36,8 @@ impl Trial {
         // This is the running program, even if an upgrade has replaced its file.
         let mut command = Command::new("/proc/self/exe");
         command.arg(READ_TABLES).arg(std::path::absolute(dir).ok()?);
+        // In the daemon's group, the signals of a terminal would end it like a crash.
+        command.process_group(0);
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         child.inspect_err(|error| tracing::debug!(%error, "cannot start a reader of the tables")).ok().map(Self)
     }

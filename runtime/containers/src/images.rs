@@ -304,6 +304,8 @@ impl Images {
         if is_new {
             self.make_room(1).await?;
         }
+        // A tag may have moved to a large image.
+        let is_watched = is_new || self.disk.spare() > 0;
         // Podman reports no sizes. Engines end a pull when their client leaves.
         let shortage = async {
             loop {
@@ -314,7 +316,7 @@ impl Images {
         };
         tokio::select! {
             downloaded = self.download(image, credentials, logs) => downloaded?,
-            refusal = shortage, if is_new => return refusal,
+            refusal = shortage, if is_watched => return refusal,
         }
         self.accept(image, is_new).await
     }

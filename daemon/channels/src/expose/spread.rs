@@ -46,6 +46,12 @@ impl Spread {
         self.ready.send_if_modified(|known| std::mem::replace(known, ready) != *known);
     }
 
+    /// Returns whether there are replicas, and none has room for another connection.
+    pub(super) fn is_full(&self, opener: &dyn Opener) -> bool {
+        let ready = self.ready.borrow().clone();
+        !ready.is_empty() && ready.iter().all(|backend| opener.is_full(&target_of(backend)))
+    }
+
     /// Opens a stream to one of the replicas, and waits for up to `max_wait` until one accepts it.
     pub(super) async fn open(
         &self,

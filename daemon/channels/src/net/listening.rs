@@ -16,7 +16,9 @@ pub fn last(file: &Path) -> Vec<String> {
     let is_address = |line: &str| line.starts_with('/') && line.bytes().all(|byte| byte.is_ascii_graphic());
     let parse = |bytes: &[u8]| {
         // Without the end of the line, digits of a port may be missing.
-        let text = str::from_utf8(bytes).ok().filter(|text| text.ends_with('\n') && text.lines().all(is_address));
+        // Earlier versions wrote an empty file for a node that only dials.
+        let is_whole = bytes.last().is_none_or(|last| *last == b'\n');
+        let text = str::from_utf8(bytes).ok().filter(|text| is_whole && text.lines().all(is_address));
         text.map(|text| text.lines().map(str::to_owned).collect()).ok_or("it has no addresses")
     };
     SmallFile::new(file).read(parse).ok().flatten().unwrap_or_default()
@@ -121,6 +123,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (file, addresses) = (folder.path().join("listened"), texts(&["/ip4/127.0.0.1/tcp/1", "/ip6/::1/tcp/2"]));
         assert!(last(&file).is_empty(), "must be empty before the first run");
+        std::fs::write(&file, "").unwrap();
+        assert!(last(&file).is_empty() && file.exists(), "an empty file must not count as damaged");
         remember(&file, &addresses);
         assert_eq!(last(&file), addresses);
         remember(&file, &texts(&["/ip6/::1/tcp/2", "/ip4/10.0.0.1/tcp/1"]));

@@ -117,6 +117,11 @@ impl TunnelAcceptor for Tunnels {
 
 #[async_trait::async_trait]
 impl Opener for Tunnels {
+    fn is_full(&self, target: &Target) -> bool {
+        let Target::There { contract, .. } = target else { return false };
+        self.0.routers.of(contract).is_some_and(|router| router.connections.available_permits() == 0)
+    }
+
     async fn open_with(
         &self,
         protocol: Protocol,

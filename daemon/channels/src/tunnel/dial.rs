@@ -98,6 +98,7 @@ pub(super) async fn port(
         Protocol::Tcp => Purpose::Port { workload, port },
         Protocol::Udp => Purpose::UdpPort { workload, port },
     };
+    let _opening = router.openings.acquire().await.map_err(|_| Failure::NoRouter)?;
     accepted(state, router, purpose, Some(slot)).await
 }
 

@@ -2,9 +2,10 @@
 
 use std::{
     collections::BTreeMap,
+    pin::pin,
     sync::{
         Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -15,11 +16,19 @@ use tokio_util::sync::CancellationToken;
 
 use super::environment::{Environment, TrafficReport};
 
+/// The directions of traffic, as bits.
+const UP: u8 = 1;
+const DOWN: u8 = 2;
+
 /// The meters with unreported changes.
 #[derive(Default)]
 pub(super) struct MeterReporter {
     changed: Mutex<BTreeMap<ContractId, Arc<Meter>>>,
     news: Notify,
+    /// Meters of relays whose contracts have just come into use. They don't wait for the next report: a contract that ends before
+    /// it would count as unused, and leave the ledger.
+    urgent: Mutex<Vec<Arc<Meter>>>,
+    urgent_news: Notify,
     /// The bytes of all contracts so far.
     up: AtomicU64,
     down: AtomicU64,
@@ -33,6 +42,8 @@ pub(super) struct Meter {
     streams: AtomicU32,
     /// Whether the reporter lists it.
     listed: AtomicBool,
+    /// At a relay: the directions that have had no traffic yet.
+    awaited: AtomicU8,
     reporter: Arc<MeterReporter>,
 }
 
@@ -44,8 +55,15 @@ impl Meter {
             down: AtomicU64::new(0),
             streams: AtomicU32::new(0),
             listed: AtomicBool::new(false),
+            awaited: AtomicU8::new(0),
             reporter,
         })
+    }
+
+    /// Makes it the meter of a relay, which reports at once when both directions have had traffic.
+    pub(super) fn at_relay(self: Arc<Self>) -> Arc<Self> {
+        self.awaited.store(UP | DOWN, Ordering::Relaxed);
+        self
     }
 
     /// Counts bytes: `up` towards the provider, `down` towards the consumer.
@@ -56,6 +74,18 @@ impl Meter {
             self.reporter.up.fetch_add(up, Ordering::Relaxed);
             self.reporter.down.fetch_add(down, Ordering::Relaxed);
             self.list();
+            self.note_directions((u8::from(up > 0) * UP) | (u8::from(down > 0) * DOWN));
+        }
+    }
+
+    fn note_directions(self: &Arc<Self>, seen: u8) {
+        if self.awaited.load(Ordering::Relaxed) == 0 {
+            return;
+        }
+        let before = self.awaited.fetch_and(!seen, Ordering::AcqRel);
+        if before != 0 && (before & !seen) == 0 {
+            self.reporter.urgent.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(self));
+            self.reporter.urgent_news.notify_one();
         }
     }
 
@@ -111,7 +141,20 @@ impl MeterReporter {
                 for (contract, meter) in changed {
                     environment.metered(contract, meter.read()).await;
                 }
-                tokio::time::sleep(every).await;
+                let mut pause = pin!(tokio::time::sleep(every));
+                loop {
+                    tokio::select! {
+                        biased;
+                        () = &mut pause => break,
+                        () = self.urgent_news.notified() => {}
+                    }
+                    let urgent = std::mem::take(&mut *self.urgent.lock().unwrap_or_else(PoisonError::into_inner));
+                    for meter in urgent {
+                        if meter.listed.load(Ordering::Acquire) {
+                            environment.metered(meter.contract, meter.read()).await;
+                        }
+                    }
+                }
             }
         };
         tokio::select! {

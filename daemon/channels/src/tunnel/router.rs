@@ -17,7 +17,7 @@ use zeroize::Zeroizing;
 
 use super::{
     failure::Failure,
-    limits::{INBOUND, STANDBY},
+    limits::{INBOUND, OPENINGS, STANDBY},
     meter::{Meter, MeterReporter},
     metered::MeteredStream,
     module_slots::ModuleSlots,
@@ -45,6 +45,8 @@ pub(super) struct Router {
     pub(super) connections: Arc<Semaphore>,
     /// Limits the senders of datagrams among them.
     senders: Arc<Semaphore>,
+    /// Limits the connections that this node is still opening.
+    pub(super) openings: Semaphore,
     /// Limits the other streams that the remote end opens.
     pub(super) inbound: Arc<Semaphore>,
     /// Receives one small and one large component at a time from each peer, across all its contracts.
@@ -182,6 +184,7 @@ impl Routers {
             keys,
             connections: Arc::new(Semaphore::new(streams as usize)),
             senders: Arc::new(Semaphore::new(streams.div_ceil(CONNECTIONS_PER_SENDER) as usize)),
+            openings: Semaphore::new(OPENINGS),
             inbound: Arc::new(Semaphore::new(INBOUND)),
             module: of_peer.unwrap_or_else(|| Arc::new(ModuleSlots::of_peer())),
             // The meter counts all traffic of a contract, across changes of its keys.
@@ -210,7 +213,7 @@ impl Routers {
         if old.as_ref().is_some_and(|old| old.is(route)) {
             return;
         }
-        let meter = old.map_or_else(|| self.meter(route.front), |old| Arc::clone(&old.meter));
+        let meter = old.map_or_else(|| self.meter(route.front).at_relay(), |old| Arc::clone(&old.meter));
         let relay = Arc::new(RelayRouter::new(route, &self.shares, meter, self.stop.child_token()));
         for contract in relay.contracts() {
             clear(&mut entries, contract);

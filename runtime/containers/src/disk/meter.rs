@@ -18,6 +18,8 @@ const MEASURE_INTERVAL: Duration = Duration::from_secs(10);
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
 /// The pause after a measurement is this many times as long as it, so that many files don't keep the engine busy.
 const REST: u32 = 4;
+/// The bytes of kept volumes that can't be measured: beyond every limit, but other writes must still raise the sum.
+const UNMEASURABLE: u64 = 1 << 62;
 
 impl Excess {
     /// Returns the reason for the pod's owner.
@@ -40,7 +42,7 @@ impl Workload {
     /// Opens the pod's account before its containers run, and decides whether they may write to its kept volumes.
     pub(crate) async fn open_account(&self, is_adopted: bool) {
         let disk = &self.engine.disk;
-        let kept = if is_adopted { None } else { Some(self.measure_kept().await) };
+        let kept = if is_adopted { None } else { Some(self.measure_kept().await.min(UNMEASURABLE)) };
         let is_writable = disk.accounts().start(&self.spec, kept, disk.age());
         self.is_frozen.store(!is_writable, Ordering::Relaxed);
         if !is_writable {
@@ -72,6 +74,10 @@ impl Workload {
         let (disk, id) = (&self.engine.disk, &self.spec.id);
         let mut readings = disk.readings.subscribe();
         let (mut before, mut pause) = (*readings.borrow(), LEAST_PAUSE);
+        // Read-only volumes don't grow, and one that can't be measured would hide the growth of the others.
+        let frozen = self.frozen_volumes();
+        let fixed = if frozen.is_empty() { 0 } else { self.kept_bytes.load(Ordering::Relaxed).min(UNMEASURABLE) };
+        let volumes: Vec<_> = volumes.iter().copied().filter(|number| !frozen.contains(number)).collect();
         // A part that can't be measured keeps its last size.
         let (mut layers, mut in_volumes) = (vec![0; self.spec.pod.all_containers().count()], 0);
         loop {
@@ -90,11 +96,11 @@ impl Workload {
                 };
             }
             if !volumes.is_empty() {
-                in_volumes =
-                    sockets::send(&self.folder, Command::Measure(volumes.to_vec())).await.unwrap_or(in_volumes);
+                in_volumes = sockets::send(&self.folder, Command::Measure(volumes.clone())).await.unwrap_or(in_volumes);
             }
             pause = ((now() - began) * REST).clamp(LEAST_PAUSE, MEASURE_INTERVAL);
-            if let Some(excess) = disk.judge(id, layers.iter().copied().fold(in_volumes, u64::saturating_add)) {
+            let bytes = layers.iter().copied().fold(fixed.saturating_add(in_volumes), u64::saturating_add);
+            if let Some(excess) = disk.judge(id, bytes) {
                 return excess;
             }
         }

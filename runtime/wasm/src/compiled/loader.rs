@@ -51,7 +51,9 @@ impl Loader {
         let StandIn { component, entry } = &stand_in;
         let _ = fs::remove_file(entry);
         let linked = entry.parent().map_or(Ok(()), fs::create_dir_all);
-        let linked = linked.and_then(|()| std::os::unix::fs::symlink(file, entry));
+        // A symbolic link with so long a path takes a block, which a full disk lacks. Some file systems have no hard links.
+        let link = |()| fs::hard_link(file, entry).or_else(|_| std::os::unix::fs::symlink(file, entry));
+        let linked = linked.and_then(link);
         let loaded = linked.and_then(|()| Component::from_binary(engine, component).map_err(io::Error::other));
         let _ = fs::remove_file(entry);
         lock(&self.stand_ins).idle.push(stand_in);

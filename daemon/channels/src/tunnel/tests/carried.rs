@@ -250,29 +250,32 @@ async fn a_slow_reader_slows_its_writer_over_quic() {
     Box::pin(check_flow("/ip4/127.0.0.1/udp/0/quic-v1")).await;
 }
 
-/// Number of stalled streams, as many as a contract may have, and bytes on each: more than would fit into a shared
-/// window.
-const STALLED: (usize, usize) = (64, 600 << 10);
+/// Number of stalled streams, as many as a contract may have, and their unread bytes: most of what the three links accept.
+const STALLED: (usize, usize) = (64, 32 << 20);
 
 /// Between the two relays, all streams share one connection.
 async fn check_stall(listen: &str) {
     let [(mut consumer, a), (_near, b), (_far, c), (mut provider, d)] = chain(listen, 64).await;
-    let (streams, each) = STALLED;
+    let (streams, unread) = STALLED;
+    let sent = tokio::sync::watch::Sender::new(0);
     let mut users = Vec::new();
     let mut writing = tokio::task::JoinSet::new();
     for _ in 0..streams {
         users.push(consumer.opens().await.unwrap());
         let mut workload = provider.accepts().await;
+        let sent = sent.clone();
         writing.spawn(async move {
-            workload.write_all(&vec![1; each]).await.unwrap();
-            workload
+            let piece = vec![1; 16 << 10];
+            while let Ok(bytes) = workload.write(&piece).await {
+                sent.send_modify(|sent| *sent += bytes);
+            }
         });
     }
-    let workloads = soon(writing.join_all()).await;
+    soon(sent.subscribe().wait_for(|sent| *sent >= unread)).await.unwrap();
     consumer.requests(1);
     assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
     assert_eq!(consumer.answer(1).await, Ok(done()));
-    drop((users, workloads));
+    drop((users, writing));
     soon(async { tokio::join!(a.stop(), b.stop(), c.stop(), d.stop()) }).await;
 }
 

@@ -91,9 +91,12 @@ async fn failed_connections_have_a_reason() {
 async fn connections_are_limited_and_leave_room_for_requests() {
     let (mut consumer, mut provider) = pair();
     let mut open = Vec::new();
+    let target = vfabric::messages::Target::There { contract: CONTRACT, workload: "web".to_owned() };
     for _ in 0..3 {
+        assert!(!crate::expose::Opener::is_full(&consumer.tunnels, &target));
         open.push((consumer.opens().await.unwrap(), provider.accepts().await));
     }
+    assert!(crate::expose::Opener::is_full(&consumer.tunnels, &target));
     let error = consumer.opens_within(Duration::ZERO).await.err().unwrap();
     assert!(error.to_string().contains("the consumer's limit of 3 open connections"), "{error}");
     consumer.requests(1);
