@@ -1,6 +1,6 @@
 //! The limits of pods on the disk, with a real engine. Without one, these tests only say so.
 
-use std::{fs, path::PathBuf, process::Stdio};
+use std::{fs, path::PathBuf, process::Stdio, time::Duration};
 
 use serde_json::Value;
 use tokio::process::{Child, Command};
@@ -49,6 +49,19 @@ fn offer_with_storage() -> String {
     container_offer("4", 8)
         .replace("memory = \"1Gi\"", "memory = \"2Gi\", storage = \"1Gi\"")
         .replace("memory = \"16Mi\"", "memory = \"16Mi\", storage = \"1Mi\"")
+}
+
+/// Repeats a question to another program, which sends no events, until it has an answer.
+async fn ask_until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
+    let asking = async {
+        loop {
+            match ask().await {
+                Some(answer) => return answer,
+                None => tokio::task::yield_now().await,
+            }
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(180), asking).await.expect("must have an answer in time")
 }
 
 async fn until_it_says(node: &Node, id: &str, words: &str) -> Value {
@@ -167,6 +180,10 @@ impl Small {
         !docker(&["-H", &self.address, "images", "--quiet", &format!("library.internal/{name}")]).unwrap().is_empty()
     }
 
+    async fn until_image_is_gone(&self, name: &str) {
+        ask_until(|| async { (!self.has_image(name)).then_some(()) }).await;
+    }
+
     async fn until_it_sells(&self, sells: bool) {
         self.node.until("/v1/flavours", |all| rows(all).is_empty() != sells).await.unwrap();
     }
@@ -185,7 +202,7 @@ async fn below_its_floor_an_engine_sells_nothing_frees_images_then_stops_a_pod_a
     let large = submit(node, &pod(sandbox, "large", &small.publish("large", 150).await, ":", "")).await;
     until_it_says(node, &large, "too little free space").await;
     node.expect(&["delete", &large, "--wait"]).await.unwrap();
-    while small.has_image("large") {}
+    small.until_image_is_gone("large").await;
     small.until_it_sells(true).await;
 
     let spare = submit(node, &pod(sandbox, "spare", &small.publish("spare", 70).await, ":", "")).await;
@@ -207,7 +224,7 @@ async fn below_its_floor_an_engine_sells_nothing_frees_images_then_stops_a_pod_a
 
     assert!(small.has_image("spare"));
     disk.fill(2 * (FLOOR_MIB - 10)).unwrap();
-    while small.has_image("spare") {}
+    small.until_image_is_gone("spare").await;
     small.until_it_sells(true).await;
     assert_eq!(running(node, &writer).await.to_string().matches("nearly full").count(), 0);
 
@@ -221,11 +238,7 @@ async fn below_its_floor_an_engine_sells_nothing_frees_images_then_stops_a_pod_a
 
     disk.clear().unwrap();
     small.until_it_sells(true).await;
-    let note = loop {
-        if let Ok(note) = run(&writer, "cat /data/note").await {
-            break note;
-        }
-    };
+    let note = ask_until(|| async { run(&writer, "cat /data/note").await.ok() }).await;
     assert_eq!((note.trim(), run(&quiet, "cat /mark").await.unwrap()), ("later", mark));
     for id in [quiet, writer] {
         node.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();

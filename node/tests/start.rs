@@ -14,7 +14,7 @@ use kernel::Digest;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use reqwest::StatusCode;
 use serde_json::Value;
-use tokio::time::{error::Elapsed, sleep, timeout};
+use tokio::time::{error::Elapsed, timeout};
 use tombolo::sandbox::{Node, PrivateDisk, Sandbox};
 
 use self::damage::{damage, paths};
@@ -132,11 +132,7 @@ impl Rich {
 
 /// Waits until the page of an intent answers.
 async fn serving(node: &Node, id: &str) -> Result<(), Elapsed> {
-    let answers = async {
-        while fetch(&node.get(&format!("/v1/intents/{id}")).await.unwrap()).await.is_err() {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
+    let answers = async { while fetch(&node.get(&format!("/v1/intents/{id}")).await.unwrap()).await.is_err() {} };
     timeout(Duration::from_secs(120), answers).await
 }
 
