@@ -106,16 +106,19 @@ impl Inbox {
         }
     }
 
-    /// Removes an expired offer. A sender whose offers have all expired was silent: a late message can do no harm any
-    /// more, so its next feed may have any id. The sender may have been restored from a copy and continue the ids from
-    /// there.
+    /// Removes an expired offer. Its sender would only confirm it, and never send it again, so the feed has to begin anew.
+    ///
+    /// A sender whose offers have all expired was silent: a late message can do no harm any more, so its next feed may have any id.
+    /// The sender may have been restored from a copy and continue the ids from there.
     pub(crate) fn expire_offer(&mut self, from: &NodeId, offer: &ReceivedOffer) {
-        self.remove_offer(from, offer);
-        if let Some(sender) = self.0.get_mut(from)
-            && sender.offers.is_empty()
-            && sender.snapshot.is_none()
-        {
-            (sender.feed, sender.next) = (None, 0);
+        let Some(sender) = self.0.get_mut(from) else { return };
+        // An unfinished snapshot may still bring the offer.
+        if !sender.offers.remove(offer) || sender.snapshot.as_ref().is_some_and(|snapshot| !snapshot.contains(offer)) {
+            return;
+        }
+        (sender.next, sender.snapshot) = (0, None);
+        if sender.offers.is_empty() {
+            sender.feed = None;
         }
     }
 

@@ -343,7 +343,7 @@ impl Manager {
         let now = cx.now;
         let expired: Vec<OfferKey> =
             self.index.expiring().take_while(|(at, _)| *at <= now).map(|(_, key)| key).collect();
-        self.drop_all(cx, expired);
+        self.drop_expired(cx, expired);
     }
 
     /// Drops candidates last seen in the future: the clock was wrong then, and they would stay too long.
@@ -352,7 +352,16 @@ impl Manager {
         let is_future =
             |offer: &&Offer| offer.reception.is_some_and(|reception| reception.seen > now + publishing::SKEW);
         let future: Vec<OfferKey> = self.index.all(OfferScope::Others).filter(is_future).map(Offer::key).collect();
-        self.drop_all(cx, future);
+        self.drop_expired(cx, future);
+    }
+
+    fn drop_expired(&mut self, cx: &mut Context<'_>, keys: Vec<OfferKey>) {
+        for key in &keys {
+            if let Some(reception) = self.index.offer(key).and_then(|offer| offer.reception) {
+                self.feed_state.expired(*key, &reception.via);
+            }
+        }
+        self.drop_all(cx, keys);
     }
 
     fn next_sweep(&self) -> Option<Time> {

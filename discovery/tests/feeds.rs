@@ -156,6 +156,22 @@ fn unconfirmed_offers_expire() {
 }
 
 #[test]
+fn offers_that_expire_while_their_feed_goes_on_come_back() {
+    for lifetime in [Span::secs(60), Span::secs(86_400)] {
+        let mut net = pair();
+        own(&mut net, 1, 1);
+        net.own(1, rear_proto::Flavour { expires_in: lifetime, ..offer(&net.nodes[1], 2, 8, 1) });
+        net.pass(SECOND);
+        // The supernode's clock jumps ahead, and its timers fire before the next confirmation.
+        net.now = net.now + Span::secs(7200);
+        net.wake_and_hold(0);
+        assert!(net.view(0).len() < 2);
+        net.pass(Span::secs(21));
+        assert_eq!(net.view(0), offers(&net, &[(1, 1), (2, 1)]), "{lifetime}");
+    }
+}
+
+#[test]
 fn node_without_offers_sends_one_empty_snapshot() {
     let mut net = Net::new();
     net.node(domain(1), Role::Supernode, Config::default());

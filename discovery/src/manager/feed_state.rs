@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kernel::{NodeId, RateLimit};
-use rear_proto::Signer;
+use rear_proto::{Signer, local::Realm};
 
 use crate::{
     catalogue::Catalogue,
@@ -49,6 +49,13 @@ impl FeedState {
     /// Records that an offer of the index was changed or removed.
     pub(super) fn changed(&mut self, key: OfferKey) {
         self.changed.insert(key);
+    }
+
+    /// Records that a candidate has expired. A catalogue's offers do so regularly, and come again with each new signature.
+    pub(super) fn expired(&mut self, key: OfferKey, via: &NodeId) {
+        if self.subscriptions.at(via).is_none_or(|subscription| subscription.realm != Realm::Catalogue) {
+            self.inbox.expire_offer(via, &(None, key));
+        }
     }
 
     /// Records that a candidate was dropped.
