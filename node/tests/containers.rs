@@ -175,9 +175,13 @@ async fn containers_run_on_while_their_node_restarts() {
     pair.provider.start().await.unwrap();
     answers(&pair, &id).await;
     pair.provider.kill().await.unwrap();
+    // As after a crash between the removal of a pod's containers and that of its files.
+    let lone = pair.provider.dir().join("containers/tombolo-64b826318a6967162fdafcd3");
+    std::fs::create_dir(&lone).unwrap();
     pair.provider.start().await.unwrap();
     answers(&pair, &id).await;
     assert_eq!(starts(pair.provider.id()), started);
+    assert!(!lone.exists());
     // A starting node removes the containers of a contract that has ended.
     pair.provider.stop().await.unwrap();
     pair.consumer.expect(&["delete", &id]).await.unwrap();

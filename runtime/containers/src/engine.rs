@@ -26,6 +26,8 @@ use super::finding;
 use super::images::Images;
 use super::volumes::{PlannedVolume, Storage};
 
+/// The start of the names of all containers, volumes and folders of pods.
+pub(super) const NAME_PREFIX: &str = "tombolo-";
 /// Label with the node that owns a container or a volume.
 const OWNER: &str = "io.tombolo.node";
 /// Label with the workload's id.
@@ -79,7 +81,7 @@ impl Engine {
     /// several nodes use one engine.
     pub(super) fn name(&self, id: &str) -> String {
         let digest = hex::encode(Sha256::digest(format!("{} {id}", self.owner)));
-        format!("tombolo-{}", &digest[..24])
+        format!("{NAME_PREFIX}{}", &digest[..24])
     }
 
     /// Returns the name of a pod's container by its number; init containers come first.

@@ -1,5 +1,6 @@
 //! Removes the containers and volumes that nodes have left on the engine.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +8,7 @@ use std::time::Duration;
 use bollard::errors::Error;
 use futures::future::{BoxFuture, join_all};
 
-use super::engine::Engine;
+use super::engine::{Engine, NAME_PREFIX};
 use super::errors::message;
 use super::{EngineError, find_engine};
 
@@ -35,6 +36,17 @@ impl Engine {
             let _ = std::fs::remove_dir_all(folder.join(self.name(&id)));
         }
         self.remove_volumes(is_gone, all).await
+    }
+
+    /// Removes the files of pods that have no containers: an earlier run has ended between the two. No pod may be starting.
+    pub(super) async fn remove_lone_folders(&self, folder: &Path) -> Result<(), Error> {
+        let used: BTreeSet<_> = self.containers().await?.iter().map(|(_, id)| self.name(id)).collect();
+        for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+            if entry.file_name().to_str().is_some_and(|name| name.starts_with(NAME_PREFIX) && !used.contains(name)) {
+                let _ = std::fs::remove_dir_all(entry.path());
+            }
+        }
+        Ok(())
     }
 }
 

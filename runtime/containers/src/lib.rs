@@ -184,6 +184,9 @@ impl Containers {
             open_engine(&path).map_err(|problem| unusable(problem.to_string()))?;
             let engine = Engine::connect(&path, config.owner.clone(), &config.folder).await;
             let engine = Arc::new(engine.map_err(|error| unusable(errors::message(&error)))?);
+            if let Err(error) = engine.remove_lone_folders(&config.folder).await {
+                tracing::warn!(%error, "cannot remove the files of earlier pods");
+            }
             let program = Arc::new(Program::current().map_err(EngineError::Program)?);
             if engine.disk.facts.space().is_none() {
                 let folder = engine.disk.facts.folder.display();
