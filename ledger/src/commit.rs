@@ -257,7 +257,7 @@ impl<T> Worker<T> {
                 }
                 Work::Idle => {
                     self.measure();
-                    if !std::mem::replace(&mut is_flushed, true) {
+                    if !std::mem::replace(&mut is_flushed, true) && !self.can_pending_rows_wait() {
                         self.apply_pending_rows();
                         self.update_store(Store::flush_lazily);
                     }

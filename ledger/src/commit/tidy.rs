@@ -12,11 +12,13 @@ const LITTLE_WASTE: u64 = 1024;
 const TIDY_INTERVAL: u64 = 600;
 /// Room that the tables may take: so many times their rows, and a few blocks. New tables take about twice their rows.
 const TABLES_FACTOR: u64 = 4;
-const TABLES_SLACK: u64 = 8 * 1024;
+const TABLES_SLACK: u64 = 32 * 1024;
 /// Most rows, in bytes, that a busy node writes to new tables: that takes less time than a compaction.
 const BUSY_REFILL: u64 = 32 * 1024 * 1024;
 /// Deleted rows in one batch from which the tables wait to be replaced: sled takes kilobytes of memory for each, and keeps them.
 const MANY_DELETED: usize = 2048;
+/// Changed rows that may wait for the next larger change, or for the end of the run.
+const FEW_ROWS: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Tidying {
@@ -42,6 +44,15 @@ impl<T> Worker<T> {
         } else if self.store.is_some() {
             self.pending_rows.extend(rows.into_iter().map(|row| ((row.table, row.key), row.value)));
         }
+    }
+
+    /// Returns whether the tables lack only new values of a few rows, such as the time of an idle node. sled would append each value.
+    pub(super) fn can_pending_rows_wait(&self) -> bool {
+        let Some(store) = self.store.as_ref().filter(|_| (1..=FEW_ROWS).contains(&self.pending_rows.len())) else {
+            return false;
+        };
+        let is_stored = |table, key: &[u8]| store.value(table, key).is_ok_and(|value| value.is_some());
+        self.pending_rows.iter().all(|((table, key), value)| value.is_some() && is_stored(*table, key))
     }
 
     /// Tidies between two groups of batches.

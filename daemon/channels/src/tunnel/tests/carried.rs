@@ -250,7 +250,7 @@ async fn a_slow_reader_slows_its_writer_over_quic() {
     Box::pin(check_flow("/ip4/127.0.0.1/udp/0/quic-v1")).await;
 }
 
-/// Number of stalled streams, as many as a contract may have, and their unread bytes: most of what the three links accept.
+/// Number of stalled streams, as many as a contract may have, and their unread bytes: nearly all credit of the three links.
 const STALLED: (usize, usize) = (64, 32 << 20);
 
 /// Between the two relays, all streams share one connection.
