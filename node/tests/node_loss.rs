@@ -17,6 +17,8 @@ const SECOND: &str = r#"
 [contract]
 lease = "1s"
 max-away = "0s"
+# On a slow machine, so many unused contracts would earn the consumer a pause.
+max-pause = "0s"
 activate-within = "1s"
 purchase-within = "1s"
 repeat-after = "100ms"
