@@ -172,6 +172,16 @@ fn offers_that_expire_while_their_feed_goes_on_come_back() {
 }
 
 #[test]
+fn an_offer_with_a_longer_life_than_its_receiver_allows_is_confirmed_in_time() {
+    let mut net = pair();
+    net.own(1, rear_proto::Flavour { expires_in: Span::secs(86_400), ..offer(&net.nodes[1], 1, 8, 1) });
+    for _ in 0..60 {
+        net.pass(Span::secs(60));
+        assert_eq!(net.view(0), offers(&net, &[(1, 1)]));
+    }
+}
+
+#[test]
 fn node_without_offers_sends_one_empty_snapshot() {
     let mut net = Net::new();
     net.node(domain(1), Role::Supernode, Config::default());

@@ -30,7 +30,7 @@
 //! | `liqo.rs` | the agreement to use Liqo for a contract |
 //! | `pods.rs` | the state of a customer's pods, and calls to their containers |
 //! | `messages.rs`, `secure.rs`, `metered.rs` | the layers of a stream: first messages, encryption, metering and cutting |
-//! | `meter.rs`, `limits.rs`, `shares.rs` | traffic counters; limits for one contract and for all contracts of a relay |
+//! | `meter.rs`, `limits.rs`, `openings.rs`, `shares.rs` | traffic counters; limits for one contract and for all contracts of a relay |
 //! | `remote.rs`, `retry.rs`, `failure.rs` | restarts of the remote end; retries; errors |
 //! | `bench.rs` | a chain of relays for the benchmark |
 
@@ -54,6 +54,7 @@ mod metered;
 mod module_slots;
 pub(crate) mod more_ports;
 mod networks;
+mod openings;
 mod pods;
 mod relay;
 mod remote;

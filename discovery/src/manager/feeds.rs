@@ -338,7 +338,10 @@ impl Manager {
                 Kind::Subscriber { selector, .. } => ScanBudget::of(selector),
                 Kind::Supernode | Kind::Catalogue => ScanBudget::default(),
             };
+            // A receiver keeps no offer for longer without a confirmation.
+            let longest = self.config.longest_life;
             let visible = self.visible_item(now, &kind, item, &mut budget);
+            let visible = visible.map(|it| VisibleItem { lifetime: it.lifetime.min(longest), ..it });
             (visible, budget.done())
         })
     }

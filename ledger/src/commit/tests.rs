@@ -326,6 +326,25 @@ fn a_row_that_an_idle_node_repeats_takes_no_more_room() {
 }
 
 #[test]
+fn new_values_of_a_few_rows_reach_the_tables_at_the_end_and_raise_no_alert() {
+    let bench = bench_with(Settings { idle: Duration::from_millis(1), ..Settings::default() }, Options::default());
+    let tables = bench.dir.path().join(crate::store::TABLES).join("db");
+    let mut sizes = Vec::new();
+    for number in 1..=20 {
+        bench.committer.submit(vec![Row::put(Table(2), [1], [number; 100])], 0).unwrap();
+        wait(async {
+            while bench.committer.metrics().applied < Seq(number.into()) {
+                tokio::task::yield_now().await;
+            }
+        });
+        sizes.push(std::fs::metadata(&tables).unwrap().len());
+    }
+    assert_eq!(sizes[10], sizes[19]);
+    bench.committer.close().unwrap();
+    assert_eq!(Store::open(bench.dir.path()).unwrap().value(Table(2), &[1]).unwrap(), Some(vec![20; 100]));
+}
+
+#[test]
 fn a_real_directory_commits_and_has_free_space() {
     let dir = tempfile::tempdir().unwrap();
     let (ledger, found) = Ledger::open(dir.path(), Options::default()).unwrap();

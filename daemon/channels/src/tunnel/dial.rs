@@ -93,12 +93,12 @@ pub(super) async fn port(
     port: u16,
     slot: Arc<OwnedSemaphorePermit>,
 ) -> Result<Secure<MeteredStream>, Failure> {
+    let _turn = router.openings.turn(workload).await;
     let workload = workload.to_owned();
     let purpose = match protocol {
         Protocol::Tcp => Purpose::Port { workload, port },
         Protocol::Udp => Purpose::UdpPort { workload, port },
     };
-    let _opening = router.openings.acquire().await.map_err(|_| Failure::NoRouter)?;
     accepted(state, router, purpose, Some(slot)).await
 }
 

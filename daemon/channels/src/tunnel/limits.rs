@@ -5,9 +5,6 @@ use std::time::Duration;
 /// Requests and components of one contract that may be served at once. They are counted apart from connections, so that
 /// a busy website can't block the messages between the managers.
 pub(super) const INBOUND: usize = 64;
-/// Connections of one contract that this node opens at once. The remote end counts each as [`INBOUND`] until it has accepted it, so
-/// more would be refused, and leave no room for requests.
-pub(super) const OPENINGS: usize = INBOUND * 3 / 4;
 
 /// Spare streams of this node, for all contracts; others do without. After a restart, a node may have thousands of contracts.
 pub(super) const SPARES: usize = 256;

@@ -17,10 +17,11 @@ use zeroize::Zeroizing;
 
 use super::{
     failure::Failure,
-    limits::{INBOUND, OPENINGS, STANDBY},
+    limits::{INBOUND, STANDBY},
     meter::{Meter, MeterReporter},
     metered::MeteredStream,
     module_slots::ModuleSlots,
+    openings::Openings,
     relay::{NextHop, RelayRouter},
     remote::RemoteEnd,
     secure::Keys,
@@ -45,8 +46,7 @@ pub(super) struct Router {
     pub(super) connections: Arc<Semaphore>,
     /// Limits the senders of datagrams among them.
     senders: Arc<Semaphore>,
-    /// Limits the connections that this node is still opening.
-    pub(super) openings: Semaphore,
+    pub(super) openings: Openings,
     /// Limits the other streams that the remote end opens.
     pub(super) inbound: Arc<Semaphore>,
     /// Receives one small and one large component at a time from each peer, across all its contracts.
@@ -184,7 +184,7 @@ impl Routers {
             keys,
             connections: Arc::new(Semaphore::new(streams as usize)),
             senders: Arc::new(Semaphore::new(streams.div_ceil(CONNECTIONS_PER_SENDER) as usize)),
-            openings: Semaphore::new(OPENINGS),
+            openings: Openings::new(),
             inbound: Arc::new(Semaphore::new(INBOUND)),
             module: of_peer.unwrap_or_else(|| Arc::new(ModuleSlots::of_peer())),
             // The meter counts all traffic of a contract, across changes of its keys.
