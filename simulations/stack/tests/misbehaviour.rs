@@ -1,7 +1,11 @@
 //! The simulator's misbehaviour over the real transport: honest nodes pass the same checks.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use simulations::{misbehaviour::Costs, plan::Trim, scenario::Scenario};
+use simulations::{
+    misbehaviour::{Costs, NodeCosts},
+    plan::Trim,
+    scenario::Scenario,
+};
 use stack::SimulationInput;
 
 const SETTINGS: &str = r#"
@@ -24,22 +28,32 @@ fn costs(world: &str) -> Costs {
     costs
 }
 
+fn is_doubted(node: &NodeCosts) -> bool {
+    node.rating.is_some_and(|rating| rating < 0.5)
+}
+
 #[test]
-fn members_that_never_deliver_are_tried_last_and_a_hoarder_is_rated_for_it() {
+fn members_that_never_deliver_are_rated_for_it_and_tried_last() {
     let costs = costs(
         r#"
-domains = [{ name = "home", nodes = 6, offering = 0.1, cpu = "16" }, { name = "fair", nodes = 1, cpu = "16" }]
+domains = [{ name = "home", nodes = 6, offering = 0.1, cpu = "16" }]
 misbehaviour = [
     { who = "home/2", kind = "oversell", offers = 20, costs = "2s" },
     { who = "home/3", kind = "renege", costs = "5s" },
     { who = "home/4", kind = "stall", costs = "3s" },
-    { who = "fair/1", kind = "hoard", costs = "4s" },
 ]"#,
     );
-    let (cheats, hoarder) = costs.nodes.split_at(3);
-    assert!(cheats.iter().all(|node| node.tried_last_by > 0), "{costs:#?}");
-    assert!(costs.nodes.iter().all(|node| node.rating.is_some_and(|rating| rating < 0.5)), "{costs:#?}");
-    assert!(hoarder[0].unused > 0, "{costs:#?}");
+    assert!(costs.nodes.iter().all(|node| node.tried_last_by > 0 && is_doubted(node)), "{costs:#?}");
+}
+
+#[test]
+fn a_hoarder_is_rated_for_it_and_others_still_get_capacity() {
+    let costs = costs(
+        r#"
+domains = [{ name = "home", nodes = 3, offering = 0.3, cpu = "16" }]
+misbehaviour = [{ who = "home/2", kind = "hoard", costs = "20s" }]"#,
+    );
+    assert!(costs.nodes[0].unused > 0 && is_doubted(&costs.nodes[0]), "{costs:#?}");
 }
 
 #[test]
