@@ -36,9 +36,9 @@ pub enum Table {
     Candidates = 5,
     /// Contract: holds, as a seller and as a buyer.
     Reservations = 6,
-    /// Contract: signed contracts; kept for ever.
+    /// Contract: signed contracts; kept until they are archived or, if never active, dropped.
     Contracts = 7,
-    /// Contract: signed renewals; kept for ever.
+    /// Contract: signed renewals; kept as long as their contracts.
     Renewals = 8,
     /// Contract: keys of closed orders, and how each was closed.
     Keys = 9,

@@ -36,8 +36,8 @@ struct Promise {
     part: Resources,
     /// The contract; `None` for a hold.
     contract: Option<ContractId>,
-    /// The end of the hold, by its node's clock.
-    until: Time,
+    /// The end of the hold, by its node's clock; a contract keeps that of the hold from which it was purchased.
+    held_until: Option<Time>,
     /// The time at which it ended, in the world's time.
     ended: Option<Time>,
 }
@@ -48,13 +48,15 @@ impl Model {
         Self { nodes, changed: BTreeSet::new(), expiring: BTreeSet::new() }
     }
 
-    /// Drops the decisions that a restarted node had not synced: they were never promised.
+    /// Drops the decisions that a restarted node had not synced: they were never promised. A hold whose purchase was
+    /// lost is a hold again.
     pub(super) fn record_start(&mut self, world: &World, node: NodeNo) {
         let disk = world.disk(node);
         self.changed.insert(node);
-        self.nodes[node as usize].retain(|(buyer, key), promise| match promise.contract {
-            Some(contract) => disk.has(Table::Contracts, &contract.0),
-            None => disk.has(Table::Reservations, &[buyer.as_bytes(), key.as_bytes()].concat()),
+        self.nodes[node as usize].retain(|(buyer, key), promise| {
+            promise.contract = promise.contract.filter(|contract| disk.has(Table::Contracts, &contract.0));
+            let is_held = || disk.has(Table::Reservations, &[buyer.as_bytes(), key.as_bytes()].concat());
+            promise.contract.is_some() || (promise.held_until.is_some() && is_held())
         });
     }
 
@@ -79,14 +81,14 @@ impl Model {
 
     fn record_promise(&mut self, world: &World, node: NodeNo, response: &Response) {
         let now = world.clock(node);
-        let (order, contract, until) = match response {
+        let (order, contract, held_until) = match response {
             Response::Contract(signed) => {
                 let Some(contract) = signed.claimed().filter(|contract| contract.backed_by.is_none()) else { return };
-                (contract.order.claimed(), Some(ContractId::from(signed.digest())), Time::MAX)
+                (contract.order.claimed(), Some(ContractId::from(signed.digest())), None)
             }
             Response::Reserved(signed) => {
                 let Some(reserved) = signed.claimed() else { return };
-                (reserved.order.claimed(), None, reserved.at + reserved.purchase_within)
+                (reserved.order.claimed(), None, Some(reserved.at + reserved.purchase_within))
             }
             _ => return,
         };
@@ -96,14 +98,12 @@ impl Model {
         let purchased = contract.is_none() && known.is_some_and(|it| it.contract.is_some());
         // A node may repeat an old response, or the response about a hold that was purchased since; neither is a new
         // promise.
-        if is_own && until > now && !purchased {
+        if is_own && held_until.is_none_or(|until| until > now) && !purchased {
+            let held_until = held_until.or(known.and_then(|it| it.held_until));
+            let ended = known.filter(|it| it.contract == contract).and_then(|it| it.ended);
+            let promise = Promise { flavour: order.flavour, part: order.partition, contract, held_until, ended };
+            self.nodes[node as usize].insert((order.buyer, order.key), promise);
             self.changed.insert(node);
-            let promise = Promise { flavour: order.flavour, part: order.partition, contract, until, ended: None };
-            let before = self.nodes[node as usize].insert((order.buyer, order.key), promise);
-            let ended = before.filter(|before| before.contract == contract).and_then(|before| before.ended);
-            if let Some(promise) = self.nodes[node as usize].get_mut(&(order.buyer, order.key)) {
-                promise.ended = ended;
-            }
         }
     }
 
@@ -180,8 +180,8 @@ impl Model {
         if now.since(world.jumped(node)) <= config.lease.times(2) {
             return Ok(());
         }
-        let has_ended = |promise: &&Promise| promise.ended.is_none() && now.since(promise.until) > HOLD_GRACE;
-        match self.nodes[node as usize].values().find(has_ended) {
+        let mut holds = self.nodes[node as usize].values().filter(|it| it.contract.is_none() && it.ended.is_none());
+        match holds.find(|it| it.held_until.is_some_and(|until| now.since(until) > HOLD_GRACE)) {
             None => Ok(()),
             Some(promise) => failed("holds", node, format!("overdue hold: {} of {}", promise.part, promise.flavour)),
         }
