@@ -196,9 +196,9 @@ impl Handle {
     fn open_as(&self, to: NodeId, kind: StreamKind) -> BoxFuture<'_, Result<Tunnel, OpenError>> {
         Box::pin(async move {
             let within = self.shared.config.connect_within.to_std();
-            let Outgoing { stream, flow, permit } =
+            let Outgoing { stream, link, permit } =
                 timeout(within, self.stream(to, kind)).await.unwrap_or(Err(OpenError::Timeout(to)))?;
-            Ok(Tunnel::new(stream.compat(), permit, to, flow, &self.shared.unread))
+            Ok(Tunnel::new(stream.compat(), permit, to, link, &self.shared.unread))
         })
     }
 

@@ -9,6 +9,7 @@ use std::{
     convert::Infallible,
     fmt,
     future::{Ready, ready},
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -28,7 +29,12 @@ use libp2p::{
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::{id, listen, peer_stream::PeerStream, tunnel::Flow, udp_buffers};
+use crate::{
+    id, listen,
+    peer_stream::PeerStream,
+    tunnel::{Flow, Link, Turns},
+    udp_buffers,
+};
 
 /// Maximum number of inbound streams of one connection that wait for the driver; further ones are reset.
 const WAITING: usize = 64;
@@ -155,7 +161,7 @@ impl AsRef<str> for StreamKind {
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) stream: PeerStream,
-    pub(crate) flow: Flow,
+    pub(crate) link: Link,
     pub(crate) permit: OwnedSemaphorePermit,
 }
 
@@ -174,7 +180,7 @@ pub(crate) struct Incoming {
     pub(crate) peer: NodeId,
     pub(crate) kind: StreamKind,
     pub(crate) stream: PeerStream,
-    pub(crate) flow: Flow,
+    pub(crate) link: Link,
 }
 
 /// A message from the behaviour to the handler of one connection.
@@ -239,6 +245,7 @@ impl Behaviour {
             is_circuit,
             plain_flow: if udp_buffers::is_quic(address) { Flow::Quic } else { Flow::Yamux },
             has_credit: None,
+            turns: udp_buffers::is_quic(address).then(Arc::default),
             kept: !is_circuit && self.kept.contains(peer),
             orders: VecDeque::new(),
             incoming: VecDeque::new(),
@@ -309,6 +316,7 @@ pub(crate) struct Handler {
     plain_flow: Flow,
     /// Whether the peer's tunnels have credit; `None` until it has listed its protocols.
     has_credit: Option<bool>,
+    turns: Option<Arc<Turns>>,
     kept: bool,
     orders: VecDeque<OpenRequest>,
     incoming: VecDeque<Incoming>,
@@ -324,8 +332,8 @@ impl Handler {
         }
     }
 
-    const fn flow(&self, version: Version) -> Flow {
-        if version.has_credit { Flow::Credit } else { self.plain_flow }
+    fn link(&self, version: Version) -> Link {
+        Link { flow: if version.has_credit { Flow::Credit } else { self.plain_flow }, turns: self.turns.clone() }
     }
 }
 
@@ -371,14 +379,14 @@ impl ConnectionHandler for Handler {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound { protocol, .. }) => {
                 let (stream, version) = protocol;
-                let (kind, flow) = (version.kind, self.flow(version));
+                let (kind, link) = (version.kind, self.link(version));
                 if self.incoming.len() < WAITING {
-                    self.incoming.push_back(Incoming { peer: self.peer, kind, stream: stream.into(), flow });
+                    self.incoming.push_back(Incoming { peer: self.peer, kind, stream: stream.into(), link });
                 }
             }
             ConnectionEvent::FullyNegotiatedOutbound(FullyNegotiatedOutbound { protocol, info }) => {
-                let (stream, flow) = (protocol.0.into(), self.flow(protocol.1));
-                let _ = info.response.send(Ok(Outgoing { stream, flow, permit: info.permit }));
+                let (stream, link) = (protocol.0.into(), self.link(protocol.1));
+                let _ = info.response.send(Ok(Outgoing { stream, link, permit: info.permit }));
             }
             ConnectionEvent::RemoteProtocolsChange(ProtocolsChange::Added(mut names)) => {
                 let tunnel = Version { kind: StreamKind::Tunnel, has_credit: true };

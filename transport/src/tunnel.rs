@@ -8,6 +8,7 @@
 //! | `pump.rs` | the state that a tunnel shares with its task |
 //! | `inbound.rs`, `outbound.rs`, `frames.rs` | its two directions, and their format |
 //! | `window.rs`, `budget.rs` | the credit of one tunnel; the sum for a group, and for the node |
+//! | `turns.rs` | the order in which the tunnels of a group send |
 //! | `stalls.rs` | the limit for peers of earlier versions, which know no credit |
 
 mod budget;
@@ -18,6 +19,7 @@ mod pump;
 mod stalls;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod window;
 
 use std::{
@@ -35,11 +37,14 @@ use tokio::{
     sync::OwnedSemaphorePermit,
 };
 
+pub(crate) use self::turns::Turns;
 use self::{
     budget::Budget,
     inbound::{Inbound, Limit},
+    outbound::Outbound,
     pump::Pump,
     stalls::{Lag, Stalls},
+    turns::Turn,
     window::Window,
 };
 use crate::carrier::ByteStream;
@@ -69,6 +74,14 @@ pub(crate) enum Flow {
     Yamux,
 }
 
+/// The connection of a tunnel.
+#[derive(Debug)]
+pub(crate) struct Link {
+    pub(crate) flow: Flow,
+    /// `None` if it needs none.
+    pub(crate) turns: Option<Arc<Turns>>,
+}
+
 /// The limits on unread data in all tunnels of a node.
 #[derive(Default)]
 pub(crate) struct Unread {
@@ -84,14 +97,19 @@ impl Tunnel {
         stream: impl ByteStream + 'static,
         permit: OwnedSemaphorePermit,
         peer: NodeId,
-        flow: Flow,
+        Link { flow, turns }: Link,
         unread: &Unread,
     ) -> Self {
-        let limit = match flow {
-            Flow::Credit => Limit::Window(Window::new(unread.budget.account(peer))),
-            Flow::Quic | Flow::Yamux => Limit::Lag(Lag::new(Arc::clone(&unread.stalls), peer, flow)),
+        let (limit, outbound) = match flow {
+            Flow::Credit => {
+                (Limit::Window(Window::new(unread.budget.account(peer))), Outbound::with_credit(turns.map(Turn::new)))
+            }
+            // A tunnel without a reader would keep its turn for ever.
+            Flow::Quic | Flow::Yamux => {
+                (Limit::Lag(Lag::new(Arc::clone(&unread.stalls), peer, flow)), Outbound::default())
+            }
         };
-        let pump = Arc::new(Mutex::new(Pump::new(Box::new(stream), permit, Inbound::new(limit), flow)));
+        let pump = Arc::new(Mutex::new(Pump::new(Box::new(stream), permit, Inbound::new(limit), outbound)));
         let tunnel = Self(Arc::clone(&pump));
         tokio::spawn(poll_fn(move |cx| lock(&pump).poll(cx)));
         tunnel

@@ -350,7 +350,7 @@ impl Driver {
 
     /// Accepts a stream that a peer has opened, or refuses it immediately.
     pub(super) fn handle_stream(&mut self, connection: ConnectionId, incoming: Incoming) {
-        let Some(Incoming { peer, kind, stream, flow }) = self.admit(connection, incoming) else { return };
+        let Some(Incoming { peer, kind, stream, link }) = self.admit(connection, incoming) else { return };
         let Some(state) = self.peers.get(&peer) else { return };
         match kind {
             StreamKind::Instance => {}
@@ -396,7 +396,7 @@ impl Driver {
                     return tracing::debug!(%peer, "refused a tunnel: too many are open");
                 };
                 if let Some(queue) = self.outbox.queue() {
-                    let tunnel = Tunnel::new(stream.compat(), permit, peer, flow, &self.shared.unread);
+                    let tunnel = Tunnel::new(stream.compat(), permit, peer, link, &self.shared.unread);
                     let _ = queue.try_send(match kind {
                         StreamKind::Library => Event::OpenedLibrary { peer, stream: tunnel },
                         _ => Event::Opened { peer, tunnel },

@@ -10,11 +10,15 @@ use std::{
 
 use tokio::time::{Sleep, sleep};
 
-use super::frames::{Frame, LEAST_WINDOW};
+use super::{
+    Group,
+    frames::{Frame, LEAST_WINDOW},
+    turns::Turn,
+};
 use crate::carrier::ByteStream;
 
-/// The most data of one write: it waits here while the stream below is busy.
-const LARGEST_WRITE: usize = 32 << 10;
+/// The most data of one write, which waits here while the stream below is busy: the largest record of a contract, with its head.
+const LARGEST_WRITE: usize = 33 << 10;
 /// After one or two such intervals without data, a tunnel returns its credit, so that busy ones can have it.
 pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -23,6 +27,7 @@ pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct Outbound {
     /// `None` with a peer that knows no credit.
     credit: Option<usize>,
+    turn: Option<Turn>,
     /// Bytes for the stream below, and how many of them it has taken.
     bytes: Vec<u8>,
     start: usize,
@@ -52,8 +57,14 @@ enum State {
 }
 
 impl Outbound {
-    pub(super) fn new(has_credit: bool) -> Self {
-        Self { credit: has_credit.then_some(LEAST_WINDOW), ..Self::default() }
+    pub(super) fn with_credit(turn: Option<Turn>) -> Self {
+        Self { credit: Some(LEAST_WINDOW), turn, ..Self::default() }
+    }
+
+    pub(super) const fn join(&mut self, group: Group) {
+        if let Some(turn) = &mut self.turn {
+            turn.group = group;
+        }
     }
 
     pub(super) fn is_open(&self) -> bool {
@@ -88,6 +99,7 @@ impl Outbound {
     pub(super) fn fail(&mut self, kind: io::ErrorKind) {
         self.failure.get_or_insert(kind);
         (self.bytes, self.start, self.idle) = (Vec::new(), 0, None);
+        self.turn.iter_mut().for_each(Turn::leave);
     }
 
     /// Takes data of the writer; `None` if it has to wait.
@@ -131,10 +143,14 @@ impl Outbound {
             if self.start == self.bytes.len() {
                 // An idle tunnel keeps no buffer.
                 (self.bytes, self.start) = (Vec::new(), 0);
+                self.turn.iter_mut().for_each(Turn::end);
                 self.queue_frames();
                 if self.bytes.is_empty() {
                     break;
                 }
+            }
+            if let Some(turn) = &mut self.turn {
+                ready!(turn.poll_take(self.bytes.len(), cx));
             }
             match ready!(Pin::new(&mut *stream).poll_write(cx, &self.bytes[self.start..]))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),

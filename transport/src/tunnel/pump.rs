@@ -17,7 +17,7 @@ use tokio::{
 };
 
 use super::{
-    Flow, Group,
+    Group,
     inbound::{Inbound, Limit},
     outbound::Outbound,
 };
@@ -46,11 +46,16 @@ pub(super) struct Pump {
 }
 
 impl Pump {
-    pub(super) fn new(stream: Box<dyn ByteStream>, permit: OwnedSemaphorePermit, inbound: Inbound, flow: Flow) -> Self {
+    pub(super) fn new(
+        stream: Box<dyn ByteStream>,
+        permit: OwnedSemaphorePermit,
+        inbound: Inbound,
+        outbound: Outbound,
+    ) -> Self {
         Self {
             stream: Some((stream, permit)),
             inbound,
-            outbound: Outbound::new(flow == Flow::Credit),
+            outbound,
             is_exhausted: false,
             is_abandoned: false,
             drain: None,
@@ -62,6 +67,7 @@ impl Pump {
     }
 
     pub(super) const fn join(&mut self, group: Group) {
+        self.outbound.join(group);
         match &mut self.inbound.limit {
             Limit::Window(window) => window.join(group),
             Limit::Lag(lag) => lag.group = group,

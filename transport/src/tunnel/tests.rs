@@ -16,6 +16,7 @@ use super::{
     frames::{Frame, LEAST_WINDOW},
     outbound::IDLE_INTERVAL,
     stalls::{QUIC_STALLS, YAMUX_STALLS},
+    turns::SENDERS,
     *,
 };
 
@@ -24,7 +25,11 @@ const MOMENT: Duration = Duration::from_millis(500);
 const ROUND_TRIP: Duration = Duration::from_millis(80);
 
 fn tunnel(stream: DuplexStream, flow: Flow, unread: &Unread, group: u8) -> Tunnel {
-    let tunnel = Tunnel::new(stream, Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(), PEER, flow, unread);
+    tunnel_over(stream, Link { flow, turns: Some(Arc::default()) }, unread, group)
+}
+
+fn tunnel_over(stream: DuplexStream, link: Link, unread: &Unread, group: u8) -> Tunnel {
+    let tunnel = Tunnel::new(stream, Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap(), PEER, link, unread);
     tunnel.grouping().join([group; 16]);
     tunnel
 }
@@ -93,6 +98,35 @@ async fn tunnels_without_readers_hold_only_the_budget_of_their_group() {
     drop((pairs, other));
     sleep(MOMENT).await;
     assert_eq!(unread.budget.taken(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_few_tunnels_of_a_group_wait_at_a_busy_connection() {
+    let (unread, turns) = (Unread::default(), Arc::<Turns>::default());
+    // Nothing empties the pipes, so a tunnel that has begun to send a large piece keeps its turn.
+    let send = async |group, bytes| {
+        let (near, far) = duplex(1024);
+        let mut near = tunnel_over(near, Link { flow: Flow::Credit, turns: Some(Arc::clone(&turns)) }, &unread, group);
+        near.write_all(&vec![0; bytes]).await.unwrap();
+        (near, far)
+    };
+    let has_begun = async |far: &mut DuplexStream| timeout(MOMENT, far.read_u8()).await.is_ok();
+    let (mut busy, mut begun) = (Vec::new(), Vec::new());
+    for number in 0..SENDERS + 3 {
+        busy.push(send(1, LEAST_WINDOW).await);
+        begun.push(has_begun(&mut busy[number].1).await);
+    }
+    assert_eq!(begun, [[true; SENDERS].as_slice(), &[false; 3]].concat());
+    assert!(has_begun(&mut send(2, LEAST_WINDOW).await.1).await, "another group must not wait");
+    assert!(has_begun(&mut send(1, 100).await.1).await, "a request must not wait");
+
+    // A waiting tunnel fails, and another one completes its piece: the turn goes to the next in the queue.
+    let (_failed, far) = busy.remove(SENDERS);
+    drop(far);
+    sleep(MOMENT).await;
+    busy[0].1.read_exact(&mut [0; LEAST_WINDOW]).await.unwrap();
+    assert!(has_begun(&mut busy[SENDERS].1).await);
+    assert!(!has_begun(&mut busy[SENDERS + 1].1).await);
 }
 
 #[test]
