@@ -9,8 +9,8 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The size of one read: one record of a contract's stream.
-const PIECE: usize = 16 << 10;
+/// The size of one read: the largest record of a contract's stream.
+const PIECE: usize = 32 << 10;
 /// Pieces after which the other direction and other tasks get a turn.
 const PIECES_AT_ONCE: usize = 4;
 

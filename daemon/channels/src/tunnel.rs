@@ -21,6 +21,7 @@
 //! | `router.rs`, `relay.rs`, `joint_end.rs` | which peers may open streams for which contract; forwarding streams at a relay |
 //! | `dial.rs`, `serve.rs` | the two sides of a stream: initiator and responder |
 //! | `connect.rs`, `carry.rs` | opening an encrypted stream; copying data between it and a workload |
+//! | `direct.rs` | streams without a relay, which need no second encryption |
 //! | `spare.rs`, `standby.rs` | streams that are ready before they are needed |
 //! | `services.rs`, `service_list.rs` | connections between the workloads of one intent; the list of their names |
 //! | `networks.rs` | names and connections in the networks of federations, without a contract |
@@ -42,6 +43,7 @@ mod carry;
 mod connect;
 mod daemon;
 mod dial;
+mod direct;
 mod environment;
 mod failure;
 mod joint_end;

@@ -59,7 +59,8 @@ struct BenchEnvironment {
 
 /// The id of the contract between a node and the next one.
 const fn contract(at: usize) -> ContractId {
-    ContractId([at as u8; 16])
+    // Zeros stand for no contract.
+    ContractId([at as u8 + 1; 16])
 }
 
 const fn party(node: NodeId) -> Party {
@@ -152,6 +153,10 @@ impl Chain {
 impl Environment for BenchEnvironment {
     fn run_number(&self) -> RunNumber {
         RunNumber(1)
+    }
+
+    fn authenticated_as(&self) -> Option<NodeId> {
+        self.handle.get().map(Handle::id)
     }
 
     fn add_addresses(&self, _: &Party) {}

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use tokio::{io::AsyncWriteExt as _, sync::OwnedSemaphorePermit, time::timeout};
 
 use super::{
-    TunnelState,
+    TunnelState, direct,
     failure::Failure,
     limits::TRANSFER_TIMEOUT,
-    messages::{self, MAX_MESSAGE, Opening, Purpose, Verdict},
+    messages::{self, MAX_MESSAGE, Opening, Purpose, RunNumber, Verdict},
     metered::MeteredStream,
     router::Router,
     secure::{self, Secure},
@@ -35,11 +35,12 @@ pub(super) async fn prove(
 /// Writes the purpose of a stream, without flushing. `keeps` offers to keep the stream after the response to a request.
 pub(super) async fn write_purpose(
     state: &TunnelState,
+    router: &Router,
     stream: &mut Secure<MeteredStream>,
     purpose: Purpose,
     keeps: bool,
 ) -> Result<(), Failure> {
-    let opening = Opening::from(purpose).by(state.environment.run_number());
+    let opening = Opening::from(purpose).by(state.environment.run_number()).at(direct::hop(state, router));
     messages::write(stream, &if keeps { opening.offer_to_keep() } else { opening }, MAX_MESSAGE).await
 }
 
@@ -49,9 +50,13 @@ pub(super) async fn read_verdict(
     mut stream: Secure<MeteredStream>,
 ) -> Result<Secure<MeteredStream>, Failure> {
     stream.flush().await?;
-    let (verdict, run_number) = timeout(TRANSFER_TIMEOUT, messages::verdict_by(&mut stream)).await??;
-    stream.get_mut().cut_at(router.remote.record_run(run_number));
-    match verdict {
+    let answer = timeout(TRANSFER_TIMEOUT, messages::read_answer(&mut stream)).await??;
+    stream.get_mut().cut_at(router.remote.record_run(RunNumber::from_extensions(&answer.extensions)));
+    if answer.is_direct() {
+        stream.accept_plain();
+        stream.send_plain();
+    }
+    match answer.verdict {
         Verdict::Go => Ok(stream),
         Verdict::Done | Verdict::Refused(_) => Err(Failure::Unexpected),
     }

@@ -146,6 +146,10 @@ impl Environment for Daemon {
         self.run_number
     }
 
+    fn authenticated_as(&self) -> Option<NodeId> {
+        Some(self.handle.id())
+    }
+
     fn add_addresses(&self, party: &Party) {
         if !party.addresses.is_empty() {
             self.handle.add_old_addresses(party.node, party.addresses.clone());

@@ -45,7 +45,7 @@ pub(super) async fn request(
     } else {
         take_or_connect(state, router, None).await?
     };
-    write_purpose(state, &mut stream, Purpose::Fabric, keeps).await?;
+    write_purpose(state, router, &mut stream, Purpose::Fabric, keeps).await?;
     messages::write(&mut stream, message, MAX_REQUEST).await?;
     stream.flush().await?;
     let response: FabricResponseMessage = messages::read(&mut stream, MAX_ANSWER).await?;
@@ -153,7 +153,7 @@ async fn open(
         | Purpose::Library { .. } => connect(state, router, permit).await?,
         _ => take_or_connect(state, router, permit).await?,
     };
-    write_purpose(state, &mut stream, purpose, false).await?;
+    write_purpose(state, router, &mut stream, purpose, false).await?;
     standby::prepare(state, router);
     Ok(stream)
 }

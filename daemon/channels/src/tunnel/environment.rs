@@ -30,6 +30,11 @@ pub(super) trait Environment: Send + Sync + 'static {
     /// Returns the number of this node's current run.
     fn run_number(&self) -> RunNumber;
 
+    /// Returns this node's id, if only it and the peer can read or change their streams. By default, others can.
+    fn authenticated_as(&self) -> Option<NodeId> {
+        None
+    }
+
     /// Remembers a peer's addresses.
     fn add_addresses(&self, party: &Party);
 

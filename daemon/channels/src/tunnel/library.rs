@@ -4,12 +4,10 @@ use daemon_library::{Customers, Reader};
 use kernel::ContractId;
 use rear_proto::{Code, Refusal};
 use runtime::Stream;
-use tokio::time::timeout;
 
 use super::{
-    TunnelState, Tunnels, dial,
+    TunnelState, Tunnels, dial, direct,
     failure::Failure,
-    limits::TRANSFER_TIMEOUT,
     messages::{self, Purpose, Verdict},
     metered::MeteredStream,
     router::Router,
@@ -36,7 +34,7 @@ pub(super) async fn serve(
         let refusal = Refusal::new(Code::NotFound, "the customer has no library");
         return messages::close(&mut stream, Verdict::Refused(refusal), state.environment.run_number()).await;
     };
-    timeout(TRANSFER_TIMEOUT, messages::answer(&mut stream, Verdict::Go, state.environment.run_number())).await??;
+    direct::accept(state, &mut stream).await?;
     library.serve(Reader::Provider { contract: router.contract, workload }, stream).await;
     Ok(())
 }

@@ -24,6 +24,10 @@ const RUN_NUMBER: u16 = 1;
 /// The extension of [`Opening`] with which an initiator offers to keep the stream of a request for the next one; empty.
 const KEEPS: u16 = 2;
 
+/// The extension of [`Opening`] with the name of the initiator's hop, and the empty one of [`Answer`] that says that it is the
+/// responder's, too.
+const HOP: u16 = 3;
+
 /// The number of a node's run. No two runs of a node share one, even if an older copy of its data was restored. Streams
 /// to an earlier run are dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,6 +145,17 @@ impl Opening {
         Self { extensions: run_number.to_extensions(), ..self }
     }
 
+    /// Adds the name of the sender's hop.
+    pub(super) fn at(mut self, hop: Option<Key>) -> Self {
+        self.extensions.extend(hop.map(|hop| (HOP, hop.as_bytes().to_vec())));
+        self
+    }
+
+    /// Returns whether the initiator has named this hop.
+    pub(super) fn is_from(&self, hop: Key) -> bool {
+        self.extensions.get(&HOP).is_some_and(|named| named == hop.as_bytes())
+    }
+
     /// Offers to keep the stream after the response.
     pub(super) fn offer_to_keep(mut self) -> Self {
         self.extensions.insert(KEEPS, Vec::new());
@@ -179,6 +194,23 @@ impl From<Verdict> for Answer {
     }
 }
 
+impl Answer {
+    /// Adds the sender's run number.
+    pub(super) fn by(self, run_number: RunNumber) -> Self {
+        Self { extensions: run_number.to_extensions(), ..self }
+    }
+
+    /// Says that no relay is between the ends.
+    pub(super) fn direct(mut self) -> Self {
+        self.extensions.insert(HOP, Vec::new());
+        self
+    }
+
+    pub(super) fn is_direct(&self) -> bool {
+        self.extensions.contains_key(&HOP)
+    }
+}
+
 /// Writes one message without flushing.
 pub(super) async fn write<T: Serialize>(
     stream: &mut (impl AsyncWrite + Unpin),
@@ -213,7 +245,12 @@ pub(super) async fn answer(
     verdict: Verdict,
     run_number: RunNumber,
 ) -> Result<(), Failure> {
-    write(stream, &Answer { extensions: run_number.to_extensions(), ..verdict.into() }, MAX_MESSAGE).await?;
+    send(stream, &Answer::from(verdict).by(run_number)).await
+}
+
+/// Sends an answer at once.
+pub(super) async fn send(stream: &mut (impl AsyncWrite + Unpin), answer: &Answer) -> Result<(), Failure> {
+    write(stream, answer, MAX_MESSAGE).await?;
     Ok(stream.flush().await?)
 }
 
@@ -232,14 +269,13 @@ pub(super) async fn close(
 
 /// Reads a verdict; a refusal becomes an error.
 pub(super) async fn verdict(stream: &mut (impl AsyncRead + Unpin)) -> Result<Verdict, Failure> {
-    Ok(verdict_by(stream).await?.0)
+    Ok(read_answer(stream).await?.verdict)
 }
 
-/// Reads a verdict and the sender's run number; a refusal becomes an error.
-pub(super) async fn verdict_by(stream: &mut (impl AsyncRead + Unpin)) -> Result<(Verdict, Option<RunNumber>), Failure> {
-    let Answer { verdict, extensions } = read(stream, MAX_MESSAGE).await?;
-    match verdict {
-        Verdict::Go | Verdict::Done => Ok((verdict, RunNumber::from_extensions(&extensions))),
-        Verdict::Refused(refusal) => Err(Failure::Refused(refusal)),
+/// Reads an answer; a refusal becomes an error.
+pub(super) async fn read_answer(stream: &mut (impl AsyncRead + Unpin)) -> Result<Answer, Failure> {
+    match read(stream, MAX_MESSAGE).await? {
+        Answer { verdict: Verdict::Refused(refusal), .. } => Err(Failure::Refused(refusal)),
+        answer => Ok(answer),
     }
 }

@@ -4,13 +4,14 @@
 //! header   "TMBL"  version: u16  contract: 16 bytes          in clear, from the initiator; relays replace the contract
 //! then     48 bytes of Noise each way                        KK: both static keys are known, one round trip
 //! records  length: u16  ciphertext with its tag              numbers big-endian; at most 16 KiB of plaintext each
+//!          or: 2^15 + length - 1: u16  plaintext             only where the transport protects it: see `direct.rs`
 //! end      a record without plaintext                        if it is missing, the stream was truncated
 //! ```
 //! The handshake doesn't include the contract's id, which differs at each hop. The static keys bind a stream to its
 //! contract instead: each end derives its own key for one order and takes the other's from the signed contract. So if a
 //! relay forwards a stream to the end of another contract, the handshake fails.
 //!
-//! Each direction numbers its records, so none can be dropped, repeated or reordered. The 64-bit counter never
+//! Each direction numbers its encrypted records, so none can be dropped, repeated or reordered. The 64-bit counter never
 //! overflows, so keys are not renewed. A stream holds memory only for the records that are on their way: one
 //! outgoing, and one incoming.
 
@@ -45,6 +46,8 @@ const HEAD: usize = 2;
 /// Maximum plaintext of one record: enough that the tag adds only a thousandth, as in TLS.
 pub(super) const MAX_SEALED: usize = 16 * 1024;
 const MAX_RECORD: usize = MAX_SEALED + TAG;
+/// Maximum data of a plain record; also the bit that marks its length field.
+pub(super) const MAX_PLAIN: usize = 1 << 15;
 
 /// The keys of one end.
 #[derive(Clone, PartialEq, Eq)]
@@ -149,6 +152,8 @@ struct Reading {
     plain: Vec<u8>,
     start: usize,
     end: usize,
+    /// Bytes of a plain record that are still to come; `None` if the stream takes no such records.
+    plain_rest: Option<usize>,
     state: State,
 }
 
@@ -162,6 +167,8 @@ struct Writing {
     end: usize,
     /// Whether the final record has been encrypted.
     ended: bool,
+    /// Whether records with data are plain.
+    is_plain: bool,
 }
 
 #[derive(Default, Clone, Copy, PartialEq, Eq)]
@@ -187,6 +194,20 @@ impl<S> Secure<S> {
         self
     }
 
+    /// Takes plain records from now on, too. Nobody but the remote end may have access to the stream below.
+    pub(super) fn accept_plain(&mut self) {
+        self.reading.plain_rest.get_or_insert(0);
+    }
+
+    pub(super) const fn accepts_plain(&self) -> bool {
+        self.reading.plain_rest.is_some()
+    }
+
+    /// Sends data in plain records from now on. The remote end must take them.
+    pub(super) const fn send_plain(&mut self) {
+        self.writing.is_plain = true;
+    }
+
     /// Returns the stream below the encryption.
     pub(super) const fn get_mut(&mut self) -> &mut S {
         &mut self.io
@@ -195,6 +216,19 @@ impl<S> Secure<S> {
     /// Returns whether all data and the final record were sent.
     pub(super) const fn has_sent_all(&self) -> bool {
         self.writing.ended && self.writing.start == self.writing.end
+    }
+
+    /// Puts the start of some data into a record, and returns its length; the previous record must have been sent.
+    fn pack(&mut self, data: &[u8]) -> io::Result<usize> {
+        if !self.writing.is_plain {
+            let taken = data.len().min(MAX_SEALED);
+            return self.seal(&data[..taken]).map(|()| taken);
+        }
+        let taken = data.len().min(MAX_PLAIN);
+        let head = u16::try_from(MAX_PLAIN + taken - 1).map_err(io::Error::other)?;
+        let Writing { record, start, end, .. } = &mut self.writing;
+        (*record, *start, *end) = ([&head.to_be_bytes(), &data[..taken]].concat(), 0, HEAD + taken);
+        Ok(taken)
     }
 
     /// Encrypts a record; the previous one must have been sent.
@@ -211,19 +245,23 @@ impl<S> Secure<S> {
 }
 
 impl<S: AsyncRead + Unpin> Secure<S> {
-    /// Reads one record, and returns where it ends in the buffer.
-    fn poll_sealed(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let Reading { record, filled, .. } = &mut self.reading;
+    /// Reads an encrypted record, and returns where it ends in the buffer; `None` after the head of a plain one.
+    fn poll_sealed(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Option<usize>>> {
+        let Reading { record, filled, plain_rest, .. } = &mut self.reading;
         loop {
             let wanted = match *record.as_slice() {
                 [high, low, ..] if *filled >= HEAD => HEAD + usize::from(u16::from_be_bytes([high, low])),
                 _ => HEAD,
             };
+            if let Some(rest) = plain_rest.as_mut().filter(|_| wanted >= HEAD + MAX_PLAIN) {
+                (*rest, *filled) = (wanted - HEAD - MAX_PLAIN + 1, 0);
+                return Poll::Ready(Ok(None));
+            }
             if *filled >= HEAD && !(HEAD + TAG..=HEAD + MAX_RECORD).contains(&wanted) {
                 return Poll::Ready(Err(invalid("invalid length of a record")));
             }
             if *filled == wanted && wanted > HEAD {
-                return Poll::Ready(Ok(wanted));
+                return Poll::Ready(Ok(Some(wanted)));
             }
             if record.len() < wanted {
                 let head = std::mem::replace(record, vec![0; wanted]);
@@ -240,8 +278,11 @@ impl<S: AsyncRead + Unpin> Secure<S> {
 
     /// Reads and decrypts one record: into the reader's buffer if that is large enough for any, which saves a copy.
     fn poll_record(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let sealed = ready!(self.poll_sealed(cx))?;
-        let Reading { count, record, filled, plain, start, end, state } = &mut self.reading;
+        if let Some(rest @ 1..) = &mut self.reading.plain_rest {
+            return poll_plain(&mut self.io, rest, cx, buf);
+        }
+        let Some(sealed) = ready!(self.poll_sealed(cx))? else { return Poll::Ready(Ok(())) };
+        let Reading { count, record, filled, plain, start, end, state, .. } = &mut self.reading;
         let is_direct = buf.remaining() >= MAX_SEALED;
         let out = if is_direct {
             buf.initialize_unfilled_to(MAX_SEALED)
@@ -296,6 +337,21 @@ impl<S: AsyncWrite + Unpin> Secure<S> {
     }
 }
 
+/// Reads up to the `rest` of a plain record into the reader's buffer, which must have room.
+fn poll_plain(
+    io: &mut (impl AsyncRead + Unpin),
+    rest: &mut usize,
+    cx: &mut Context<'_>,
+    buf: &mut ReadBuf<'_>,
+) -> Poll<io::Result<()>> {
+    let mut part = ReadBuf::new(buf.initialize_unfilled_to(buf.remaining().min(*rest)));
+    ready!(Pin::new(io).poll_read(cx, &mut part))?;
+    let read = part.filled().len();
+    buf.advance(read);
+    *rest -= read;
+    Poll::Ready(if read == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) })
+}
+
 fn invalid(why: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
@@ -305,7 +361,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secure<S> {
         let this = self.get_mut();
         let before = buf.filled().len();
         loop {
-            if buf.filled().len() > before {
+            if buf.filled().len() > before || buf.remaining() == 0 {
                 return Poll::Ready(Ok(()));
             }
             let is_over = this.is_connection && this.has_sent_all();
@@ -349,8 +405,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Secure<S> {
         if buf.is_empty() {
             return Poll::Ready(Ok(0));
         }
-        let taken = buf.len().min(MAX_SEALED);
-        this.seal(&buf[..taken])?;
+        let taken = this.pack(buf)?;
         // The rest of the record is sent before the next one, or when flushed.
         match this.poll_drain(cx) {
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),

@@ -23,6 +23,7 @@ use super::{
     TunnelState, Tunnels,
     carry::carry,
     dial::{self, module_time},
+    direct,
     failure::Failure,
     library,
     limits::TRANSFER_TIMEOUT,
@@ -106,6 +107,7 @@ async fn admit(state: &Arc<TunnelState>, router: Arc<Router>, stream: Box<dyn St
     let mut stream = secure::respond(metered, &router.keys).await?;
     let opening = messages::read(&mut stream, MAX_MESSAGE);
     let opening: Opening = standby::watch_first(state, &router, opening).await?;
+    direct::compare(state, &router, &opening, &mut stream);
     let keeps = opening.keeps();
     stream.get_mut().cut_at(router.remote.record_run(RunNumber::from_extensions(&opening.extensions)));
     Ok(Admitted { router, permit, stream, purpose: opening.purpose, keeps })
@@ -317,7 +319,7 @@ async fn connection(
         Err(failure) => return Err(failure),
     };
     drop(permit);
-    timeout(TRANSFER_TIMEOUT, messages::answer(&mut stream, Verdict::Go, state.environment.run_number())).await??;
+    direct::accept(state, &mut stream).await?;
     carry(stream, &mut local).await?;
     Ok(())
 }

@@ -30,7 +30,7 @@ use virtual_node::{ClusterService, ClusterServices};
 use super::{
     TunnelState, Tunnels,
     carry::carry,
-    dial,
+    dial, direct,
     failure::Failure,
     limits::TRANSFER_TIMEOUT,
     messages::{self, Purpose, ServicePort, Verdict},
@@ -332,7 +332,7 @@ pub(super) async fn connect(
         }
     };
     drop(permit);
-    timeout(TRANSFER_TIMEOUT, messages::answer(&mut stream, Verdict::Go, state.environment.run_number())).await??;
+    direct::accept(state, &mut stream).await?;
     carry(stream, &mut replica).await?;
     Ok(())
 }

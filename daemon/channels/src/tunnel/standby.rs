@@ -129,6 +129,6 @@ async fn open(state: &TunnelState, router: &Router) -> Result<Secure<MeteredStre
     let stream = connect::open(state, router, None).await?;
     let mut stream = connect::prove(state, router, stream).await?;
     router.spare.authenticated();
-    write_purpose(state, &mut stream, Purpose::Standby, false).await?;
+    write_purpose(state, router, &mut stream, Purpose::Standby, false).await?;
     read_verdict(router, stream).await
 }

@@ -5,6 +5,7 @@
 mod carried;
 mod chain;
 mod connections;
+mod direct;
 mod encryption;
 mod foreign;
 mod garbage;
@@ -89,6 +90,8 @@ struct TestEnvironment {
     /// The transport, in tests that use one instead of direct pipes.
     handle: OnceLock<transport::Handle>,
     events: mpsc::UnboundedSender<TestEvent>,
+    /// Whether its streams count as encrypted by the transport.
+    encrypts: AtomicBool,
     /// Whether dialling hangs.
     dial_hangs: AtomicBool,
     /// Whether requests get no response.
@@ -115,6 +118,10 @@ impl Drop for DropNotifier {
 impl Environment for TestEnvironment {
     fn run_number(&self) -> RunNumber {
         RunNumber(self.starts.load(Ordering::Relaxed))
+    }
+
+    fn authenticated_as(&self) -> Option<NodeId> {
+        self.encrypts.load(Ordering::Relaxed).then_some(self.me)
     }
 
     fn add_addresses(&self, party: &Party) {
@@ -256,6 +263,7 @@ impl End {
             known: Mutex::default(),
             handle: OnceLock::new(),
             events: event_sender,
+            encrypts: AtomicBool::new(false),
             dial_hangs: AtomicBool::new(false),
             is_silent: AtomicBool::new(false),
             starts: AtomicU32::new(1),

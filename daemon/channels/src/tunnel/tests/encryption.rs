@@ -301,3 +301,17 @@ proptest! {
         });
     }
 }
+
+#[tokio::test]
+async fn a_plain_record_is_refused_unless_the_stream_is_direct() {
+    let record = [0x80, 1, b'h', b'i'];
+    let (read, ended) = between().await.gives(&record).await;
+    assert_eq!((read.len(), ended.unwrap_err().kind()), (0, ErrorKind::InvalidData));
+    for length in 0..=record.len() {
+        let mut direct = between().await;
+        direct.responder.accept_plain();
+        let (read, ended) = direct.gives(&record[..length]).await;
+        assert_eq!(read, record.get(2..length).unwrap_or_default());
+        assert_eq!(ended.unwrap_err().kind(), ErrorKind::UnexpectedEof, "a truncated stream must not end regularly");
+    }
+}

@@ -3,6 +3,7 @@
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use super::*;
+use crate::tunnel::secure::MAX_PLAIN;
 
 /// A part of a stream: 0 is the clear header, 1 the handshake, and records follow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +83,8 @@ async fn read_part(part: usize, from: &mut (impl AsyncRead + Unpin)) -> Vec<u8> 
         _ => {
             from.take(2).read_to_end(&mut bytes).await.unwrap();
             let Ok(length) = <[u8; 2]>::try_from(bytes.as_slice()) else { return bytes };
-            u16::from_be_bytes(length)
+            let length = u16::from_be_bytes(length);
+            if usize::from(length) < MAX_PLAIN { length } else { length - MAX_PLAIN as u16 + 1 }
         }
     };
     from.take(u64::from(length)).read_to_end(&mut bytes).await.unwrap();

@@ -1,0 +1,52 @@
+//! Data goes without a second encryption only where no relay is between the ends.
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::{
+    chain::{Chain, FAR},
+    *,
+};
+
+const TEXT: &[u8] = b"the diagnosis of a patient";
+
+impl End {
+    fn trusts_its_transport(&self, trusts: bool) {
+        self.fake.encrypts.store(trusts, Ordering::Relaxed);
+    }
+}
+
+/// Sends many records each way, and ends each direction by itself. Returns in which directions the tap has seen the text.
+async fn exchange(consumer: &End, provider: &mut End, tap: &Tap) -> [bool; 2] {
+    let mut ends = [consumer.opens().await.unwrap(), Box::new(provider.accepts().await)];
+    for _ in 0..2 {
+        let ([from, to], data, mut read) = (&mut ends, TEXT.repeat(10_000), Vec::new());
+        let sending = async {
+            from.write_all(&data).await?;
+            from.shutdown().await
+        };
+        soon(async { tokio::try_join!(sending, to.read_to_end(&mut read)) }).await.unwrap();
+        assert!(read == data);
+        ends.reverse();
+    }
+    [true, false].map(|out| tap.passed(out).windows(TEXT.len()).any(|bytes| bytes == TEXT))
+}
+
+#[tokio::test]
+async fn neighbours_leave_the_encryption_to_the_transport_only_if_both_can() {
+    for can in [[true, true], [true, false], [false, true]] {
+        let ((consumer, mut provider), tap) = (pair(), Tap::listening());
+        consumer.trusts_its_transport(can[0]);
+        provider.trusts_its_transport(can[1]);
+        consumer.is_tapped(PROVIDER, &tap);
+        assert_eq!(exchange(&consumer, &mut provider, &tap).await, [can == [true, true]; 2], "{can:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_relay_sees_no_plain_data() {
+    let (mut chain, tap) = (Chain::new(), Tap::listening());
+    chain.consumer.trusts_its_transport(true);
+    chain.provider.trusts_its_transport(true);
+    chain.near.is_tapped(FAR, &tap);
+    assert_eq!(exchange(&chain.consumer, &mut chain.provider, &tap).await, [false; 2]);
+}
