@@ -165,6 +165,20 @@ async fn answers(pair: &Pair, id: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_small_container_gets_its_own_limit_after_its_start_and_reports_its_usage() {
+    let Some(pair) = containers().await else { return };
+    let id = submit_page(&pair).await;
+    let has_usage = |usage: &Value| usage["replicas"][0]["memoryBytes"].as_u64().is_some_and(|bytes| bytes > 0);
+    pair.consumer.until(&format!("/v1/intents/{id}/usage"), has_usage).await.unwrap();
+    let limit = |container: &str| docker(&["inspect", "--format", "{{.HostConfig.NanoCpus}}", container]).unwrap();
+    // The container of the namespace has no limit.
+    let limits = || containers_of(pair.provider.id()).lines().map(limit).collect::<BTreeSet<_>>();
+    let expected = BTreeSet::from(["0", "100000000"].map(str::to_owned));
+    pair.provider.until("/v1/status", |_| limits() == expected).await.unwrap();
+    pair.consumer.expect(&["delete", &id, "--wait"]).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn containers_run_on_while_their_node_restarts() {
     let Some(mut pair) = containers().await else { return };
     let before = available(&pair.provider).await;

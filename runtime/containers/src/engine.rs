@@ -24,6 +24,7 @@ use super::disk::{Disk, EngineFacts};
 use super::errors::{NO_DEVICES, is_missing};
 use super::finding;
 use super::images::Images;
+use super::processors::Processors;
 use super::volumes::{PlannedVolume, Storage};
 
 /// The start of the names of all containers, volumes and folders of pods.
@@ -49,8 +50,7 @@ pub(super) struct Engine {
     pub(super) images: Images,
     pub(super) disk: Arc<Disk>,
     owner: String,
-    /// Thousandths of all processors of the machine.
-    pub(super) cpu_millis: u64,
+    pub(super) processors: Processors,
 }
 
 /// How a container ended.
@@ -72,9 +72,7 @@ impl Engine {
         }
         let disk = Arc::new(Disk::new(EngineFacts::read(&info)));
         let images = Images::open(docker.clone(), Arc::clone(&disk), folder);
-        let processors = info.ncpu.and_then(|count| u64::try_from(count).ok()).filter(|count| *count > 0);
-        let cpu_millis = processors.map_or(u64::MAX, |count| count.saturating_mul(1000));
-        Ok(Self { docker, images, disk, owner, cpu_millis })
+        Ok(Self { docker, images, disk, owner, processors: Processors::read(&info) })
     }
 
     /// Returns the start of the names of a workload's containers and volumes. It is unique on this machine, also if

@@ -13,6 +13,7 @@
 //! | `pulled.rs` | how long images stay after their last workload |
 //! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
+//! | `processors.rs` | its limit on processor time, during its start and afterwards |
 //! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
 //! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
@@ -47,6 +48,7 @@ mod namespace;
 mod own_image;
 mod pod_folder;
 mod probes;
+mod processors;
 mod program;
 mod pulled;
 mod registry;

@@ -17,6 +17,7 @@ use super::engine::Engine;
 use super::images::Image;
 use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
+use super::processors::billionths;
 use super::program::{BESIDE_IMAGE, Program, WORKER_ARGS};
 use super::volumes::{PlannedMount, Source};
 
@@ -28,8 +29,6 @@ const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
 /// Capabilities of the program in the namespace: it adds packet rules there, and fills and measures volumes. Containers that
 /// share its processes lack the first one, so they cannot read its files and memory in `/proc`.
 const PROGRAM_CAPABILITIES: [&str; 4] = ["NET_ADMIN", "CHOWN", "FOWNER", "DAC_OVERRIDE"];
-/// Least processor time that Linux can limit a container to, in thousandths of a processor.
-const LEAST_CPU: u64 = 10;
 /// Most processes and threads of a container, for each of its cores and in all. Servers of models start several for each core.
 const PROCESSES_PER_CORE: u64 = 1024;
 const MAX_PROCESSES: u64 = 16_384;
@@ -91,6 +90,7 @@ impl Engine {
         });
         let shared = bound(&folder.0.to_string_lossy(), folder.1.to_owned(), false);
         let host = HostConfig {
+            // `NetworkDisabled` would start it faster, but Docker then reports no usage of the containers that join it.
             network_mode: Some("none".to_owned()),
             mounts: Some(files.chain(volumes).chain([shared]).collect()),
             // Any user of the workload may listen on any port, as in Kubernetes.
@@ -166,8 +166,7 @@ impl Engine {
                 binds.push(format!("{source}:{target}:ro,z"));
             }
         }
-        // The engine refuses less, and more than the machine has.
-        let processors = limits.cpu_millis.min(self.cpu_millis).max(LEAST_CPU);
+        let processors = self.processors.limit(limits);
         let memory = i64::try_from(limits.memory_bytes).unwrap_or(i64::MAX);
         let log = HashMap::from([("max-size".to_owned(), ENGINE_LOG.to_owned())]);
         // Unlike measurements, a quota includes deleted files that are still open.
@@ -176,7 +175,7 @@ impl Engine {
             storage_opt: self.disk.facts.has_quotas.then(|| HashMap::from([quota])),
             network_mode: Some(format!("container:{}", self.namespace(&spec.id))),
             pid_mode: spec.pod.share_processes.then(|| format!("container:{}", self.namespace(&spec.id))),
-            nano_cpus: Some(i64::try_from(processors.saturating_mul(1_000_000)).unwrap_or(i64::MAX)),
+            nano_cpus: Some(billionths(self.processors.limit_at_start(limits, spec.oci_runtime.as_deref()))),
             memory: Some(memory),
             memory_swap: Some(memory),
             pids_limit: Some(

@@ -138,6 +138,8 @@ impl Supervisor<'_> {
     /// engine does.
     async fn start(&self) -> Result<Option<String>, Ended> {
         if self.member.is_adopted.swap(false, Ordering::Relaxed) {
+            // The earlier run of the node may have ended during the start.
+            end_start(self.workload, self.member);
             return self.workload.engine.started_at(&self.member.name).await.map_err(lost);
         }
         let (workload, member, volumes) =
@@ -165,6 +167,7 @@ impl Supervisor<'_> {
                 program: &workload.program,
             };
             let started = workload.engine.start_container(&member.name, plan, &volumes).await;
+            end_start(&workload, &member);
             started.map_err(|error| {
                 tracing::warn!(id = workload.spec.id, %error, "cannot start a container");
                 let reason = format!("cannot start the container: {}", public_message(&error));
@@ -252,6 +255,11 @@ impl Supervisor<'_> {
             }
         }
     }
+}
+
+/// Gives a started container its own limit on processor time.
+fn end_start(workload: &Workload, member: &Member) {
+    workload.engine.end_start(&member.name, member.limits, workload.spec.oci_runtime.as_deref());
 }
 
 /// Asks a container to stop if it runs, and kills it after the grace period.

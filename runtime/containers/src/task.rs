@@ -6,12 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use driver::clock::now;
 use driver::library::{self, Library, not_copied};
 use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
 use driver::network::Network;
 use driver::pod::{Pull, content, limits};
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
+use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, select_all};
 use rear_proto::library::Reference;
 use rear_proto::pod::Container;
@@ -35,9 +37,9 @@ use super::workload::Workload;
 const SHARED: &str = "/shared";
 /// File in that folder with the time at which the namespace's container has started.
 const STARTED_AT: &str = "started-at";
-/// How often the program in a new namespace is asked whether it serves, and the pause in between.
-const STARTS: u32 = 100;
-const START_PAUSE: Duration = Duration::from_millis(50);
+/// How long the program in a new namespace may take until it serves, and the pause between two requests.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+const START_PAUSE: Duration = Duration::from_millis(2);
 /// Pause between two attempts to remove a container.
 const REMOVAL_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Time limit for removing a pod.
@@ -293,10 +295,10 @@ impl PodTask {
     async fn run_once(&self, members: &Members) -> Result<Status, Ended> {
         let Workload { spec, engine, folder, logs, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
-        let volumes = Arc::new(self.start_namespace(members, is_adopted).await?);
+        let names = PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs));
+        let (volumes, mut names) = tokio::try_join!(self.start_namespace(members, is_adopted), names.map(Ok))?;
+        let volumes = Arc::new(volumes);
         self.workload.open_account(is_adopted).await;
-        let mut names =
-            PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs)).await;
         names.publish().await.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot set the names of a pod");
             Ended::Failure(Reason::new(
@@ -357,10 +359,9 @@ impl PodTask {
             let started_at =
                 engine.start_namespace(spec, &workload.program, &args, (folder, SHARED), &volumes, &gpus).await;
             let started_at = started_at.map_err(lost)?.unwrap_or_default();
-            let mut tries = 0;
+            let since = now();
             while let Err(error) = sockets::send(folder, Command::Prepare(preparations.clone())).await {
-                tries += 1;
-                if tries == STARTS {
+                if now() - since >= START_TIMEOUT {
                     return Err(broken(&spec.id, &error));
                 }
                 tokio::time::sleep(START_PAUSE).await;
