@@ -64,8 +64,7 @@ fn read_tables(ledger: &Path, wanted: &[Table]) -> anyhow::Result<Tables> {
     let mut tables = Tables::default();
     for frame in Frames::open(ledger).with_context(unreadable)? {
         let rows = frame.with_context(unreadable)?.rows.into_iter();
-        rows.filter(|row| wanted.iter().any(|table| row.table == (*table).into()))
-            .for_each(|row| drop(tables.apply(row)));
+        rows.filter(|row| wanted.iter().any(|table| row.table == (*table).into())).for_each(|row| tables.apply(row));
     }
     Ok(tables)
 }

@@ -7,7 +7,7 @@ use std::{path::Path, time::Duration};
 use daemon_files::repairs::{Found, Repairs};
 use ledger::{
     DirLock, Ledger, Opened, Options,
-    store::{self, Store, StoreError, TABLES},
+    store::{self, Checksums, Store, StoreError, TABLES},
 };
 
 use self::trial::Trial;
@@ -24,7 +24,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 /// When either is damaged, in use, or written by a newer program.
 pub fn open(dir: &Path) -> anyhow::Result<(Ledger, Option<Store>, Opened)> {
     let (ledger, opened) = Ledger::open(dir, patient_options())?;
-    Ok((ledger, unless_full(caught_up(dir, &opened))?, opened))
+    Ok((ledger, unless_full(caught_up(dir, &opened, &Checksums::default()))?, opened))
 }
 
 /// Does the same as [`open`], but rebuilds damaged tables.
@@ -35,9 +35,9 @@ pub(crate) fn open_and_repair(dir: &Path, repairs: &Repairs) -> anyhow::Result<(
     let lock = DirLock::take_within(dir, LOCK_TIMEOUT)?;
     let trial = Trial::start(dir);
     let (ledger, opened) = Ledger::open_locked(lock, dir, ledger_options())?;
-    let store = match trial.and_then(Trial::damage) {
-        Some(what) => Err(StoreError::Damaged { dir: dir.join(TABLES), what: what.to_owned() }),
-        None => caught_up(dir, &opened),
+    let store = match trial.map(Trial::finish).transpose() {
+        Err(what) => Err(StoreError::Damaged { dir: dir.join(TABLES), what: what.to_owned() }),
+        Ok(known) => caught_up(dir, &opened, &known.unwrap_or_default()),
     };
     let Some(damage) = store.as_ref().err().and_then(StoreError::damage) else {
         return Ok((ledger, unless_full(store)?, opened));
@@ -49,8 +49,8 @@ pub(crate) fn open_and_repair(dir: &Path, repairs: &Repairs) -> anyhow::Result<(
     Ok((ledger, store.inspect_err(warn).ok(), opened))
 }
 
-fn caught_up(dir: &Path, opened: &Opened) -> Result<Store, StoreError> {
-    Store::open(dir).and_then(|store| store.catch_up(opened).map(|()| store))
+fn caught_up(dir: &Path, opened: &Opened, known: &Checksums) -> Result<Store, StoreError> {
+    Store::open(dir).and_then(|store| store.catch_up_knowing(opened, known).map(|()| store))
 }
 
 fn unless_full(store: Result<Store, StoreError>) -> Result<Option<Store>, StoreError> {

@@ -61,7 +61,7 @@ fn damaged(folder: &Path, rest: &[u8]) {
             let is_written = ledger.append([&batch[..]]).is_ok() && ledger.sync().is_ok();
             assert!(is_written, "the check needs its file");
             let mut state = states.last().cloned().unwrap_or_default();
-            batch.into_iter().for_each(|row| drop(state.apply(row)));
+            state.extend(batch);
             states.push(state);
         }
     }

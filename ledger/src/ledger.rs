@@ -218,7 +218,7 @@ impl Ledger {
                     if found.frame.kind == Kind::Batch {
                         unsure.push((found.offset, found.frame.seq));
                     }
-                    found.frame.rows.into_iter().for_each(|row| drop(rows.apply(row)));
+                    rows.extend(found.frame.rows);
                 }
                 Step::End => break None,
                 Step::Torn(tail) => break Some(tail),

@@ -9,8 +9,9 @@
 //! trees, which records its reads and may retry: costs without a benefit for a single writer.
 //!
 //! `panic_output.rs` suppresses sled's panic messages where this module reports the failure itself. `refill.rs` replaces tables
-//! that have grown too large.
+//! that have grown too large. `checksums.rs` saves reading those that equal the ledger.
 
+mod checksums;
 mod panic_output;
 mod refill;
 
@@ -25,6 +26,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
+pub use self::checksums::Checksums;
 use self::panic_output::without_panic_output;
 use crate::ledger::{Opened, Seq, is_disk_full};
 use crate::row::{Row, Table, Tables};
@@ -220,11 +222,19 @@ impl Store {
     /// # Errors
     /// If the tables are ahead of the ledger, contradict it, or can't be read. They are not changed then.
     pub fn catch_up(&self, opened: &Opened) -> Result<(), StoreError> {
+        self.catch_up_knowing(opened, &Checksums::default())
+    }
+
+    /// Does the same as [`Store::catch_up`], but reads no table whose present checksum is `known` and equals that of the ledger.
+    ///
+    /// # Errors
+    /// Those of [`Store::catch_up`].
+    pub fn catch_up_knowing(&self, opened: &Opened, known: &Checksums) -> Result<(), StoreError> {
         let applied = self.applied()?;
         if applied > opened.last_seq {
             return Err(StoreError::Ahead { dir: self.dir.clone(), applied, ledger: opened.last_seq });
         }
-        let differences = self.differences(&opened.rows)?;
+        let differences = self.differences(&opened.rows, &known.equal_to(&opened.rows))?;
         if applied == opened.last_seq {
             return match differences.len() {
                 0 => Ok(()),
@@ -235,20 +245,12 @@ impl Store {
         self.write_many(&differences, opened.last_seq)
     }
 
-    /// Reads every row, and returns their number.
-    ///
-    /// # Errors
-    /// If sled can't read all of them.
-    pub fn count(&self) -> Result<usize, StoreError> {
-        self.guarded(|db| db.scan_prefix([ROW]).try_fold(0, |count, row| row.map(|_| count + 1)))
-    }
-
     /// Changes the tables to contain exactly these rows.
     ///
     /// # Errors
     /// If sled fails.
     pub fn clear_and_fill(&self, rows: &Tables, seq: Seq) -> Result<(), StoreError> {
-        let differences = self.differences(rows)?;
+        let differences = self.differences(rows, &[])?;
         self.write_many(&differences, seq)
     }
 
@@ -261,12 +263,16 @@ impl Store {
         self.guarded(|db| db.flush().map(drop))
     }
 
-    /// Returns the changes that turn the tables into `wanted`.
-    fn differences(&self, wanted: &Tables) -> Result<Vec<Row>, StoreError> {
-        let mut wanted = wanted.all().peekable();
+    /// Returns the changes that turn the tables into `wanted`, except for the `equal` ones, which are in their order.
+    fn differences(&self, wanted: &Tables, equal: &[Table]) -> Result<Vec<Row>, StoreError> {
+        let mut wanted = wanted.all().filter(|(table, ..)| !equal.contains(table)).peekable();
+        let after = |table: &Table| table.0.checked_add(1).map_or(vec![ROW + 1], |next| vec![ROW, next]);
+        let starts = [vec![ROW]].into_iter().chain(equal.iter().map(after));
+        let ends = equal.iter().map(|table| vec![ROW, table.0]).chain([vec![ROW + 1]]);
         let differences = self.guarded(|db| {
             let mut differences = Vec::new();
-            for row in db.scan_prefix([ROW]) {
+            for row in starts.zip(ends).filter(|(start, end)| start < end).flat_map(|(start, end)| db.range(start..end))
+            {
                 let (place, value) = row?;
                 // This program never writes a row without a table; treat it as one of table 0, so that it is deleted.
                 let (table, key) = match place.get(1..) {

@@ -1,16 +1,18 @@
 //! Reads the tables in a process of their own before the daemon opens them.
 //!
-//! With damaged files, their library may abort, allocate without end or never return, and no thread can survive that.
+//! With damaged files, their library may abort, allocate without end or never return, and no thread can survive that. The process
+//! reports their checksums, so the daemon reads only those that differ from the ledger.
 
 use std::{
     fs,
+    io::{self, Read as _, Write as _},
     os::unix::process::CommandExt as _,
     path::Path,
     process::{Child, Command, ExitCode, Stdio},
     time::Duration,
 };
 
-use ledger::store::{Store, TABLES};
+use ledger::store::{Checksums, Store, TABLES};
 use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
 
 /// The command with which this program runs [`read_tables`].
@@ -38,15 +40,22 @@ impl Trial {
         command.arg(READ_TABLES).arg(std::path::absolute(dir).ok()?);
         // In the daemon's group, the signals of a terminal would end it like a crash.
         command.process_group(0);
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
+        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
         child.inspect_err(|error| tracing::debug!(%error, "cannot start a reader of the tables")).ok().map(Self)
     }
 
-    /// Waits for the process, and returns the problem if it has failed.
-    pub(super) fn damage(mut self) -> Option<&'static str> {
-        match self.0.wait().ok()?.code() {
-            None => Some("their reader has crashed"),
-            Some(code) => (code == i32::from(DAMAGED)).then_some("they cannot be read"),
+    /// Waits for the process, and returns the checksums that it has found.
+    ///
+    /// # Errors
+    /// The problem with the tables.
+    pub(super) fn finish(mut self) -> Result<Checksums, &'static str> {
+        let mut bytes = Vec::new();
+        // Without checksums, the daemon reads all tables.
+        let _ = self.0.stdout.take().map(|mut output| output.read_to_end(&mut bytes));
+        match self.0.wait().map(|status| status.code()) {
+            Ok(None) => Err("their reader has crashed"),
+            Ok(Some(code)) if code == i32::from(DAMAGED) => Err("they cannot be read"),
+            _ => Ok(Checksums::from_bytes(&bytes)),
         }
     }
 }
@@ -72,9 +81,10 @@ pub fn read_tables(dir: &Path) -> ExitCode {
         std::thread::sleep(timeout);
         std::process::exit(DAMAGED.into());
     });
-    match Store::open(dir).and_then(|store| store.count()) {
+    match Store::open(dir).and_then(|store| store.checksums()) {
         Err(error) if error.damage().is_some() => ExitCode::from(DAMAGED),
         // The daemon meets the other errors itself.
-        Ok(_) | Err(_) => ExitCode::SUCCESS,
+        Err(_) => ExitCode::SUCCESS,
+        Ok(sums) => io::stdout().write_all(&sums.to_bytes()).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS),
     }
 }

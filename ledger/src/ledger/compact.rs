@@ -102,7 +102,7 @@ impl Ledger {
         let mut rows = Tables::default();
         loop {
             match scanner.next()? {
-                Step::Frame(found) => found.frame.rows.into_iter().for_each(|row| drop(rows.apply(row))),
+                Step::Frame(found) => rows.extend(found.frame.rows),
                 Step::End if scanner.head() == self.head => return Ok(rows),
                 Step::End | Step::Torn(_) => {
                     return Err(ReadError::Damaged {

@@ -47,6 +47,28 @@ fn flushed_rows_survive_reopening() {
     store.catch_up(&opened(5, [row])).unwrap();
 }
 
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn checksums_hide_no_difference(
+        sides in [(); 2].map(|()| prop::collection::vec((prop::sample::select(vec![0, 1, 2, 254, 255]), 0..2_u8, 0..2_usize), 0..8)),
+    ) {
+        let [stored, wanted] = sides.map(|rows| {
+            rows.into_iter().map(|(table, key, length)| Row::put(Table(table), [key], vec![0; length])).collect::<Vec<_>>()
+        });
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(dir.path()).unwrap();
+        store.apply(Seq(1), &stored).unwrap();
+        let (known, wanted) = (Checksums::from_bytes(&store.checksums().unwrap().to_bytes()), opened(2, wanted));
+        let before = all(&store);
+        let is_same = |table: &Table| before.iter(*table).count() > 0 && before.iter(*table).eq(wanted.rows.iter(*table));
+        prop_assert_eq!(known.equal_to(&wanted.rows), (0..=u8::MAX).map(Table).filter(is_same).collect::<Vec<_>>());
+        store.catch_up_knowing(&wanted, &known).unwrap();
+        prop_assert_eq!(all(&store), wanted.rows);
+    }
+}
+
 #[test]
 fn tables_ahead_of_the_ledger_are_refused_and_left_as_they_are() {
     let dir = tempfile::tempdir().unwrap();
