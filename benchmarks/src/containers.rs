@@ -1,70 +1,86 @@
-//! A container on another node, beside `docker run`.
+//! The page of a container on another node, beside `docker run` and Nomad with the same engine.
 
 use std::{
     fs,
     path::Path,
-    process::Stdio,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, ensure};
-use tokio::process::Command;
-use tombolo::sandbox::Sandbox;
+use serde_json::Value;
+use tombolo::sandbox::{Node, Sandbox};
 
 use crate::{
-    table::{Row, percentile},
-    world::{offer, run_intent},
+    docker::{self, BUSYBOX, IMAGE, server, until_pages, until_quiet},
+    nomad::Nomad,
+    start::memory,
+    table::{Aim, Row, percentile},
+    world::offer,
 };
 
-/// A static program, of which the image consists.
-const BUSYBOX: &str = "/bin/busybox";
-const IMAGE: &str = "tombolo/bench:1";
-/// Runs until it is asked to end.
-const SCRIPT: &str = "trap exit TERM; /bin/busybox sleep 600 & wait";
-/// Number of containers in each case.
-const RUNS: usize = 20;
-
-async fn docker(args: &[&str]) -> anyhow::Result<String> {
-    let output = Command::new("docker").args(args).stdin(Stdio::null()).output().await?;
-    ensure!(output.status.success(), "docker {}: {}", args.join(" "), String::from_utf8_lossy(&output.stderr));
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
-}
+/// Number of single containers in each case.
+const RUNS: usize = 15;
+/// Number of containers that start at once.
+const MANY: usize = 50;
 
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
-    if docker(&["version"]).await.is_err() || !Path::new(BUSYBOX).exists() {
-        eprintln!("skipped: needs Docker, and busybox-static for an image");
+    if !docker::is_installed().await {
+        eprintln!("left out: this part needs Docker, and busybox-static for an image");
         return Ok(Vec::new());
     }
     let sandbox = Sandbox::new(program)?;
-    create_image(sandbox.path()).await?;
-    let offer = offer(4).replace("architecture", "runtimes = [\"wasm\", \"oci\"], architecture");
+    docker::create_image(sandbox.path()).await?;
+    let nomad = Nomad::start(sandbox.path()).await?;
+    let offer = offer(MANY as u32 + 4).replace("architecture", "runtimes = [\"wasm\", \"oci\"], architecture");
     let settings =
         format!("[vfabric]\nruntimes = [\"wasm\", \"oci\"]\n[runtime]\nshared-images = [\"{IMAGE}\"]\n{offer}");
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
     let buyer = sandbox.join("buyer", &provider, "").await?;
-    let file = sandbox.path().join("container.yaml");
-    fs::write(&file, format!("{INTENT}      args: [/bin/busybox, sh, -c, {SCRIPT:?}]\n"))?;
-    let file = file.to_str().context("the path is no text")?;
-    let (mut intents, mut bare) = (Vec::new(), Vec::new());
-    for run in 0..=RUNS {
-        let (_, took) = run_intent(&buyer, file).await?;
-        let begun = Instant::now();
-        let id = docker(&["run", "--detach", IMAGE, "/bin/busybox", "sh", "-c", SCRIPT]).await?;
-        let alone = begun.elapsed();
-        docker(&["rm", "--force", &id]).await?;
-        // Only the first run creates networks and folders.
-        if run > 0 {
-            intents.push(took);
-            bare.push(alone);
+    let (mut own, mut bare, mut other) = (Vec::new(), Vec::new(), Vec::new());
+    for _ in 0..=RUNS {
+        own.push(run(&sandbox, &buyer, 1).await?);
+        bare.push(docker::run(1).await?);
+        if let Some(nomad) = &nomad {
+            other.push(nomad.run(1).await?);
         }
     }
-    let median = |took: &mut Vec<Duration>| percentile(took, 50);
-    Ok(vec![Row::beside(
-        "a container on another node runs, median, beside docker run",
-        median(&mut intents),
-        median(&mut bare),
-        1.15,
-    )])
+    // Only the first run creates images and folders.
+    let median = |took: &mut [Duration]| percentile(&mut took[1..], 50);
+    let (own, page) = (median(&mut own), "the page of a container on another node answers, median");
+    let mut rows = vec![Row::beside(format!("{page}, beside docker run"), own, median(&mut bare), 1.7)];
+    let used = Row::new("memory of its provider's daemon", memory(&provider)?, "MB", Aim::AtMost(45.0));
+    if let Some(nomad) = &nomad {
+        rows.push(Row::beside("the same, beside Nomad", own, median(&mut other), 0.75));
+        rows.push(used.with_reference(format!("Nomad's agent: {:.0} MB", nomad.memory()?)));
+    } else {
+        eprintln!("left out: the comparison with Nomad needs `nomad` on the PATH");
+        rows.push(used);
+    }
+    let (own, bare) = (run(&sandbox, &buyer, MANY).await?, docker::run(MANY).await?);
+    rows.push(Row::beside(format!("{MANY} containers at once, beside docker run"), own, bare, 2.0));
+    if let Some(nomad) = &nomad {
+        rows.push(Row::beside("the same, beside Nomad", own, nomad.run(MANY).await?, 1.0));
+    }
+    Ok(rows)
+}
+
+/// Submits an intent, and returns the time until all its replicas run and its page answers.
+async fn run(sandbox: &Sandbox, buyer: &Node, replicas: usize) -> anyhow::Result<Duration> {
+    let (file, script) = (sandbox.path().join("container.yaml"), server("8080"));
+    fs::write(&file, format!("{INTENT}      replicas: {replicas}\n      args: [{BUSYBOX}, sh, -c, {script:?}]\n"))?;
+    until_quiet().await?;
+    let begun = Instant::now();
+    let submitted = buyer.json(&["submit", file.to_str().context("the path is no text")?]).await?;
+    let id = submitted["id"].as_str().context("the intent has an id")?;
+    let url = |intent: &Value| intent["workloads"][0]["endpoints"][0]["url"].as_str().map(str::to_owned);
+    let has_result = |it: &Value| it["phase"] == "Failed" || (it["phase"] == "Running" && url(it).is_some());
+    let intent = buyer.follow(id, has_result).await?;
+    ensure!(intent["phase"] == "Running", "the intent failed: {intent:#}");
+    let url = url(&intent).unwrap_or_default();
+    until_pages(&[url.trim_end_matches('/').rsplit('/').next().unwrap_or_default().to_owned()]).await?;
+    let took = begun.elapsed();
+    buyer.expect(&["delete", id, "--wait"]).await?;
+    Ok(took)
 }
 
 const INTENT: &str = "\
@@ -76,13 +92,5 @@ spec:
     - name: main
       image: tombolo/bench:1
       resources: { cpu: 100m, memory: 64Mi }
+      ports: [{ name: http, port: 8080 }]
 ";
-
-async fn create_image(folder: &Path) -> anyhow::Result<()> {
-    let (root, archive) = (folder.join("image"), folder.join("image.tar"));
-    fs::create_dir_all(root.join("bin"))?;
-    fs::copy(BUSYBOX, root.join("bin/busybox"))?;
-    let tar = Command::new("tar").arg("-C").arg(&root).arg("-cf").arg(&archive).arg(".").status().await?;
-    ensure!(tar.success(), "tar has failed");
-    docker(&["import", archive.to_str().context("the path is no text")?, IMAGE]).await.map(drop)
-}

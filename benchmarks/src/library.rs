@@ -62,10 +62,10 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let broken = begun.elapsed().as_secs_f64();
     let most = |part| Aim::AtMost(part);
     Ok(vec![
-        Row::part_of("a file of 1 GiB to a partner, beside a bare stream", rate, reference, 0.5),
+        Row::part_of("a file of 1 GiB to a partner, beside a bare stream", rate, reference, 0.6),
         Row::new("memory to send it, above an idle node", more[0], "MB", most(64.0)),
         Row::new("memory to receive it, above an idle node", more[1], "MB", most(64.0)),
-        Row::new("the same size with a kill of each daemon", broken, "s", most(120.0)),
+        Row::new("the same size with a kill of each daemon", broken, "s", most(15.0)),
     ])
 }
 

@@ -9,7 +9,7 @@
 //! | `messages.rs` | LIST_FLAVOURS |
 //! | `stories.rs` | an intent whose workload runs in another domain |
 //! | `market.rs` | contracts with one provider; intents at a busy API |
-//! | `containers.rs` | a container on another node |
+//! | `containers.rs`, `docker.rs`, `nomad.rs` | containers on another node; the same with Docker alone, and with Nomad |
 //! | `members.rs` | a supernode with 1,000 members: the cost of metrics and of a dashboard |
 //! | `start.rs` | start, memory and processor time of a daemon |
 //! | `tunnel.rs`, `bare.rs` | the throughput of contracts; the same chain without them |
@@ -21,11 +21,13 @@
 
 mod bare;
 mod containers;
+mod docker;
 mod library;
 mod lookup;
 mod market;
 mod members;
 mod messages;
+mod nomad;
 mod simulator;
 mod start;
 mod stories;

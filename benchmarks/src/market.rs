@@ -27,17 +27,17 @@ const READERS: usize = 8;
 /// Number of intents in each case.
 const INTENTS: usize = 20;
 
-/// Creates a provider and a buyer in one domain.
-pub(crate) async fn trading(sandbox: &Sandbox) -> anyhow::Result<(Node, Node)> {
+/// Creates a provider and a buyer in one domain; `of_buyer` are the buyer's settings.
+pub(crate) async fn trading(sandbox: &Sandbox, of_buyer: &str) -> anyhow::Result<(Node, Node)> {
     let settings = format!("[contract]\norders-per-hour = 1000000\n{}", offer(SLOTS));
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
-    let buyer = sandbox.join("buyer", &provider, "").await?;
+    let buyer = sandbox.join("buyer", &provider, of_buyer).await?;
     Ok((provider, buyer))
 }
 
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let sandbox = Sandbox::new(program)?;
-    let (provider, buyer) = trading(&sandbox).await?;
+    let (provider, buyer) = trading(&sandbox, "").await?;
     let begun = Instant::now();
     let contracts = buy(&buyer, |_| begun.elapsed() < TIME).await?;
     let rate = contracts as f64 / begun.elapsed().as_secs_f64();
@@ -63,7 +63,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     readers.abort_all();
     Ok(vec![
         Row::new("contracts that one provider signs and releases", rate, "per second", Aim::AtLeast(2500.0)),
-        Row::beside("a new intent while eight clients read tables, median, beside one alone", busy, alone, 2.0),
+        Row::beside("a new intent while eight clients read tables, median, beside one alone", busy, alone, 1.5),
     ])
 }
 

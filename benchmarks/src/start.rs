@@ -28,7 +28,9 @@ const IDLE: Duration = Duration::from_secs(30);
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let contracts = std::env::var("TOMBOLO_CONTRACTS").ok().and_then(|text| text.parse().ok()).unwrap_or(CONTRACTS);
     let sandbox = Sandbox::new(program)?;
-    let (_provider, mut buyer) = trading(&sandbox).await?;
+    // The buyer would drop contracts that it has never used.
+    let keeps = format!("[contract]\nmax-unused = {contracts}\nmax-unused-per-peer = {contracts}\n");
+    let (_provider, mut buyer) = trading(&sandbox, &keeps).await?;
     let (start, memory) = restart(&mut buyer).await?;
     let before = processor_time(&buyer)?;
     tokio::time::sleep(IDLE).await;
@@ -43,8 +45,8 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         Row::new("start of a daemon until it is ready, median", ms(start), "ms", Aim::AtMost(40.0)),
         Row::new("memory of an idle node", memory, "MB", Aim::AtMost(37.0)),
         Row::new("processor time of an idle node", idle, "% of a core", Aim::AtMost(0.05)),
-        Row::new(format!("start with {contracts} past contracts, median"), ms(long_start), "ms", Aim::AtMost(1000.0)),
-        Row::new(format!("memory with {contracts} past contracts"), long_memory, "MB", Aim::AtMost(100.0)),
+        Row::new(format!("start with {contracts} past contracts, median"), ms(long_start), "ms", Aim::AtMost(500.0)),
+        Row::new(format!("memory with {contracts} past contracts"), long_memory, "MB", Aim::AtMost(80.0)),
     ])
 }
 
@@ -61,19 +63,14 @@ async fn restart(node: &mut Node) -> anyhow::Result<(Duration, f64)> {
     Ok((percentile(&mut took, 50), memory(node)?))
 }
 
-fn proc(node: &Node, file: &str) -> anyhow::Result<String> {
-    let id = node.process_id().context("the node runs")?;
-    Ok(fs::read_to_string(format!("/proc/{id}/{file}"))?)
-}
-
 /// Returns the memory of a node's process, in MB.
 pub(crate) fn memory(node: &Node) -> anyhow::Result<f64> {
-    read_memory(node, "VmRSS:")
+    process_memory(node.process_id().context("the node runs")?, "VmRSS:")
 }
 
 /// Returns the highest memory of a node's process since the last reset, in MB.
 pub(crate) fn peak_memory(node: &Node) -> anyhow::Result<f64> {
-    read_memory(node, "VmHWM:")
+    process_memory(node.process_id().context("the node runs")?, "VmHWM:")
 }
 
 pub(crate) fn reset_peak_memory(node: &Node) -> anyhow::Result<()> {
@@ -81,8 +78,9 @@ pub(crate) fn reset_peak_memory(node: &Node) -> anyhow::Result<()> {
     Ok(fs::write(format!("/proc/{id}/clear_refs"), "5")?)
 }
 
-fn read_memory(node: &Node, field: &str) -> anyhow::Result<f64> {
-    let status = proc(node, "status")?;
+/// Returns a field of a process's status, in MB.
+pub(crate) fn process_memory(id: u32, field: &str) -> anyhow::Result<f64> {
+    let status = fs::read_to_string(format!("/proc/{id}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix(field)).with_context(|| format!("no {field}"))?;
     let kib: f64 = line.trim().trim_end_matches(" kB").parse()?;
     Ok(kib * 1024.0 / 1e6)

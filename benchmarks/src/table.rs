@@ -46,6 +46,11 @@ impl Row {
         Self { part: String::new(), figure: figure.into(), value, unit, aim, ok, measured: String::new() }
     }
 
+    /// Adds the figure of a reference that was measured in the same run.
+    pub(crate) fn with_reference(self, measured: String) -> Self {
+        Self { measured, ..self }
+    }
+
     /// Returns a time as a multiple of a reference that was measured in the same run.
     pub(crate) fn beside(figure: impl Into<String>, took: Duration, reference: Duration, most: f64) -> Self {
         let row = Self::new(figure, took.as_secs_f64() / reference.as_secs_f64(), "×", Aim::AtMost(most));

@@ -57,3 +57,19 @@ pub(crate) async fn throughput(
     writing.abort();
     Ok(BYTES as f64 / begun.elapsed().as_secs_f64())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_measured_chains_carry_bytes() -> anyhow::Result<()> {
+        for relays in [0, 2] {
+            let chain = Chain::over_loopback(relays, WAYS[1].1).await;
+            let (mut user, mut workload) = chain.connect().await;
+            workload.write_u8(7).await?;
+            assert_eq!(user.read_u8().await?, 7);
+        }
+        Ok(())
+    }
+}
