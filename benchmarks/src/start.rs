@@ -16,8 +16,8 @@ use crate::{
 
 /// Contracts in the long ledger.
 const CONTRACTS: u64 = 100_000;
-/// Contracts that are bought with one discovery.
-const ROUND: u64 = 10_000;
+/// Time for buying after one discovery: an offer that was found expires after a while.
+const ROUND: Duration = Duration::from_secs(5);
 /// Number of starts in each case.
 const STARTS: usize = 5;
 /// Time after the start until the memory is read.
@@ -35,9 +35,10 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let before = processor_time(&buyer)?;
     tokio::time::sleep(IDLE).await;
     let idle = (processor_time(&buyer)? - before).as_secs_f64() / IDLE.as_secs_f64() * 100.0;
-    // An offer that was found expires after a while.
-    for _ in 0..contracts.div_ceil(ROUND) {
-        buy(&buyer, |count| count < ROUND).await?;
+    let mut bought = 0;
+    while bought < contracts {
+        let begun = Instant::now();
+        bought += buy(&buyer, |count| bought + count < contracts && begun.elapsed() < ROUND).await?;
     }
     let (long_start, long_memory) = restart(&mut buyer).await?;
     let ms = |took: Duration| took.as_secs_f64() * 1e3;
