@@ -29,7 +29,8 @@ const INTENTS: usize = 20;
 
 /// Creates a provider and a buyer in one domain; `of_buyer` are the buyer's settings.
 pub(crate) async fn trading(sandbox: &Sandbox, of_buyer: &str) -> anyhow::Result<(Node, Node)> {
-    let settings = format!("[contract]\norders-per-hour = 1000000\n{}", offer(SLOTS));
+    // The buyer uses none of its contracts, which must cost it no pause.
+    let settings = format!("[contract]\norders-per-hour = 1000000\nmax-pause = \"0s\"\n{}", offer(SLOTS));
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
     let buyer = sandbox.join("buyer", &provider, of_buyer).await?;
     Ok((provider, buyer))
