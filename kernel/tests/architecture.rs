@@ -193,6 +193,7 @@ const IO_CRATES: &[&str] = &[
 /// External crates (or families, with `*`), each with those of ours that may list it in their manifest.
 const NAMED_BY: &[(&str, &[&str])] = &[
     ("libp2p*", &["transport"]),
+    ("quinn*", &["transport"]),
     ("sled", &["ledger"]),
     ("bincode", &["rear-proto"]),
     ("wasmtime*", &["wasm"]),
@@ -229,6 +230,8 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
             // The silence of connections, by the clock of tokio's timers.
             "places/src/clock.rs",
             "transport/src/tunnel/tests.rs",
+            // Its tests need any instant.
+            "transport/src/quic/congestion.rs",
             // These two read virtual time.
             "simulations/stack/src/clock.rs",
             "simulations/stack/shims/",

@@ -15,7 +15,7 @@ use libp2p::{
     swarm::{FromSwarm, NetworkBehaviour as _, behaviour::ExternalAddrConfirmed},
 };
 
-use crate::{config::Limits, filtered::Filtered, id, listen, udp_buffers};
+use crate::{config::Limits, filtered::Filtered, id, listen, quic};
 
 /// Time after which the members close a circuit. The slowest holes take less than two seconds.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(4);
@@ -89,7 +89,7 @@ pub(crate) fn dcutr(me: PeerId, least: Reach) -> Filtered<dcutr::Behaviour> {
 
 /// Returns whether an address is one of QUIC, by number, with at least this reach.
 pub(crate) fn can_be_punched(address: &Multiaddr, least: Reach) -> bool {
-    udp_buffers::is_quic(address) && listen::ip(address).is_some_and(|ip| Reach::of(ip) >= least)
+    quic::is_quic(address) && listen::ip(address).is_some_and(|ip| Reach::of(ip) >= least)
 }
 
 /// Returns the address on which a node waits for circuits through a connected supernode.

@@ -112,8 +112,6 @@ pub(crate) struct Driver {
     original: Option<Original>,
     /// Whether this node has dialled itself, because its bootstrap addresses include its own.
     has_dialled_itself: bool,
-    /// The versions of IP over which it has dialled with QUIC.
-    dialled_from: BTreeSet<&'static str>,
     introductions: Introductions,
     /// Whether any peer has seen this node at a public address.
     is_seen_in_public: bool,
@@ -246,7 +244,6 @@ impl Driver {
             former: BTreeSet::new(),
             original: None,
             has_dialled_itself: false,
-            dialled_from: BTreeSet::new(),
             is_seen_in_public: false,
             checks,
             mapped: BTreeSet::new(),

@@ -38,7 +38,7 @@ mod network;
 mod node_instance;
 mod peer_stream;
 mod proxy;
-mod quic_port;
+mod quic;
 mod reach;
 mod redial;
 mod renamed;
@@ -49,7 +49,6 @@ mod start;
 mod streams;
 mod swarm;
 mod tunnel;
-mod udp_buffers;
 
 pub use carrier::{ByteStream, Carrier, Incoming};
 pub use circuits::Membership;

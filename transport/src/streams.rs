@@ -32,8 +32,8 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use crate::{
     id, listen,
     peer_stream::PeerStream,
+    quic,
     tunnel::{Flow, Link, Turns},
-    udp_buffers,
 };
 
 /// Maximum number of inbound streams of one connection that wait for the driver; further ones are reset.
@@ -243,9 +243,9 @@ impl Behaviour {
         Ok(Handler {
             peer: node,
             is_circuit,
-            plain_flow: if udp_buffers::is_quic(address) { Flow::Quic } else { Flow::Yamux },
+            plain_flow: if quic::is_quic(address) { Flow::Quic } else { Flow::Yamux },
             has_credit: None,
-            turns: udp_buffers::is_quic(address).then(Arc::default),
+            turns: quic::is_quic(address).then(Arc::default),
             kept: !is_circuit && self.kept.contains(peer),
             orders: VecDeque::new(),
             incoming: VecDeque::new(),

@@ -3,14 +3,14 @@
 
 use std::{io, time::Duration};
 
-use futures::{AsyncRead, AsyncWrite, future::Either};
+use futures::{AsyncRead, AsyncWrite};
 use libp2p::{
     Swarm, Transport, allow_block_list,
     connection_limits::{self, ConnectionLimits},
-    core::{muxing::StreamMuxerBox, transport::timeout::TransportTimeout, upgrade::Version},
+    core::{transport::timeout::TransportTimeout, upgrade::Version},
     identify,
     identity::Keypair,
-    mdns, noise, ping, quic, relay,
+    mdns, noise, ping, relay,
     swarm::{self, FromSwarm},
     tcp, upnp, yamux,
 };
@@ -26,32 +26,21 @@ use crate::{
     named::Named,
     network::Network,
     proxy::WithProxy,
-    quic_port::FromListeningPort,
+    quic::{Endpoints, Quic},
     streams,
 };
 
-/// Receive window of a QUIC stream. It allows 52 MB/s at a round-trip time of 80 ms, and 21 MB/s at 200 ms. Data that is read at once
-/// takes no memory.
-const QUIC_STREAM_WINDOW: u32 = 4 << 20;
-
-/// Receive window of a QUIC connection. Tunnels with credit leave nothing in it, and `tunnel/stalls.rs` keeps a third of it free of
-/// those without. That is more than a sender has on the way.
-const QUIC_CONNECTION_WINDOW: u32 = 48 << 20;
-
-/// Maximum number of streams that Yamux allows on a connection. Each may have 256 KiB unread. The windows of fast
+/// Maximum number of streams on a connection. With Yamux, each may have 256 KiB unread. The windows of fast
 /// readers may grow within the rest of a connection's 1 GiB, which this number limits to 64 MiB: eight fast readers at a
 /// round-trip time of 200 ms. libp2p offers no setting for either window.
-const YAMUX_STREAMS: usize = ((1 << 30) - (64 << 20)) / (256 << 10);
+pub(crate) const MAX_STREAMS: usize = ((1 << 30) - (64 << 20)) / (256 << 10);
 
 /// Maximum number of tunnels with one peer, in both directions together. Yamux closes a connection with more than
-/// `YAMUX_STREAMS`; the rest is for requests, and for libp2p itself.
-pub(crate) const TUNNELS_PER_PEER: usize = YAMUX_STREAMS - 512;
+/// `MAX_STREAMS`; the rest is for requests, and for libp2p itself.
+pub(crate) const TUNNELS_PER_PEER: usize = MAX_STREAMS - 512;
 
 /// Maximum number of streams of one connection whose protocol is being negotiated; libp2p resets further ones.
 const NEGOTIATING: usize = 1024;
-
-/// Number of QUIC keep-alives within the longest silence of a connection, so that a few of them may get lost.
-const KEEP_ALIVES: u32 = 4;
 
 /// Interval of mDNS queries. The first one may get lost, and libp2p's default of five minutes is long.
 const MDNS_INTERVAL: Duration = Duration::from_secs(30);
@@ -113,7 +102,7 @@ where
     T::Error: 'static,
 {
     let mut yamux_config = yamux::Config::default();
-    yamux_config.set_max_num_streams(YAMUX_STREAMS);
+    yamux_config.set_max_num_streams(MAX_STREAMS);
     let upgraded = bytes
         .upgrade(Version::V1Lazy)
         .authenticate(noise::Config::new(key).map_err(io::Error::other)?)
@@ -123,28 +112,8 @@ where
 
 fn transport_by_number(config: &Config, key: &Keypair) -> io::Result<Network> {
     let tcp = upgraded(tcp::tokio::Transport::new(tcp::Config::new().nodelay(true)), key)?;
-
-    let quic = FromListeningPort::new(quic(config, key));
-
-    let both = quic.or_transport(tcp).map(|either, _| match either {
-        Either::Left((peer, muxer)) => (peer, StreamMuxerBox::new(muxer)),
-        Either::Right(boxed) => boxed,
-    });
+    let both = Quic::new(Endpoints::new(config, key)?).or_transport(tcp).map(|either, _| either.into_inner());
     Ok(TransportTimeout::new(both, config.connect_within.to_std()).boxed())
-}
-
-/// Returns the QUIC configuration: window sizes, and the same timeouts as for TCP.
-fn quic(config: &Config, key: &Keypair) -> quic::Config {
-    let mut quic_config = quic::Config::new(key);
-    quic_config.max_stream_data = QUIC_STREAM_WINDOW;
-    quic_config.max_connection_data = QUIC_CONNECTION_WINDOW;
-    quic_config.max_concurrent_stream_limit = u32::try_from(YAMUX_STREAMS).unwrap_or(u32::MAX);
-    quic_config.handshake_timeout = config.connect_within.to_std();
-    // QUIC uses the shorter idle timeout of both ends, so the peer's setting counts too.
-    let silence_timeout = config.silence_timeout().to_std();
-    quic_config.max_idle_timeout = u32::try_from(silence_timeout.as_millis()).unwrap_or(u32::MAX);
-    quic_config.keep_alive_interval = (silence_timeout / KEEP_ALIVES).min(quic_config.keep_alive_interval);
-    quic_config
 }
 
 fn behaviour(config: &Config, key: &Keypair) -> io::Result<Behaviour> {
@@ -202,26 +171,4 @@ fn port_mapping() -> Filtered<upnp::tokio::Behaviour> {
         // The same would happen when any other address ends. The router removes a mapping after an hour.
         _ => false,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use kernel::Span;
-
-    use super::*;
-
-    #[test]
-    fn quic_waits_as_long_for_a_silent_peer_as_the_pings_say() {
-        let key = Keypair::generate_ed25519();
-        for (ping_every, ping_failures, idle, keep_alive) in [
-            (Span::secs(15), 3, 45_000, Duration::from_secs(5)),
-            (Span::secs(60), 5, 300_000, Duration::from_secs(5)),
-            (Span::secs(1), 4, 4_000, Duration::from_secs(1)),
-            (Span::millis(100), 5, 500, Duration::from_millis(125)),
-        ] {
-            let config = Config { ping_every, ping_failures, ..Config::new([1; 32]) };
-            let quic = quic(&config, &key);
-            assert_eq!((quic.max_idle_timeout, quic.keep_alive_interval), (idle, keep_alive), "{ping_every}");
-        }
-    }
 }

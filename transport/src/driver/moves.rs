@@ -17,7 +17,7 @@ use super::{
 use crate::{
     listen,
     node_instance::{Answer, Message},
-    udp_buffers::is_quic,
+    quic::is_quic,
 };
 
 /// Time between two checks.

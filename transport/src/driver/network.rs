@@ -29,7 +29,6 @@ use crate::{
     session::{self, Admission},
     streams::{Incoming, StreamKind},
     tunnel::Tunnel,
-    udp_buffers,
 };
 
 /// Concurrent refusals beyond which streams are reset without a reason.
@@ -64,9 +63,6 @@ impl Driver {
                 tracing::debug!(from = %send_back_addr, %error, "inbound connection failed");
             }
             SwarmEvent::NewListenAddr { address, .. } if listen::is_dialable(&address) => {
-                if udp_buffers::is_quic(&address) {
-                    udp_buffers::enlarge();
-                }
                 self.outbox.send_event(Event::Listening { address: address.to_string() });
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } if self.listeners.contains(&listener_id) => {
@@ -182,11 +178,6 @@ impl Driver {
         // A hole closes with its connection.
         if dialled && !is_punched {
             self.book.reached(peer, address.clone());
-            // libp2p dials from one socket for each version of IP.
-            let version = address.iter().next().map(|part| part.tag());
-            if udp_buffers::is_quic(&address) && version.is_some_and(|version| self.dialled_from.insert(version)) {
-                udp_buffers::enlarge();
-            }
         }
         let timer = self.silences.insert(connection, self.shared.config.silence_timeout().to_std());
         let state = self.peers.entry(peer).or_insert_with(|| Peer::new(&self.shared.config.limits));

@@ -1,0 +1,139 @@
+//! Opens the sockets of QUIC, with the settings of their connections.
+
+use std::{fs, io, net::SocketAddr, sync::Arc, time::Duration};
+
+use libp2p::{identity::Keypair, tls};
+use quinn::{
+    ClientConfig, Endpoint, EndpointConfig, ServerConfig, TokioRuntime, TransportConfig,
+    crypto::rustls::{QuicClientConfig, QuicServerConfig},
+};
+use ring::hmac;
+use socket2::{Domain, Socket, Type};
+
+use super::{congestion::Tolerance, muxer::FIRST_STREAMS};
+use crate::config::Config;
+
+/// Receive window of a stream. It allows 52 MB/s at a round-trip time of 80 ms, and 21 MB/s at 200 ms. Data that is read at once
+/// takes no memory.
+const STREAM_WINDOW: u32 = 4 << 20;
+/// Receive window of a connection. Tunnels with credit leave nothing in it, and `tunnel/stalls.rs` keeps a third of it free of
+/// those without. That is more than a sender has on the way.
+const CONNECTION_WINDOW: u32 = 48 << 20;
+/// Number of keep-alives within the longest silence of a connection, so that a few of them may get lost.
+const KEEP_ALIVES: u32 = 4;
+/// Routers may forget a silent flow of UDP after half a minute.
+const LONGEST_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// Buffer of a socket: as much as one fast stream may send at once. The 208 KiB of Linux lose the bursts of a distant peer.
+const BUFFER: usize = 4 << 20;
+/// Names the key with which a restarted node ends the connections of its last run. libp2p's transport uses the same.
+const RESET_KEY: &[u8] = b"libp2p quic stateless reset key";
+
+/// The settings of all sockets of one node.
+pub(crate) struct Endpoints {
+    endpoint: EndpointConfig,
+    client: ClientConfig,
+    server: ServerConfig,
+}
+
+impl Endpoints {
+    pub(crate) fn new(config: &Config, key: &Keypair) -> io::Result<Self> {
+        let connections = Arc::new(connections(config));
+        let client = tls::make_client_config(key, None).map_err(io::Error::other)?;
+        let mut client = ClientConfig::new(Arc::new(QuicClientConfig::try_from(client).map_err(io::Error::other)?));
+        client.transport_config(Arc::clone(&connections));
+        let server = tls::make_server_config(key).map_err(io::Error::other)?;
+        let mut server =
+            ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(io::Error::other)?));
+        // The swarm would not learn a peer's new address, so such a peer dials again.
+        server.transport_config(connections).migration(false);
+        let mut endpoint = EndpointConfig::default();
+        if let Some(secret) = key.derive_secret(RESET_KEY) {
+            endpoint.reset_key(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, &secret)));
+        }
+        endpoint.supported_versions(vec![1]);
+        Ok(Self { endpoint, client, server })
+    }
+
+    /// Opens a socket that accepts connections, and can dial.
+    pub(super) fn listener(&self, at: SocketAddr) -> io::Result<Endpoint> {
+        self.open(at, Some(self.server.clone()))
+    }
+
+    /// Opens a socket that accepts no connections.
+    pub(super) fn dialler(&self, at: SocketAddr) -> io::Result<Endpoint> {
+        self.open(at, None)
+    }
+
+    fn open(&self, at: SocketAddr, server: Option<ServerConfig>) -> io::Result<Endpoint> {
+        let socket = Socket::new(Domain::for_address(at), Type::DGRAM, None)?;
+        if at.is_ipv6() {
+            socket.set_only_v6(true)?;
+        }
+        socket.bind(&at.into())?;
+        enlarge(&socket);
+        let mut endpoint = Endpoint::new(self.endpoint.clone(), server, socket.into(), Arc::new(TokioRuntime))?;
+        endpoint.set_default_client_config(self.client.clone());
+        Ok(endpoint)
+    }
+}
+
+fn connections(config: &Config) -> TransportConfig {
+    // The same silence as for TCP. QUIC uses the shorter one of both ends, so the peer's setting counts too.
+    let silence = config.silence_timeout().to_std();
+    let mut settings = TransportConfig::default();
+    settings
+        .max_idle_timeout(silence.try_into().ok())
+        .keep_alive_interval(Some(keep_alive_interval(silence)))
+        .stream_receive_window(STREAM_WINDOW.into())
+        .receive_window(CONNECTION_WINDOW.into())
+        .max_concurrent_bidi_streams(FIRST_STREAMS.into())
+        .congestion_controller_factory(Arc::new(Tolerance))
+        // Nothing reads these, so a peer could fill their buffers.
+        .max_concurrent_uni_streams(0_u8.into())
+        .datagram_receive_buffer_size(None)
+        // It shows observers the round-trip time.
+        .allow_spin(false);
+    settings
+}
+
+fn keep_alive_interval(silence: Duration) -> Duration {
+    (silence / KEEP_ALIVES).min(LONGEST_KEEP_ALIVE_INTERVAL)
+}
+
+/// Enlarges the buffers of a socket, as far as the system allows.
+fn enlarge(socket: &Socket) {
+    // Linux cuts a size to its limit, which may be below the present size. It reserves twice the size, and reports that.
+    let allowed = |limit: &str| {
+        let text = fs::read_to_string(format!("/proc/sys/net/core/{limit}")).ok();
+        text.and_then(|text| text.trim().parse().ok()).unwrap_or(BUFFER).min(BUFFER)
+    };
+    let (receive, send) = (allowed("rmem_max"), allowed("wmem_max"));
+    if socket.recv_buffer_size().is_ok_and(|size| size < 2 * receive) {
+        let _ = socket.set_recv_buffer_size(receive);
+    }
+    if socket.send_buffer_size().is_ok_and(|size| size < 2 * send) {
+        let _ = socket.set_send_buffer_size(send);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::Span;
+
+    use super::*;
+
+    #[test]
+    fn quic_waits_as_long_for_a_silent_peer_as_the_pings_say() {
+        for (ping_every, ping_failures, idle, keep_alive) in [
+            (Span::secs(15), 3, 45_000, Duration::from_secs(5)),
+            (Span::secs(60), 5, 300_000, Duration::from_secs(5)),
+            (Span::secs(1), 4, 4_000, Duration::from_secs(1)),
+            (Span::millis(100), 5, 500, Duration::from_millis(125)),
+        ] {
+            // quinn has no other way to read its settings.
+            let settings = format!("{:?}", connections(&Config { ping_every, ping_failures, ..Config::new([1; 32]) }));
+            assert!(settings.contains(&format!("max_idle_timeout: Some({idle})")), "{settings}");
+            assert!(settings.contains(&format!("keep_alive_interval: Some({keep_alive:?})")), "{settings}");
+        }
+    }
+}
