@@ -1,6 +1,7 @@
 //! Ids, each with a type of its own, so that the compiler rejects a mix-up.
 
 use std::{
+    cmp::Ordering,
     fmt,
     io::{self, Read},
     str::FromStr,
@@ -27,7 +28,7 @@ impl ParseIdError {
 macro_rules! hex_id {
     ($(#[$doc:meta])* $name:ident, $bytes:literal, $what:literal) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, PartialEq, Eq, Hash)]
         pub struct $name(pub [u8; $bytes]);
 
         impl $name {
@@ -69,6 +70,28 @@ macro_rules! hex_id {
         }
 
         text_or_bytes!($name, $bytes);
+        ordered_by_bytes!($name);
+    };
+}
+
+/// Implements the order of the bytes. Ids are the keys of most tables, and their first word nearly always decides: comparing it saves
+/// the call to `memcmp` that a derived order makes.
+macro_rules! ordered_by_bytes {
+    ($name:ident) => {
+        impl Ord for $name {
+            #[inline]
+            fn cmp(&self, other: &Self) -> Ordering {
+                let first = |id: &Self| id.0.first_chunk().copied().map(u64::from_be_bytes);
+                first(self).cmp(&first(other)).then_with(|| self.0.cmp(&other.0))
+            }
+        }
+
+        impl PartialOrd for $name {
+            #[inline]
+            fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+                Some(self.cmp(other))
+            }
+        }
     };
 }
 
@@ -183,7 +206,7 @@ impl From<Digest> for ContractId {
 }
 
 /// A node's ed25519 public key, printed as the libp2p peer id of that key (`12D3KooW…`).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct NodeId(pub [u8; 32]);
 
 /// The bytes before the ed25519 key in a peer id: an identity multihash of 36 bytes, which holds a protobuf for
@@ -235,12 +258,22 @@ impl FromStr for NodeId {
 }
 
 text_or_bytes!(NodeId, 32);
+ordered_by_bytes!(NodeId);
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn ids_have_the_order_of_their_bytes(one: [u8; 32], other: [u8; 32], shared in 0..=32_usize) {
+            let other = std::array::from_fn(|at| if at < shared { one[at] } else { other[at] });
+            prop_assert_eq!(NodeId(one).cmp(&NodeId(other)), one.cmp(&other));
+            prop_assert_eq!(Digest(one).partial_cmp(&Digest(other)), one.partial_cmp(&other));
+        }
+    }
 
     #[test]
     fn node_id_prints_as_a_peer_id() {

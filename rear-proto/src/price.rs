@@ -113,11 +113,14 @@ impl<'de> Deserialize<'de> for Margin {
 impl Money {
     /// Returns this amount × `part` ÷ `whole`, rounded up to a millionth, or `None` if that is too large.
     fn share(self, part: u128, whole: u128) -> Option<Self> {
-        // Long multiplication, bit by bit. It is exact in 128 bits because the remainder stays below `whole`, which is
-        // a quantity and so far below 2^126.
         if whole == 0 || whole >= 1 << 126 || part >= 1 << 126 {
             return None;
         }
+        if let Some(product) = part.checked_mul(self.0.into()) {
+            return u64::try_from(product.div_ceil(whole)).ok().map(Self);
+        }
+        // Long multiplication, bit by bit. It is exact in 128 bits because the remainder stays below `whole`, which is
+        // a quantity and so far below 2^126.
         let (mut quotient, mut remainder) = (0u128, 0u128);
         for bit in (0..u64::BITS).rev() {
             quotient = quotient.checked_mul(2)?;
@@ -374,6 +377,14 @@ mod tests {
 
     fn of(cpu: &str, memory: &str) -> Resources {
         Resources { cpu: cpu.parse().unwrap(), memory: memory.parse().unwrap(), ..Resources::default() }
+    }
+
+    #[test]
+    fn a_share_is_rounded_up_also_if_its_product_exceeds_128_bits() {
+        for unit in [1, 1 << 100] {
+            assert_eq!(Money(u64::MAX - 1).share(unit, 3 * unit), Some(Money(u64::MAX / 3)));
+            assert_eq!(Money(u64::MAX).share(2 * unit, unit), None);
+        }
     }
 
     #[test]

@@ -52,6 +52,8 @@ const INITIAL_CAPACITY: usize = 1024;
 struct Buffer(Vec<u8>);
 
 impl Writer for Buffer {
+    /// An id takes a call for each of its bytes.
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.0.extend_from_slice(bytes);
         Ok(())
