@@ -54,6 +54,12 @@ impl Executors {
 }
 
 impl Executor for Executors {
+    fn prepare(&mut self, output: &Output) {
+        if let Output::SendContractRequest { contract, .. } = output {
+            self.tunnels.expect_request(contract);
+        }
+    }
+
     fn perform(&mut self, output: Output) {
         match output {
             Output::SendRequest { request_id, to, body, deadline } => self.net.request(request_id, to, *body, deadline),

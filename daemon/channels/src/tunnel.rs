@@ -186,6 +186,13 @@ impl Tunnels {
         self.0.routers.remove(contract);
     }
 
+    /// Opens the stream for a contract's first request in advance. The remote end acts on no stream without a purpose.
+    pub fn expect_request(&self, contract: &ContractId) {
+        if let Some(router) = self.0.routers.of(contract) {
+            dial::connect_early(&self.0, &router);
+        }
+    }
+
     /// Sends a request to the remote end of a contract, and passes the response or the failure to the agent.
     pub fn request(&self, id: u64, contract: ContractId, mut message: FabricRequestMessage, deadline: Span) {
         self.answer(id, contract, move |state, router| async move {

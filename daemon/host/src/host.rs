@@ -38,6 +38,11 @@ pub trait Executor: Send + 'static {
     /// Starts one output and returns without waiting. The host has already answered the requests that wait for a
     /// response.
     fn perform(&mut self, output: Output);
+
+    /// Prepares an output while its rows are being stored, in ways that promise nothing. The output may never follow.
+    fn prepare(&mut self, output: &Output) {
+        let _ = output;
+    }
 }
 
 /// Observes all events and decisions of the agent, in order, without influence on them.
@@ -326,6 +331,7 @@ impl<D: Executor> Host<D> {
         if rows.is_empty() && promises.is_empty() {
             return Ok(());
         }
+        promises.iter().for_each(|output| self.executors.prepare(output));
         let rows = rows.into_iter().map(row::Row::from).collect();
         self.commit_log.submit(rows, promises).map_err(|_| self.failed())
     }

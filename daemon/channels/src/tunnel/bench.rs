@@ -70,6 +70,11 @@ const fn party(node: NodeId) -> Party {
 impl Chain {
     /// Creates a chain over transports that listen on `listen`, such as `/ip4/127.0.0.1/tcp/0`.
     pub async fn over_loopback(relays: usize, listen: &str) -> Self {
+        Self::over(relays, listen, str::to_owned).await
+    }
+
+    /// Does the same with nodes that reach each other at other addresses than their own.
+    pub async fn over(relays: usize, listen: &str, reached_at: fn(&str) -> String) -> Self {
         let chain = Self::bare(relays);
         let mut handles = Vec::new();
         for (at, node) in chain.nodes.iter().enumerate() {
@@ -88,11 +93,18 @@ impl Chain {
         }
         for pair in handles.windows(2) {
             if let [one, other] = pair {
-                one.know(other.id(), other.listening().await);
+                one.know(other.id(), other.listening().await.iter().map(|address| reached_at(address)).collect());
             }
         }
         chain.route(&handles.iter().map(Handle::id).collect::<Vec<_>>());
         chain
+    }
+
+    /// Closes all connections.
+    pub async fn stop(self) {
+        for handle in self.nodes.iter().filter_map(|node| node.bare.handle.get()) {
+            handle.clone().stop().await;
+        }
     }
 
     fn bare(relays: usize) -> Self {

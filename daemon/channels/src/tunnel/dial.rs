@@ -1,7 +1,7 @@
 //! The initiator: sends requests and components, and opens connections.
 
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::{Arc, PoisonError, atomic::Ordering},
     time::Duration,
 };
 
@@ -12,6 +12,7 @@ use rear_proto::{
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };
 use tokio::{io::AsyncWriteExt as _, sync::OwnedSemaphorePermit, time::timeout};
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     TunnelState,
@@ -32,6 +33,20 @@ pub(super) fn module_time(size: u64) -> Duration {
     Duration::from_secs(30 + size / (128 << 10))
 }
 
+/// The task that opens a stream before its request.
+pub(super) type EarlyStream = AbortOnDropHandle<Result<Secure<MeteredStream>, Failure>>;
+
+/// Starts to open the stream for a contract's first request, unless that was sent.
+pub(super) fn connect_early(state: &Arc<TunnelState>, router: &Arc<Router>) {
+    let mut early = router.early.lock().unwrap_or_else(PoisonError::into_inner);
+    if early.is_none() && !router.has_requested.load(Ordering::Relaxed) {
+        let (shared, router) = (Arc::clone(state), Arc::clone(router));
+        *early = Some(AbortOnDropHandle::new(state.tasks.spawn(async move {
+            router.stop.run_until_cancelled(connect(&shared, &router, None)).await.unwrap_or(Err(Failure::NoRouter))
+        })));
+    }
+}
+
 /// Sends one request and returns its response, both within their size limits.
 pub(super) async fn request(
     state: &Arc<TunnelState>,
@@ -40,10 +55,11 @@ pub(super) async fn request(
 ) -> Result<FabricResponseMessage, Failure> {
     let is_first = !router.has_requested.swap(true, Ordering::Relaxed);
     let keeps = !state.timeouts.spare.is_zero() && (is_first || !is_regular(message));
-    let mut stream = if is_regular(message) {
-        connect(state, router, None).await?
-    } else {
-        take_or_connect(state, router, None).await?
+    let early = router.early.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let mut stream = match early {
+        Some(early) => early.await.unwrap_or(Err(Failure::NoRouter))?,
+        None if is_regular(message) => connect(state, router, None).await?,
+        None => take_or_connect(state, router, None).await?,
     };
     write_purpose(state, router, &mut stream, Purpose::Fabric, keeps).await?;
     messages::write(&mut stream, message, MAX_REQUEST).await?;

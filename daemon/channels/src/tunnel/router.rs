@@ -16,6 +16,7 @@ use tokio_util::{io::InspectReader, sync::CancellationToken};
 use zeroize::Zeroizing;
 
 use super::{
+    dial::EarlyStream,
     failure::Failure,
     limits::{INBOUND, STANDBY},
     meter::{Meter, MeterReporter},
@@ -58,6 +59,8 @@ pub(super) struct Router {
     pub(super) has_tried_spare: AtomicBool,
     /// Whether this node has sent a request.
     pub(super) has_requested: AtomicBool,
+    /// The stream that is being opened for the first request.
+    pub(super) early: Mutex<Option<EarlyStream>>,
     /// Whether the remote end gives accounts at services to workloads; `None` until it has said so.
     gives_accounts: Mutex<Option<bool>>,
     /// Whether the remote end is so far away that a spare stream pays off.
@@ -192,6 +195,7 @@ impl Routers {
             spare: Spare::default(),
             has_tried_spare: AtomicBool::new(false),
             has_requested: AtomicBool::new(false),
+            early: Mutex::default(),
             gives_accounts: Mutex::default(),
             is_far: AtomicBool::new(false),
             standby: Arc::new(Semaphore::new(STANDBY)),

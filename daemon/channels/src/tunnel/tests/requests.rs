@@ -154,3 +154,21 @@ async fn closed_tunnels_refuse_requests() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn only_the_first_request_has_its_stream_opened_in_advance() {
+    let (mut consumer, mut provider) = pair();
+    for _ in 0..2 {
+        consumer.tunnels.expect_request(&CONTRACT);
+    }
+    // This fails if the agent hears of the stream.
+    provider.metered(1).await;
+    let known = std::mem::take(&mut *consumer.fake.neighbours.lock().unwrap());
+    consumer.requests(1);
+    assert_eq!(consumer.answer(1).await, Ok(done()));
+    consumer.tunnels.expect_request(&CONTRACT);
+    assert!(consumer.tunnels.0.routers.of(&CONTRACT).unwrap().early.lock().unwrap().is_none());
+    *consumer.fake.neighbours.lock().unwrap() = known;
+    consumer.requests(2);
+    assert_eq!(consumer.answer(2).await, Ok(done()));
+}
