@@ -147,7 +147,8 @@ impl Library {
         };
         send(to, &answer).await?;
         if let LibraryAnswer::Blob(length) = answer {
-            tokio::io::copy(&mut (&mut stream).take(length), to).await?;
+            tokio::io::copy_buf(&mut tokio::io::BufReader::with_capacity(super::BLOCK, (&mut stream).take(length)), to)
+                .await?;
         }
         to.flush().await
     }

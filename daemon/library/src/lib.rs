@@ -66,6 +66,9 @@ pub use self::{
     workloads::{Customers, WorkloadLibrary},
 };
 
+/// Bytes of a blob that are sent at once. Each read of a file passes through another thread.
+const BLOCK: usize = 256 << 10;
+
 /// The most bytes of a request or an answer.
 const MAX_MESSAGE: u32 = 8 << 20;
 /// Interval at which blobs that nothing needs are removed.

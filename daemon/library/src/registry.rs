@@ -55,8 +55,6 @@ const PORT: &str = "registry.port";
 const TOKEN: &str = "registry.token";
 /// Too many bytes to guess.
 const TOKEN_BYTES: usize = 16;
-/// Bytes that are read at once.
-const BLOCK: usize = 256 << 10;
 
 /// Where clients find the registry, and how they log in.
 #[derive(Debug, Clone)]
@@ -235,7 +233,7 @@ async fn send_file(library: &Library, digest: Digest, headers: &HeaderMap) -> Op
         None => (StatusCode::OK, 0, size),
     };
     file.seek(SeekFrom::Start(from)).await.ok()?;
-    let mut response = Response::new(Body::from_stream(ReaderStream::with_capacity(file.take(length), BLOCK)));
+    let mut response = Response::new(Body::from_stream(ReaderStream::with_capacity(file.take(length), super::BLOCK)));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_LENGTH, length.into());

@@ -18,12 +18,12 @@ use rear_proto::{
     workload::Image,
 };
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _},
+    io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _, AsyncWrite, AsyncWriteExt as _, BufReader},
     time::timeout,
 };
 
 use super::{
-    Library,
+    BLOCK, Library,
     client::{ask_within, proof_timeout},
     copy::{Source, parse},
     domain, receive, send,
@@ -130,7 +130,7 @@ impl Library {
         let mut file = tokio::fs::File::from_std(file);
         file.seek(SeekFrom::Start(from)).await?;
         let copying = async {
-            tokio::io::copy(&mut file.take(length), stream).await?;
+            tokio::io::copy_buf(&mut BufReader::with_capacity(BLOCK, file.take(length)), stream).await?;
             stream.flush().await
         };
         // A piece has a limited size, so a client that reads at all is faster.

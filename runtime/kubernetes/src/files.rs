@@ -97,12 +97,12 @@ async fn write_all(to: &mut (impl AsyncWrite + Unpin), folders: &Folders) -> io:
                 }
                 continue;
             }
-            let mut file = tokio::fs::File::open(&path).await?;
+            let file = tokio::fs::File::open(&path).await?;
             let (name, length) = (name.to_string_lossy().into_owned(), file.metadata().await?.len());
             to.write_u32(u32::try_from(name.len()).map_err(io::Error::other)?).await?;
             to.write_all(name.as_bytes()).await?;
             to.write_u64(length).await?;
-            tokio::io::copy(&mut file, to).await?;
+            tokio::io::copy_buf(&mut tokio::io::BufReader::with_capacity(BLOCK, file), to).await?;
         }
     }
     to.write_u32(0).await?;
