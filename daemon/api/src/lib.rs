@@ -156,7 +156,7 @@ impl std::ops::Deref for Inner {
 impl State {
     /// Creates the state, and starts the task that reads tables.
     pub fn new(parts: Parts) -> Self {
-        let (seen, reader) = (events::ChangeLog::new(rand::random()), reader::Reader::start(parts.agent.clone()));
+        let (seen, reader) = (events::ChangeLog::new(rand::random()), reader::Reader::start(&parts.agent));
         Self(Arc::new(Inner {
             parts,
             seen,
@@ -187,7 +187,8 @@ impl State {
 pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken) {
     let watching = tokio::spawn(events::follow(state.clone()));
     let measuring = tokio::spawn(usage::follow(state.clone()));
-    let router = router(state);
+    // Served as it is, a router would copy all its routes for each connection.
+    let router = router(state).into_make_service();
     let ended = stop.clone();
     let listener = daemon_http::listener::Bounded::new(listener);
     let serving = axum::serve(listener, router).with_graceful_shutdown(async move { ended.cancelled().await });

@@ -1,8 +1,8 @@
 //! Reads the agent's tables for all callers of the API.
 //!
-//! One task reads for everybody, so at most one read waits in the agent's queue, however many clients poll. The read
-//! only copies data; JSON is built in this task. Results are reused until the agent changes, and only changed intents
-//! are copied again.
+//! One task reads the intents for everybody, and another one the other tables. So at most two reads wait in the agent's queue,
+//! however many clients poll, and whoever follows an intent waits for no large table. A read only copies data; JSON is built in these
+//! tasks. Results are reused until the agent changes, and only changed intents are copied again.
 
 use std::{
     collections::BTreeMap,
@@ -33,13 +33,20 @@ use super::schema;
 const QUEUE: usize = 256;
 /// How long a table is reused while nothing changes: the ages in it are relative to the time of the read.
 const FRESH: Duration = Duration::from_millis(100);
+/// After a table that takes long to serialise, the next ones wait so many times as long, but no longer than a table is fresh. Each event
+/// of a busy agent outdates all tables, and clients that poll them would take a whole processor.
+const PAUSE_FACTOR: u32 = 4;
+const SLOW_TABLE: Duration = Duration::from_millis(1);
 
 /// Copies the data of a table, and returns a function that serialises it.
 type Gather = Box<dyn FnOnce(&Managers, Time) -> Box<dyn FnOnce() -> Bytes + Send> + Send>;
 
-/// A handle to the reading task.
+/// A handle to the reading tasks.
 #[derive(Clone)]
-pub(crate) struct Reader(mpsc::Sender<ReadRequest>);
+pub(crate) struct Reader {
+    tables: mpsc::Sender<ReadRequest>,
+    intents: mpsc::Sender<ReadRequest>,
+}
 
 /// A read request.
 enum ReadRequest {
@@ -48,11 +55,14 @@ enum ReadRequest {
 }
 
 impl Reader {
-    /// Starts the task; it ends with the last handle, or with the agent.
-    pub(crate) fn start(agent: AgentHandle) -> Self {
-        let (requests, inbox) = mpsc::channel(QUEUE);
-        tokio::spawn(ReadCache::new(agent).serve(inbox));
-        Self(requests)
+    /// Starts the tasks; they end with the last handle, or with the agent.
+    pub(crate) fn start(agent: &AgentHandle) -> Self {
+        let start = || {
+            let (requests, inbox) = mpsc::channel(QUEUE);
+            tokio::spawn(ReadCache::new(agent.clone()).serve(inbox));
+            requests
+        };
+        Self { tables: start(), intents: start() }
     }
 
     /// Reads a table. The result includes all changes whose response was sent before this call. Calls with the same
@@ -70,7 +80,7 @@ impl Reader {
             let render = gather(managers, now);
             Box::new(move || render().into_bytes())
         });
-        self.0.send(ReadRequest::Table { name, gather, answer }).await.map_err(|_| NodeStopping)?;
+        self.tables.send(ReadRequest::Table { name, gather, answer }).await.map_err(|_| NodeStopping)?;
         page.await.map(Page::from_bytes).map_err(|_| NodeStopping)
     }
 
@@ -80,7 +90,7 @@ impl Reader {
     /// When the node is shutting down.
     pub(crate) async fn intents(&self) -> Result<Arc<Intents>, NodeStopping> {
         let (answer, intents) = oneshot::channel();
-        self.0.send(ReadRequest::Intents(answer)).await.map_err(|_| NodeStopping)?;
+        self.intents.send(ReadRequest::Intents(answer)).await.map_err(|_| NodeStopping)?;
         intents.await.map_err(|_| NodeStopping)
     }
 }
@@ -120,8 +130,17 @@ impl Intents {
 
     /// Returns the list as JSON.
     pub(crate) fn page(&self) -> Page<Vec<schema::Intent>> {
-        let listed = || self.order.iter().filter_map(|id| self.rows.get(id)).map(|row| &row.listed);
-        self.page.get_or_init(|| Page::list(listed())).clone()
+        self.page.get_or_init(|| self.list(|_| true)).clone()
+    }
+
+    /// Returns the part of the list with this name.
+    pub(crate) fn named(&self, name: &str) -> Page<Vec<schema::Intent>> {
+        self.list(|view| view.name == name)
+    }
+
+    fn list(&self, is_wanted: impl Fn(&IntentView) -> bool) -> Page<Vec<schema::Intent>> {
+        let rows = self.order.iter().filter_map(|id| self.rows.get(id));
+        Page::list(rows.filter(|row| is_wanted(&row.view)).map(|row| &row.listed))
     }
 
     /// Returns the snapshot after these changes; `providers` are those of the changed intents.
@@ -147,6 +166,8 @@ struct ReadCache {
     intents: Arc<Intents>,
     /// The agent's change counter when the intents were read; `None` before the first read.
     intents_at: Option<u64>,
+    /// The time that slow tables have taken since the last pause.
+    busy: Duration,
 }
 
 struct Table {
@@ -157,7 +178,7 @@ struct Table {
 
 impl ReadCache {
     fn new(agent: AgentHandle) -> Self {
-        Self { agent, tables: BTreeMap::new(), intents: Arc::default(), intents_at: None }
+        Self { agent, tables: BTreeMap::new(), intents: Arc::default(), intents_at: None, busy: Duration::ZERO }
     }
 
     async fn serve(mut self, mut inbox: mpsc::Receiver<ReadRequest>) {
@@ -172,6 +193,9 @@ impl ReadCache {
                     // This request gets no response; the others still do.
                     Err(_) => tracing::error!("bug: panic while reading a table"),
                 }
+            }
+            if !self.busy.is_zero() {
+                tokio::time::sleep((std::mem::take(&mut self.busy) * PAUSE_FACTOR).min(FRESH)).await;
             }
         }
     }
@@ -194,7 +218,9 @@ impl ReadCache {
             return Ok(table.page.clone());
         }
         let (render, at) = self.read_tables(gather).await?;
+        let rendering = Stopwatch::start();
         let page = render();
+        self.busy += Some(rendering.elapsed()).filter(|took| *took >= SLOW_TABLE).unwrap_or_default();
         self.tables.insert(name, Table { page: page.clone(), at, age: Stopwatch::start() });
         Ok(page)
     }

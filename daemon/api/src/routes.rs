@@ -131,8 +131,18 @@ pub(crate) async fn ratings(Extract(state): Extract<State>) -> Result<Page<Vec<s
     Ok(state.0.reader.table("ratings", view::ratings).await?)
 }
 
-pub(crate) async fn intents(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Intent>>, Problem> {
-    Ok(state.0.reader.intents().await?.page())
+#[derive(Deserialize, JsonSchema)]
+pub(crate) struct IntentsQuery {
+    /// Only the intents with this name.
+    name: Option<String>,
+}
+
+pub(crate) async fn intents(
+    Extract(state): Extract<State>,
+    UrlQuery(query): UrlQuery<IntentsQuery>,
+) -> Result<Page<Vec<schema::Intent>>, Problem> {
+    let intents = state.0.reader.intents().await?;
+    Ok(query.name.map_or_else(|| intents.page(), |name| intents.named(&name)))
 }
 
 // -- intents --------------------------------------------------------------------------------------------------

@@ -180,7 +180,7 @@ tables! { |state|
     "federations" at "/v1/federations" => federations::list(state).await?,
     "flavours" at "/v1/flavours" => routes::flavours(state).await?,
     "hosted" at "/v1/hosted" => overview::hosted(state).await?,
-    "intents" at "/v1/intents" => routes::intents(state).await?,
+    "intents" at "/v1/intents" => state.0.0.reader.intents().await?.page(),
     "library" at "/v1/library" => library::list(state).await?,
     "map" at "/v1/map" => overview::map(state).await?,
     "members" at "/v1/domain/members" => routes::members(state).await?,

@@ -33,6 +33,7 @@ use self::{
 };
 use super::{
     Global,
+    api_path::ApiPath,
     cells::Cell,
     client::Client,
     exit::AlreadyReported,
@@ -189,8 +190,9 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     }
     // Only now, so that no intent waits for it.
     if !global.json() && !args.replace && args.contract.is_none() {
-        note_others(&client, &intents).await?;
-        note_kept(&client, &intents).await?;
+        for described in &intents {
+            note_namesakes(&client, described).await?;
+        }
     }
     if !args.waits() {
         if !global.json() && io::stdout().is_terminal() {
@@ -208,22 +210,22 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
 
 /// Refuses an intent if a live one has its name. Two images of the same name may be two versions or two uses.
 async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::Result<()> {
-    let all: Vec<Intent> = client.read("/v1/intents").await?;
-    match intents.iter().find_map(|it| live(&all, &it.intent.name).next()) {
-        Some(Intent { name, .. }) => {
-            bail!("the intent '{}' exists already: `--replace` changes it, and `--name NAME` runs another", name.cell())
+    for Described { intent, .. } in intents {
+        if named(client, &intent.name).await?.iter().any(is_live) {
+            let name = intent.name.cell();
+            bail!("the intent '{name}' exists already: `--replace` changes it, and `--name NAME` runs another")
         }
-        None => Ok(()),
     }
+    Ok(())
 }
 
 /// Changes the live intent of this name, the newest one of several, or submits a new one.
 async fn replace(client: &Client, name: &str, intent: Value) -> anyhow::Result<Value> {
     let body = SubmitBody { intent, contract: None };
-    let all: Vec<Intent> = client.read("/v1/intents").await?;
-    match live(&all, name).next() {
-        None => client.post("/v1/intents", &body).await,
-        Some(_) => client.put(intents::path(name)?, &body).await,
+    if named(client, name).await?.iter().any(is_live) {
+        client.put(intents::path(name)?, &body).await
+    } else {
+        client.post("/v1/intents", &body).await
     }
 }
 
@@ -235,35 +237,30 @@ async fn delete_data(client: &Client, id: IntentId) -> anyhow::Result<()> {
     }
 }
 
-/// Prints notes about the data of earlier intents with the same name, which the new ones don't get.
-async fn note_kept(client: &Client, submitted: &[Described]) -> anyhow::Result<()> {
-    let all: Vec<Intent> = client.read("/v1/intents").await?;
-    for Described { intent, .. } in submitted {
-        let earlier = all.iter().filter(|it| it.name == intent.name && !it.kept.is_empty());
-        for note in earlier.flat_map(intents::notes_of_kept) {
-            terminal::eprint_line(&format!("note: an earlier '{}' has left data: {note}", intent.name.cell()));
-        }
+/// Prints notes about other intents with the name of a submitted one: live ones, and the data of earlier ones, which it doesn't get.
+async fn note_namesakes(client: &Client, Described { intent, origin, .. }: &Described) -> anyhow::Result<()> {
+    let (all, name) = (named(client, &intent.name).await?, intent.name.cell());
+    if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| is_live(it)).count() > 1 {
+        terminal::eprint_line(&format!(
+            "note: another intent '{name}' is live, and the name means the new one from now on; `--replace` changes an intent instead"
+        ));
+    }
+    for note in all.iter().filter(|it| !it.kept.is_empty()).flat_map(intents::notes_of_kept) {
+        terminal::eprint_line(&format!("note: an earlier '{name}' has left data: {note}"));
     }
     Ok(())
 }
 
-/// Prints a note for each submitted intent whose name another live one has.
-async fn note_others(client: &Client, submitted: &[Described]) -> anyhow::Result<()> {
-    let all: Vec<Intent> = client.read("/v1/intents").await?;
-    for Described { intent, .. } in submitted.iter().filter(|it| !matches!(it.origin, Origin::Application { .. })) {
-        if live(&all, &intent.name).nth(1).is_some() {
-            let name = intent.name.cell();
-            terminal::eprint_line(&format!(
-                "note: another intent '{name}' is live, and the name means the new one from now on; `--replace` changes an intent instead"
-            ));
-        }
-    }
-    Ok(())
+/// Returns the intents of this name.
+async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
+    let mut all: Vec<Intent> = client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await?;
+    // The daemon of an earlier version sends all of them.
+    all.retain(|it| it.name == name);
+    Ok(all)
 }
 
-/// Returns the live intents of this name.
-fn live<'a>(all: &'a [Intent], name: &'a str) -> impl Iterator<Item = &'a Intent> {
-    all.iter().filter(move |it| it.name == name && !matches!(&*it.phase, "Failed" | "Succeeded" | "Deleted"))
+fn is_live(intent: &Intent) -> bool {
+    !matches!(&*intent.phase, "Failed" | "Succeeded" | "Deleted")
 }
 
 /// Reads all files, and the components that their intents name.
