@@ -151,6 +151,11 @@ impl Contracts {
 
     // -- over a restart ---------------------------------------------------------------------------------
 
+    /// Returns whether a contract with this end stays in the ledger alone, since `most` others have ended later.
+    pub(crate) fn is_past(&self, ended: Time, id: ContractId, most: usize) -> bool {
+        self.ended.len() >= most && self.ended.first().is_none_or(|oldest| (ended, id) < *oldest)
+    }
+
     /// Restores a contract from its row.
     pub(crate) fn restore(&mut self, entry: ContractEntry, most: usize) {
         let (id, end) = (entry.id, entry.record.end);

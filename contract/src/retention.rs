@@ -9,7 +9,11 @@ use kernel::{ClockCorrection, ContractId, NodeId, Rebase as _, Span, Time};
 use rear_proto::{Record, Row, Table};
 use serde::{Deserialize, Serialize};
 
-use crate::{Config, contract_entry::ContractEntry, record::rows_that_delete};
+use crate::{
+    Config,
+    contract_entry::ContractEntry,
+    record::{ContractRecord, rows_that_delete},
+};
 
 /// The key of the one row, in the table `starts`.
 pub(crate) const KEY: &[u8] = b"unused";
@@ -45,6 +49,8 @@ pub(crate) struct Retention {
     /// Parties that may be over their limit.
     crowded: BTreeSet<NodeId>,
     next_round: Time,
+    /// The restored contracts until the start, which builds the tables above at once: that halves their size.
+    restored: Vec<(ContractId, Unused)>,
 }
 
 #[derive(Debug)]
@@ -58,29 +64,26 @@ struct Unused {
 }
 
 impl Unused {
-    fn of(entry: &ContractEntry, ended: Time) -> Option<Self> {
-        let (peer, joined) = (entry.record.peer.node, entry.record.link.map(|link| link.other));
-        let renewals = entry.next_renewal() - 1;
-        (!entry.record.was_active).then_some(Self { ended, start: entry.start, peer, renewals, joined })
+    fn of(record: &ContractRecord, start: Time, ended: Time, renewals: u32) -> Self {
+        Self { ended, start, peer: record.peer.node, renewals, joined: record.link.map(|link| link.other) }
     }
 }
 
 impl Retention {
     /// Notes a contract that ends now. Returns the row to store, for the first unused one.
     pub(crate) fn note_end(&mut self, now: Time, entry: &ContractEntry, config: &Config) -> Option<Row> {
-        let unused = Unused::of(entry, now)?;
-        self.count(entry.id, unused.ended, unused.peer, config);
-        self.entries.insert(entry.id, unused);
-        self.record.is_none().then(|| self.store(RetentionRecord::default()))
-    }
-
-    fn count(&mut self, id: ContractId, ended: Time, peer: NodeId, config: &Config) {
-        self.by_end.insert((ended, id));
+        if entry.record.was_active {
+            return None;
+        }
+        let (id, peer) = (entry.id, entry.record.peer.node);
+        self.entries.insert(id, Unused::of(&entry.record, entry.start, now, entry.next_renewal() - 1));
+        self.by_end.insert((now, id));
         let of_peer = self.by_peer.entry(peer).or_default();
-        of_peer.insert((ended, id));
+        of_peer.insert((now, id));
         if of_peer.len() > config.max_unused_per_peer {
             self.crowded.insert(peer);
         }
+        self.record.is_none().then(|| self.store(RetentionRecord::default()))
     }
 
     fn store(&mut self, record: RetentionRecord) -> Row {
@@ -162,27 +165,35 @@ impl Retention {
         self.record = Some(record);
     }
 
-    pub(crate) fn restore(&mut self, entry: &ContractEntry) {
-        let unused = entry.record.end.and_then(|end| Unused::of(entry, end.at));
-        self.entries.extend(unused.map(|unused| (entry.id, unused)));
+    /// Notes a stored contract; `None` if it is unused, but no contract.
+    pub(crate) fn restore(&mut self, id: ContractId, record: &ContractRecord) -> Option<()> {
+        if let Some(end) = record.end.filter(|_| !record.was_active) {
+            self.restored.push((id, Unused::of(record, record.contract.claimed()?.start, end.at, 0)));
+        }
+        Some(())
     }
 
     /// Sorts the contracts once all rows are restored. Returns the row to store, at the first start after an upgrade.
     pub(crate) fn start(&mut self, now: Time, renewals: impl Fn(&ContractId) -> u32, config: &Config) -> Option<Row> {
-        let latest = self.entries.values().map(|unused| unused.ended).max()?;
+        let mut restored = std::mem::take(&mut self.restored);
+        let latest = restored.iter().map(|(_, unused)| unused.ended).max()?;
         let first = RetentionRecord { upgraded: now.max(latest + Span::millis(1)), ..RetentionRecord::default() };
         let row = self.record.is_none().then(|| self.store(first));
         let upgraded = self.record.unwrap_or(first).upgraded;
-        let mut entries = std::mem::take(&mut self.entries);
-        for (id, unused) in &mut entries {
+        let mut by_peer = BTreeMap::<_, Vec<_>>::new();
+        for (id, unused) in &mut restored {
             unused.renewals = renewals(id);
             if unused.ended < upgraded {
                 self.inherited.insert(*id);
             } else {
-                self.count(*id, unused.ended, unused.peer, config);
+                by_peer.entry(unused.peer).or_default().push((unused.ended, *id));
             }
         }
-        self.entries = entries;
+        self.entries = restored.into_iter().collect();
+        self.by_end = by_peer.values().flatten().copied().collect();
+        let crowded = by_peer.iter().filter(|(_, all)| all.len() > config.max_unused_per_peer);
+        self.crowded = crowded.map(|(peer, _)| *peer).collect();
+        self.by_peer = by_peer.into_iter().map(|(peer, all)| (peer, all.into_iter().collect())).collect();
         row
     }
 
@@ -190,7 +201,9 @@ impl Retention {
 
     /// Adjusts all stored times to the new clock; returns the changed row.
     pub(crate) fn rebase_times(&mut self, set: &ClockCorrection) -> Option<Row> {
-        self.entries.values_mut().for_each(|unused| unused.ended.rebase(set));
+        // The clock may have been set while the node was down.
+        let restored = self.restored.iter_mut().map(|(_, unused)| unused);
+        self.entries.values_mut().chain(restored).for_each(|unused| unused.ended.rebase(set));
         self.by_end.rebase(set);
         self.by_peer.rebase(set);
         self.next_round.rebase(set);

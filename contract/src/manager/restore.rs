@@ -38,11 +38,17 @@ impl Manager {
         match table {
             Table::Contracts => {
                 let record: ContractRecord = decode(table, value)?;
-                let entry = ContractEntry::new(record).ok_or_else(|| damaged("it contains no contract"))?;
-                if entry.id.as_bytes() != key {
+                let id = ContractId(key.try_into().map_err(|_| damaged("its key is not a contract id"))?);
+                let empty = || damaged("it contains no contract");
+                self.retention.restore(id, &record).ok_or_else(empty)?;
+                // Decoding and hashing the past ones would take half of a long start.
+                if record.end.is_some_and(|end| self.contracts.is_past(end.at, id, self.config.ended_shown)) {
+                    return Ok(());
+                }
+                let entry = ContractEntry::new(record).ok_or_else(empty)?;
+                if entry.id != id {
                     return Err(damaged("its key belongs to another contract"));
                 }
-                self.retention.restore(&entry);
                 self.contracts.restore(entry, self.config.ended_shown);
             }
             Table::Renewals => {
