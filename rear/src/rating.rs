@@ -148,7 +148,12 @@ impl Ratings {
         self.change(cx, peer, |rating| rating.contracts += 1);
     }
 
+    /// Notes a measured round trip. That displaces no other rating: a supernode measures all its members again and again, and each
+    /// measurement would then delete one row and store another.
     pub(crate) fn note_round_trip(&mut self, cx: &mut Context<'_>, peer: NodeId, span: Span) {
+        if self.lacks_room_for(&peer) {
+            return;
+        }
         let now = cx.now;
         let measured = span.0.saturating_mul(1000);
         self.change(cx, peer, |rating| {
@@ -171,9 +176,13 @@ impl Ratings {
         }
     }
 
+    fn lacks_room_for(&self, peer: &NodeId) -> bool {
+        self.ratings.len() >= self.most && !self.ratings.contains_key(peer)
+    }
+
     fn change(&mut self, cx: &mut Context<'_>, peer: NodeId, change: impl FnOnce(&mut Rating)) {
         let now = cx.now;
-        if !self.ratings.contains_key(&peer) && self.ratings.len() >= self.most {
+        if self.lacks_room_for(&peer) {
             self.drop_oldest(cx);
         }
         let rating = self.ratings.entry(peer).or_insert_with(|| Box::new(Rating::new(now)));
@@ -315,13 +324,21 @@ mod tests {
         let mut ratings = Ratings::new(&Config { peers_rated: 2, ..Config::default() });
         let mut out = Vec::new();
         for (i, second) in [(1, 5), (2, 1), (3, 9)] {
-            ratings.note_round_trip(
-                &mut Context::new(NOW + Span::secs(second), &mut out),
-                NodeId([i; 32]),
-                Span::millis(1),
-            );
+            let cx = &mut Context::new(NOW + Span::secs(second), &mut out);
+            ratings.note_outcome(cx, NodeId([i; 32]), PeerOutcome::Answered);
         }
         assert_eq!(ratings.all().map(|(peer, _)| peer.0[0]).collect::<Vec<_>>(), [1, 3]);
         assert!(out.iter().any(|effect| matches!(effect, Effect::Keep(row) if row.value.is_none())));
+    }
+
+    #[test]
+    fn round_trips_of_more_peers_than_the_limit_write_no_rows() {
+        let mut ratings = Ratings::new(&Config { peers_rated: 2, ..Config::default() });
+        let mut out = Vec::new();
+        for peer in [1, 2, 3, 4, 1, 2, 3, 4] {
+            ratings.note_round_trip(&mut Context::new(NOW, &mut out), NodeId([peer; 32]), Span::millis(1));
+        }
+        assert_eq!(ratings.all().map(|(peer, _)| peer.0[0]).collect::<Vec<_>>(), [1, 2]);
+        assert_eq!(out.len(), 2);
     }
 }

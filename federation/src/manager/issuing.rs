@@ -70,7 +70,10 @@ impl Manager {
             Some(Admission::Fresh(token, role)) => {
                 let certificate = self.certify(now, from, role).ok_or_else(not_a_member)?;
                 if !self.admit(cx, from, &certificate, Vec::new()) {
-                    let text = format!("too many members: the limit of this issuer is {}", self.config.members);
+                    let text = format!(
+                        "too many members: the limit of this issuer is {}; its operator can raise `federation.members`",
+                        self.config.members
+                    );
                     return Err(Refusal::new(Code::Overloaded, text));
                 }
                 if let Some(used) = self.tokens.use_up(&token, from, &certificate) {
@@ -113,12 +116,11 @@ impl Manager {
     fn joined(&self, now: Time, newcomer: &NodeId, certificate: Signed<Certificate>) -> Response {
         let Some(trust) = &self.trust else { return not_a_member().into() };
         // Connected members come first.
-        let others = || self.members.iter().filter(|(node, _)| *node != newcomer && self.is_live(now, node));
+        let others = || self.reachable_members(now, newcomer);
         let connected = others().filter(|(node, _)| self.peers.contains_key(node));
         let disconnected = others().filter(|(node, _)| !self.peers.contains_key(node));
         let peers = connected
             .chain(disconnected)
-            .filter(|(_, member)| !member.addresses.is_empty())
             .map(|(node, member)| Party { node: *node, addresses: member.addresses.to_vec() })
             .take(self.config.peers.min(rear_proto::limits::MAX_PEERS))
             .collect();

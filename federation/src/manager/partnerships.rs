@@ -75,7 +75,7 @@ impl Manager {
         self.withdraw_invitations(cx, &name);
         if self.invitations.count() >= self.config.invitations {
             let text = format!(
-                "{} invitations, used or not, have not expired, and the limit is {}: wait until some do",
+                "{} invitations, used or not, have not expired, and the limit is {}: wait until some do, or raise `federation.invitations`",
                 self.invitations.count(),
                 self.config.invitations
             );

@@ -21,7 +21,10 @@ use super::{
     peer::{Peer, limit_addresses},
     requests::PendingRequest,
 };
-use crate::messages::{Context, Effect};
+use crate::{
+    member_table::Member,
+    messages::{Context, Effect},
+};
 
 /// Number of the HELLO extension.
 pub(super) const KNOWN_MEMBERS: u16 = 1;
@@ -52,17 +55,22 @@ impl Manager {
         {
             return Extensions::new();
         }
-        let mut others: Vec<NodeId> = self
-            .members
-            .iter()
-            .filter(|(node, member)| *node != to && !member.addresses.is_empty() && member.expires > now)
-            .filter(|(node, _)| !self.is_revoked(node))
-            .map(|(node, _)| *node)
-            .collect();
+        let mut others: Vec<NodeId> = self.reachable_members(now, to).map(|(node, _)| *node).collect();
         let turn = usize::try_from(self.rng.below(others.len() as u64)).unwrap_or(0);
         others.rotate_left(turn);
-        others.sort_by_cached_key(|node| !self.peers.contains_key(node));
-        self.members_extension(&others)
+        let peers = &self.peers;
+        let those = |are_connected| others.iter().filter(move |node| peers.contains_key(node) == are_connected);
+        self.members_extension(&those(true).chain(those(false)).take(MAX_MEMBERS).copied().collect::<Vec<_>>())
+    }
+
+    /// Returns the valid members with known addresses, except for one.
+    pub(super) fn reachable_members<'a>(
+        &'a self,
+        now: Time,
+        except: &'a NodeId,
+    ) -> impl Iterator<Item = (&'a NodeId, &'a Member)> {
+        let all = self.members.iter().filter(move |(_, member)| !member.addresses.is_empty() && member.expires > now);
+        all.filter(move |(node, _)| *node != except && !self.is_revoked(node))
     }
 
     /// Returns the extension with these members, as many as fit.
