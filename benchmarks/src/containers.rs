@@ -58,8 +58,9 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     }
     let (own, bare) = (run(&sandbox, &buyer, MANY).await?, docker::run(MANY).await?);
     rows.push(Row::beside(format!("{MANY} containers at once, beside docker run"), own, bare, 2.0));
-    if let Some(nomad) = &nomad {
+    if let Some(nomad) = nomad {
         rows.push(Row::beside("the same, beside Nomad", own, nomad.run(MANY).await?, 1.0));
+        nomad.stop().await?;
     }
     Ok(rows)
 }

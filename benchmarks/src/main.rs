@@ -13,15 +13,19 @@
 //! | `members.rs` | a supernode with 1,000 members: the cost of metrics and of a dashboard |
 //! | `start.rs` | start, memory and processor time of a daemon |
 //! | `tunnel.rs`, `bare.rs` | the throughput of contracts; the same chain without them |
+//! | `distance.rs`, `link.py` | the same over a long link that loses packets; that link |
 //! | `library.rs` | a large file of a partner's library |
 //! | `lookup.rs` | queries over a million offers |
 //! | `simulator.rs` | the simulator |
+//! | `large.rs` | commands and restarts of a node with ten times the usual size |
 #![allow(clippy::disallowed_methods, reason = "benchmarks measure real time")]
 #![allow(clippy::expect_used, clippy::panic, reason = "a wrong result must end the benchmark")]
 
 mod bare;
 mod containers;
+mod distance;
 mod docker;
+mod large;
 mod library;
 mod lookup;
 mod market;
@@ -45,7 +49,7 @@ use self::table::Table;
 /// Measure the speed of Tombolo beside bare references
 #[derive(Debug, Parser)]
 struct Args {
-    /// The parts to measure; all by default
+    /// The parts to measure; by default all that need no large node
     #[arg(value_enum)]
     parts: Vec<Part>,
     /// The program whose daemons are measured; by default, `tombolo` beside this program
@@ -65,13 +69,28 @@ enum Part {
     Containers,
     Start,
     Tunnel,
+    Distance,
     Library,
     Lookup,
     Simulator,
+    ManyMembers,
+    ManyPartners,
+    ManyContracts,
+    ManyIntents,
+}
+
+impl Part {
+    const fn is_large(self) -> bool {
+        matches!(self, Self::ManyMembers | Self::ManyPartners | Self::ManyContracts | Self::ManyIntents)
+    }
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
+    if std::env::var_os(distance::INSIDE).is_some() {
+        println!("{}", serde_json::to_string(&distance::measure_inside().await?)?);
+        return Ok(());
+    }
     let Args { parts, program, output } = Args::parse();
     let program = match program {
         Some(program) => program,
@@ -79,7 +98,8 @@ async fn main() -> anyhow::Result<()> {
     };
     anyhow::ensure!(program.exists(), "{} is missing: run `cargo build --release` first", program.display());
     let program = program.canonicalize().context("cannot find the program")?;
-    let parts = if parts.is_empty() { Part::value_variants().to_vec() } else { parts };
+    let usual = Part::value_variants().iter().copied().filter(|part| !part.is_large());
+    let parts = if parts.is_empty() { usual.collect() } else { parts };
     let mut table = Table::read(&output);
     for part in parts {
         let name = part.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
@@ -92,9 +112,14 @@ async fn main() -> anyhow::Result<()> {
             Part::Containers => containers::measure(&program).await?,
             Part::Start => start::measure(&program).await?,
             Part::Tunnel => tunnel::measure().await?,
+            Part::Distance => distance::measure().await?,
             Part::Library => library::measure(&program).await?,
             Part::Lookup => lookup::measure(),
-            Part::Simulator => simulator::measure()?,
+            Part::Simulator => simulator::measure(&program).await?,
+            Part::ManyMembers => large::members(&program).await?,
+            Part::ManyPartners => large::partners(&program).await?,
+            Part::ManyContracts => large::contracts(&program).await?,
+            Part::ManyIntents => large::intents(&program).await?,
         };
         table.replace(&name, rows);
         table.write(&output)?;

@@ -22,6 +22,8 @@ const CLIENTS: usize = 24;
 const SLOTS: u32 = 64;
 /// Length of the measurement.
 const TIME: Duration = Duration::from_secs(5);
+/// Time for buying after one discovery: an offer that was found expires after a while.
+const ROUND: Duration = Duration::from_secs(5);
 /// Clients that read tables all the time.
 const READERS: usize = 8;
 /// Number of intents in each case.
@@ -33,6 +35,19 @@ pub(crate) async fn trading(sandbox: &Sandbox, of_buyer: &str) -> anyhow::Result
     let settings = format!("[contract]\norders-per-hour = 1000000\nmax-pause = \"0s\"\n{}", offer(SLOTS));
     let provider = sandbox.create_domain("provider", "alpha", &settings).await?;
     let buyer = sandbox.join("buyer", &provider, of_buyer).await?;
+    Ok((provider, buyer))
+}
+
+/// Creates a provider, and a buyer with so many past contracts.
+pub(crate) async fn buy_past(sandbox: &Sandbox, contracts: u64) -> anyhow::Result<(Node, Node)> {
+    // The buyer would drop contracts that it has never used.
+    let keeps = format!("[contract]\nmax-unused = {contracts}\nmax-unused-per-peer = {contracts}\n");
+    let (provider, buyer) = trading(sandbox, &keeps).await?;
+    let mut bought = 0;
+    while bought < contracts {
+        let begun = Instant::now();
+        bought += buy(&buyer, |count| bought + count < contracts && begun.elapsed() < ROUND).await?;
+    }
     Ok((provider, buyer))
 }
 
@@ -79,7 +94,7 @@ async fn intents(node: &Node, file: &str) -> anyhow::Result<Duration> {
 
 /// Buys and releases capacity with several requests at once, while `goes_on` accepts the number of contracts. Returns their
 /// number.
-pub(crate) async fn buy(buyer: &Node, goes_on: impl Fn(u64) -> bool + Sync) -> anyhow::Result<u64> {
+async fn buy(buyer: &Node, goes_on: impl Fn(u64) -> bool + Sync) -> anyhow::Result<u64> {
     let client = buyer.client().context("the buyer runs")?;
     let found = client.post("/v1/discover", &json!({})).await?;
     let flavour = &found["candidates"][0];

@@ -23,17 +23,15 @@ use tombolo::sandbox::{Node, Sandbox};
 use transport::{Event, Handle};
 
 use crate::{
-    start::{memory, processor_time},
+    start::{memory, processor_share},
     table::{Aim, Row, percentile},
-    world::{example, offer, run_intent},
+    world::{SLOTS_OF_EXAMPLE, example, offer, run_intent},
 };
 
 const MEMBERS: usize = 1000;
 /// Members that join at the same time.
 const AT_ONCE: usize = 16;
 const INTENTS: usize = 200;
-/// Slots of the offer that one intent takes.
-const SLOTS: u32 = 5;
 /// Rounds with and without scrapes, in turn: the speed of the machine changes in the meantime.
 const ROUNDS: usize = 4;
 /// Time of each half of a round.
@@ -46,7 +44,7 @@ const LOOKING: Duration = Duration::from_secs(20);
 
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let sandbox = Sandbox::new(program)?;
-    let settings = format!("[transport]\nmax-connections = 4096\n{}", offer((INTENTS as u32 + 50) * SLOTS));
+    let settings = format!("[transport]\nmax-connections = 4096\n{}", offer((INTENTS as u32 + 50) * SLOTS_OF_EXAMPLE));
     let node = sandbox.create_domain_as("node", "alpha", "supernode", &settings).await?;
     let joining = stream::iter(0..MEMBERS).map(|_| join(&node)).buffer_unordered(AT_ONCE);
     let members: Vec<Handle> = joining.try_collect().await?;
@@ -81,7 +79,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
             ended = scraping => bail!("reading the metrics has ended: {ended:?}"),
         }
     }
-    let idle = processor_share(&node).await?;
+    let idle = processor_share(&node, LOOKING).await?;
     let tables = "allocations,flavours,map,members,status";
     let mut events = client.events_of(tables).await?;
     let looking = async {
@@ -89,7 +87,7 @@ pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
         anyhow::Ok(())
     };
     let open = tokio::select! {
-        open = processor_share(&node) => open?,
+        open = processor_share(&node, LOOKING) => open?,
         ended = looking => bail!("the stream of events has ended: {ended:?}"),
     };
     drop(members);
@@ -116,15 +114,8 @@ async fn run_for(node: &Node, file: &str, length: Duration) -> anyhow::Result<Ve
     Ok(took)
 }
 
-/// Returns the part of a core that a node uses, in per cent.
-async fn processor_share(node: &Node) -> anyhow::Result<f64> {
-    let before = processor_time(node)?;
-    tokio::time::sleep(LOOKING).await;
-    Ok((processor_time(node)? - before).as_secs_f64() / LOOKING.as_secs_f64() * 100.0)
-}
-
 /// Joins the domain of a node, and stays connected.
-async fn join(node: &Node) -> anyhow::Result<Handle> {
+pub(crate) async fn join(node: &Node) -> anyhow::Result<Handle> {
     let client = node.client().context("the node runs")?;
     let invited: Invited = serde_json::from_value(client.post("/v1/domain/invite", &json!({})).await?)?;
     let token: Token = invited.token.parse()?;

@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
     process::{Child, Command},
     time::{sleep, timeout},
@@ -89,6 +90,14 @@ impl Nomad {
         let took = begun.elapsed();
         output(self.command().args(["job", "stop", "-purge", "-detach", "pages"])).await?;
         until_quiet().await.map(|()| took)
+    }
+
+    /// Lets the agent end its helper processes, which would outlive a kill.
+    pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
+        let id = self.agent.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).context("the agent runs")?;
+        kill_process(id, Signal::INT)?;
+        timeout(START_TIMEOUT, self.agent.wait()).await.context("the agent of Nomad does not stop")??;
+        Ok(())
     }
 
     /// Returns the memory of the agent, in MB.

@@ -1,18 +1,18 @@
 //! The simulator: an hour of ten thousand nodes.
 
-use std::{ops::ControlFlow, time::Instant};
+use std::{path::Path, time::Instant};
 
-use anyhow::{Context as _, ensure};
-use simulations::{plan::Trim, run, shipped};
+use tokio::process::Command;
 
-use crate::table::{Aim, Row};
+use crate::{
+    docker::output,
+    table::{Aim, Row},
+};
 
-pub(crate) fn measure() -> anyhow::Result<Vec<Row>> {
-    let scenario = shipped::by_name("ten-thousand-nodes").context("the scenario exists")?;
+pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let begun = Instant::now();
-    let outcome = run::run(&scenario, 1, &Trim::default(), &mut |_| ControlFlow::Continue(()))
-        .map_err(|error| anyhow::anyhow!("{error}"))?;
-    ensure!(outcome.violations.is_empty(), "the simulation found violations");
+    // A violation makes it fail.
+    output(Command::new(program).args(["sim", "ten-thousand-nodes", "--json"])).await?;
     let took = begun.elapsed().as_secs_f64();
     Ok(vec![Row::new("simulation of 10,000 nodes for an hour", took, "s", Aim::AtMost(60.0))])
 }

@@ -1,8 +1,9 @@
 //! The start of a daemon with an empty and a long ledger, its memory, and its processor time while nothing happens.
 
 use std::{
+    collections::BTreeMap,
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
@@ -10,14 +11,12 @@ use anyhow::Context as _;
 use tombolo::sandbox::{Node, Sandbox};
 
 use crate::{
-    market::{buy, trading},
+    market::{buy_past, trading},
     table::{Aim, Row, percentile},
 };
 
 /// Contracts in the long ledger.
 const CONTRACTS: u64 = 100_000;
-/// Time for buying after one discovery: an offer that was found expires after a while.
-const ROUND: Duration = Duration::from_secs(5);
 /// Number of starts in each case.
 const STARTS: usize = 5;
 /// Time after the start until the memory is read.
@@ -28,18 +27,11 @@ const IDLE: Duration = Duration::from_secs(30);
 pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let contracts = std::env::var("TOMBOLO_CONTRACTS").ok().and_then(|text| text.parse().ok()).unwrap_or(CONTRACTS);
     let sandbox = Sandbox::new(program)?;
-    // The buyer would drop contracts that it has never used.
-    let keeps = format!("[contract]\nmax-unused = {contracts}\nmax-unused-per-peer = {contracts}\n");
-    let (_provider, mut buyer) = trading(&sandbox, &keeps).await?;
+    let (_provider, mut buyer) = trading(&sandbox, "").await?;
     let (start, memory) = restart(&mut buyer).await?;
-    let before = processor_time(&buyer)?;
-    tokio::time::sleep(IDLE).await;
-    let idle = (processor_time(&buyer)? - before).as_secs_f64() / IDLE.as_secs_f64() * 100.0;
-    let mut bought = 0;
-    while bought < contracts {
-        let begun = Instant::now();
-        bought += buy(&buyer, |count| bought + count < contracts && begun.elapsed() < ROUND).await?;
-    }
+    let idle = processor_share(&buyer, IDLE).await?;
+    let sandbox = Sandbox::new(program)?;
+    let (_provider, mut buyer) = buy_past(&sandbox, contracts).await?;
     let (long_start, long_memory) = restart(&mut buyer).await?;
     let ms = |took: Duration| took.as_secs_f64() * 1e3;
     Ok(vec![
@@ -87,13 +79,19 @@ pub(crate) fn process_memory(id: u32, field: &str) -> anyhow::Result<f64> {
     Ok(kib * 1024.0 / 1e6)
 }
 
-/// Returns the processor time that a node's process has used, from its threads' counters in nanoseconds.
-pub(crate) fn processor_time(node: &Node) -> anyhow::Result<Duration> {
-    let id = node.process_id().context("the node runs")?;
-    let mut sum = 0;
-    for thread in fs::read_dir(format!("/proc/{id}/task"))? {
-        let text = fs::read_to_string(thread?.path().join("schedstat"))?;
-        sum += text.split(' ').next().and_then(|text| text.parse::<u64>().ok()).unwrap_or_default();
-    }
-    Ok(Duration::from_nanos(sum))
+/// Returns the part of a core that a node uses in the following time, in per cent.
+pub(crate) async fn processor_share(node: &Node, time: Duration) -> anyhow::Result<f64> {
+    let before = processor_times(node)?;
+    tokio::time::sleep(time).await;
+    // Threads that have ended meanwhile had been idle for a while.
+    let used =
+        processor_times(node)?.into_iter().map(|(thread, now)| now - before.get(&thread).unwrap_or(&0).min(&now));
+    Ok(Duration::from_nanos(used.sum()).as_secs_f64() / time.as_secs_f64() * 100.0)
+}
+
+/// Returns the processor time that each thread of a node has used, in nanoseconds.
+fn processor_times(node: &Node) -> anyhow::Result<BTreeMap<PathBuf, u64>> {
+    let threads = fs::read_dir(format!("/proc/{}/task", node.process_id().context("the node runs")?))?;
+    let time = |thread: &Path| fs::read_to_string(thread.join("schedstat")).ok()?.split(' ').next()?.parse().ok();
+    Ok(threads.flatten().filter_map(|thread| Some((thread.path(), time(&thread.path())?))).collect())
 }

@@ -60,7 +60,7 @@ impl Row {
     /// Returns a rate in bytes per second as a part of a reference that was measured in the same run.
     pub(crate) fn part_of(figure: impl Into<String>, rate: f64, reference: f64, least: f64) -> Self {
         let row = Self::new(figure, rate / reference, "×", Aim::AtLeast(least));
-        Self { measured: format!("{:.0} / {:.0} MB/s", rate / 1e6, reference / 1e6), ..row }
+        Self { measured: format!("{} / {} MB/s", short(rate / 1e6), short(reference / 1e6)), ..row }
     }
 }
 

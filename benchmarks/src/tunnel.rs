@@ -36,13 +36,10 @@ pub(crate) async fn measure() -> anyhow::Result<Vec<Row>> {
 
 /// Returns the bytes per second from one end of a connection to the other.
 pub(crate) async fn throughput(
-    mut from: impl AsyncWrite + Unpin + Send + 'static,
+    from: impl AsyncWrite + Unpin + Send + 'static,
     mut to: impl AsyncRead + Unpin,
 ) -> anyhow::Result<f64> {
-    let writing = tokio::spawn(async move {
-        let piece = vec![7; 64 << 10];
-        while from.write_all(&piece).await.is_ok() {}
-    });
+    let writing = tokio::spawn(fill(from));
     let mut buffer = vec![0; 64 << 10];
     // The first bytes pay for the growth of windows.
     let (mut rest, mut begun) = (BYTES + BYTES / 8, Instant::now());
@@ -56,6 +53,12 @@ pub(crate) async fn throughput(
     }
     writing.abort();
     Ok(BYTES as f64 / begun.elapsed().as_secs_f64())
+}
+
+/// Writes until the connection ends.
+pub(crate) async fn fill(mut connection: impl AsyncWrite + Unpin) {
+    let piece = vec![7; 64 << 10];
+    while connection.write_all(&piece).await.is_ok() {}
 }
 
 #[cfg(test)]

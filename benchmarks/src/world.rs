@@ -24,6 +24,8 @@ step = {{ cpu = "100m", memory = "64Mi", pods = "1" }}
 }
 
 pub(crate) const EXPOSE: &str = "[[discovery.expose]]\npartners = [\"*\"]\n";
+/// Slots of an offer that the example takes.
+pub(crate) const SLOTS_OF_EXAMPLE: u32 = 5;
 const COMPONENT: &[u8] = include_bytes!("../../examples/hello.wasm");
 const INTENT: &str = include_str!("../../examples/hello.yaml");
 
@@ -59,9 +61,17 @@ pub(crate) fn has_rows(table: &Value) -> bool {
 
 /// Writes an intent with a small component, and returns the path of its file.
 pub(crate) fn example(sandbox: &Sandbox) -> anyhow::Result<String> {
-    fs::write(sandbox.path().join("hello.wasm"), COMPONENT)?;
-    let file = sandbox.path().join("hello.yaml");
-    fs::write(&file, INTENT)?;
+    named_example(sandbox, "hello")
+}
+
+/// Does the same with another name.
+pub(crate) fn named_example(sandbox: &Sandbox, name: &str) -> anyhow::Result<String> {
+    let (component, file) = (sandbox.path().join("hello.wasm"), sandbox.path().join(format!("{name}.yaml")));
+    // A command may be reading it.
+    if !component.exists() {
+        fs::write(component, COMPONENT)?;
+    }
+    fs::write(&file, INTENT.replace("name: hello", &format!("name: {name}")))?;
     Ok(file.to_string_lossy().into_owned())
 }
 
