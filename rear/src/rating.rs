@@ -30,6 +30,8 @@ const DECAY_INTERVAL: u64 = Span::secs(3600).0;
 const DECAY_DIVISOR: u64 = 35;
 /// After this many steps, no possible amount of evidence is left.
 const DECAY_STEPS_TO_ZERO: u64 = 2000;
+/// A peer that has not answered for this long is gone: connected ones answer pings.
+const LONG_SILENCE: Span = Span::secs(3600);
 
 /// The rating of one peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +107,8 @@ pub(crate) struct Ratings {
     unsaved: Timers<NodeId>,
     /// When each rating was last stored.
     saved_at: BTreeMap<NodeId, Time>,
+    /// A time since which all peers had been heard, when they were last searched.
+    all_heard: Time,
     most: usize,
     save_every: Span,
 }
@@ -115,6 +119,7 @@ impl Ratings {
             ratings: BTreeMap::new(),
             unsaved: Timers::default(),
             saved_at: BTreeMap::new(),
+            all_heard: Time::default(),
             most: config.peers_rated.max(1),
             save_every: config.rating_kept_every,
         }
@@ -148,10 +153,10 @@ impl Ratings {
         self.change(cx, peer, |rating| rating.contracts += 1);
     }
 
-    /// Notes a measured round trip. That displaces no other rating: a supernode measures all its members again and again, and each
-    /// measurement would then delete one row and store another.
+    /// Notes a measured round trip. That displaces only a peer that has long been silent: a supernode measures all its members again and
+    /// again, and each measurement would delete one row and store another.
     pub(crate) fn note_round_trip(&mut self, cx: &mut Context<'_>, peer: NodeId, span: Span) {
-        if self.lacks_room_for(&peer) {
+        if self.lacks_room_for(&peer) && !self.has_long_silent(cx.now) {
             return;
         }
         let now = cx.now;
@@ -169,6 +174,7 @@ impl Ratings {
     pub(crate) fn rebase_times(&mut self, cx: &mut Context<'_>, set: &ClockCorrection) {
         self.unsaved.rebase(set);
         self.saved_at.rebase(set);
+        self.all_heard = Time::default();
         for (peer, rating) in &mut self.ratings {
             if set.rebase_changes(rating) {
                 cx.emit(Effect::Keep(Row::put(Table::Ratings, peer.as_bytes(), rating.as_ref())));
@@ -178,6 +184,13 @@ impl Ratings {
 
     fn lacks_room_for(&self, peer: &NodeId) -> bool {
         self.ratings.len() >= self.most && !self.ratings.contains_key(peer)
+    }
+
+    fn has_long_silent(&mut self, now: Time) -> bool {
+        if now.since(self.all_heard) >= LONG_SILENCE {
+            self.all_heard = self.ratings.values().map(|rating| rating.last_heard).min().unwrap_or(now);
+        }
+        now.since(self.all_heard) >= LONG_SILENCE
     }
 
     fn change(&mut self, cx: &mut Context<'_>, peer: NodeId, change: impl FnOnce(&mut Rating)) {
@@ -332,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn round_trips_of_more_peers_than_the_limit_write_no_rows() {
+    fn round_trips_displace_only_peers_that_have_long_been_silent() {
         let mut ratings = Ratings::new(&Config { peers_rated: 2, ..Config::default() });
         let mut out = Vec::new();
         for peer in [1, 2, 3, 4, 1, 2, 3, 4] {
@@ -340,5 +353,10 @@ mod tests {
         }
         assert_eq!(ratings.all().map(|(peer, _)| peer.0[0]).collect::<Vec<_>>(), [1, 2]);
         assert_eq!(out.len(), 2);
+        for peer in [2, 3, 4] {
+            let cx = &mut Context::new(NOW + LONG_SILENCE, &mut out);
+            ratings.note_round_trip(cx, NodeId([peer; 32]), Span::millis(1));
+        }
+        assert_eq!(ratings.all().map(|(peer, _)| peer.0[0]).collect::<Vec<_>>(), [2, 3]);
     }
 }

@@ -184,6 +184,7 @@ mod tests {
     use super::*;
     use crate::Config;
 
+    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);
     const DIAL: DialOpts = DialOpts { role: libp2p::core::Endpoint::Dialer, port_use: PortUse::New };
 
     fn own(key: &Keypair) -> Quic {
@@ -230,18 +231,23 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_may_open_more_streams_as_it_needs_them_up_to_the_limit() {
+    async fn a_peer_may_open_streams_up_to_the_limit_also_if_it_alone_keeps_them() {
         let (mut server, mut client) = (own(&Keypair::generate_ed25519()), own(&Keypair::generate_ed25519()));
         let address = listen(&mut server, ListenerId::next()).await;
-        let dial = tokio::spawn(client.dial(address, DIAL).unwrap());
-        let (_, mut inbound) = next(&mut server).await.into_incoming().unwrap().0.await.unwrap();
-        let ((_, mut outbound), mut open) = (dial.await.unwrap().unwrap(), Vec::new());
-        for _ in 0..crate::swarm::MAX_STREAMS {
-            let mut stream = poll_fn(|cx| outbound.poll_outbound_unpin(cx)).await.unwrap();
-            stream.write_all(b"?").await.unwrap();
-            open.push((stream, poll_fn(|cx| inbound.poll_inbound_unpin(cx)).await.unwrap()));
+        for keeps in [true, false] {
+            let dial = tokio::spawn(client.dial(address.clone(), DIAL).unwrap());
+            let (_, mut inbound) = next(&mut server).await.into_incoming().unwrap().0.await.unwrap();
+            let ((_, mut outbound), mut open) = (dial.await.unwrap().unwrap(), Vec::new());
+            for _ in 0..crate::swarm::MAX_STREAMS {
+                let opening = tokio::time::timeout(PATIENCE, poll_fn(|cx| outbound.poll_outbound_unpin(cx)));
+                let mut stream = opening.await.unwrap().unwrap();
+                stream.write_all(&[7; 100]).await.unwrap();
+                let mut accepted = poll_fn(|cx| inbound.poll_inbound_unpin(cx)).await.unwrap();
+                accepted.read_exact(&mut [0; 100]).await.unwrap();
+                open.push((stream, keeps.then_some(accepted)));
+            }
+            assert!(poll_fn(|cx| outbound.poll_outbound_unpin(cx)).now_or_never().is_none());
         }
-        assert!(poll_fn(|cx| outbound.poll_outbound_unpin(cx)).now_or_never().is_none());
     }
 
     #[tokio::test]

@@ -1,7 +1,7 @@
 //! Reads the agent's tables for all callers of the API.
 //!
 //! One task reads the intents for everybody, and another one the other tables. So at most two reads wait in the agent's queue,
-//! however many clients poll, and whoever follows an intent waits for no large table. A read only copies data; JSON is built in these
+//! however many clients poll, and a client that follows an intent waits for no large table. A read only copies data; JSON is built in these
 //! tasks. Results are reused until the agent changes, and only changed intents are copied again.
 
 use std::{

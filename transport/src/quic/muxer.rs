@@ -3,7 +3,10 @@
 use std::{
     io,
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
     task::{Context, Poll, ready},
 };
 
@@ -26,6 +29,8 @@ use crate::swarm::MAX_STREAMS;
 /// that it allows, and a supernode has thousands of quiet connections.
 pub(super) const FIRST_STREAMS: u32 = 64;
 const GROWTH: usize = 8;
+/// The bytes with which a peer names a protocol. libp2p's own protocols send no more on the streams that this side leaves first.
+const NEGOTIATION: usize = 64;
 /// The code of a regular end.
 pub(super) const CLOSED: VarInt = VarInt::from_u32(0);
 
@@ -38,14 +43,26 @@ struct Muxer {
     opened: Streams,
     /// The number of streams that the peer may have open.
     allowed: usize,
-    /// Each open one of them has a copy.
-    inbound: Arc<()>,
+    /// The most of them that can be open.
+    open: Arc<AtomicUsize>,
 }
 
 struct Stream {
     send: SendStream,
     receive: RecvStream,
-    counted: Option<Arc<()>>,
+    /// Counts the stream, if the peer has opened it.
+    open: Option<Arc<AtomicUsize>>,
+    received: usize,
+    has_ended: bool,
+}
+
+impl Drop for Stream {
+    /// The peer may keep a stream that it has not ended, and quinn doesn't tell for how long. So that one counts for ever.
+    fn drop(&mut self) {
+        if let Some(open) = self.open.as_ref().filter(|_| self.has_ended || self.received <= NEGOTIATION) {
+            open.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
 }
 
 /// Completes a handshake. TLS has then verified the peer's key.
@@ -54,7 +71,7 @@ pub(super) async fn establish(connecting: Connecting) -> io::Result<(PeerId, Str
     let peer = peer_of(&connection).ok_or_else(|| io::Error::other("the peer has no certificate of libp2p"))?;
     let accepted = stream::unfold(connection.clone(), async |it| Some((it.accept_bi().await, it))).boxed();
     let opened = stream::unfold(connection.clone(), async |it| Some((it.open_bi().await, it))).boxed();
-    let muxer = Muxer { connection, accepted, opened, allowed: FIRST_STREAMS as usize, inbound: Arc::default() };
+    let muxer = Muxer { connection, accepted, opened, allowed: FIRST_STREAMS as usize, open: Arc::default() };
     Ok((peer, StreamMuxerBox::new(muxer)))
 }
 
@@ -65,7 +82,7 @@ fn peer_of(connection: &Connection) -> Option<PeerId> {
 
 fn poll_next(streams: &mut Streams, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
     let next = streams.poll_next_unpin(cx).map(|next| next.unwrap_or(Err(ConnectionError::LocallyClosed)));
-    next.map_ok(|(send, receive)| Stream { send, receive, counted: None })
+    next.map_ok(|(send, receive)| Stream { send, receive, open: None, received: 0, has_ended: false })
 }
 
 impl StreamMuxer for Muxer {
@@ -74,8 +91,8 @@ impl StreamMuxer for Muxer {
 
     fn poll_inbound(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<Stream, ConnectionError>> {
         let mut stream = ready!(poll_next(&mut self.accepted, cx))?;
-        stream.counted = Some(Arc::clone(&self.inbound));
-        if Arc::strong_count(&self.inbound) > self.allowed / 2 && self.allowed < MAX_STREAMS {
+        stream.open = Some(Arc::clone(&self.open));
+        if self.open.fetch_add(1, Ordering::Relaxed) >= self.allowed / 2 && self.allowed < MAX_STREAMS {
             self.allowed = (self.allowed * GROWTH).min(MAX_STREAMS);
             self.connection.set_max_concurrent_bi_streams(u32::try_from(self.allowed).unwrap_or(u32::MAX).into());
         }
@@ -100,7 +117,12 @@ impl StreamMuxer for Muxer {
 
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &mut [u8]) -> Poll<io::Result<usize>> {
-        self.receive.poll_read(cx, bytes).map_err(io::Error::from)
+        let read = ready!(self.receive.poll_read(cx, bytes));
+        match read {
+            Ok(count) if count > 0 || bytes.is_empty() => self.received = self.received.saturating_add(count),
+            _ => self.has_ended = true,
+        }
+        Poll::Ready(read.map_err(io::Error::from))
     }
 }
 

@@ -22,7 +22,7 @@ use super::{
     metered::MeteredStream,
     router::Router,
     secure::Secure,
-    standby,
+    spare, standby,
 };
 
 /// How long the remote end may take to accept or refuse a component: it may be waiting for a free slot.
@@ -47,6 +47,17 @@ pub(super) fn connect_early(state: &Arc<TunnelState>, router: &Arc<Router>) {
     }
 }
 
+/// Takes the stream that was opened in advance, unless it has failed before this call: the remote end waits only seconds for its purpose.
+async fn take_early(router: &Router) -> Result<Option<Secure<MeteredStream>>, Failure> {
+    let Some(early) = router.early.lock().unwrap_or_else(PoisonError::into_inner).take() else { return Ok(None) };
+    let is_old = early.is_finished();
+    match early.await.unwrap_or(Err(Failure::NoRouter)) {
+        Ok(mut stream) => Ok((!spare::has_failed(&mut stream)).then_some(stream)),
+        Err(_) if is_old => Ok(None),
+        Err(failure) => Err(failure),
+    }
+}
+
 /// Sends one request and returns its response, both within their size limits.
 pub(super) async fn request(
     state: &Arc<TunnelState>,
@@ -55,9 +66,8 @@ pub(super) async fn request(
 ) -> Result<FabricResponseMessage, Failure> {
     let is_first = !router.has_requested.swap(true, Ordering::Relaxed);
     let keeps = !state.timeouts.spare.is_zero() && (is_first || !is_regular(message));
-    let early = router.early.lock().unwrap_or_else(PoisonError::into_inner).take();
-    let mut stream = match early {
-        Some(early) => early.await.unwrap_or(Err(Failure::NoRouter))?,
+    let mut stream = match take_early(router).await? {
+        Some(early) => early,
         None if is_regular(message) => connect(state, router, None).await?,
         None => take_or_connect(state, router, None).await?,
     };

@@ -37,6 +37,11 @@ struct Held {
     _is_kept: oneshot::Sender<()>,
 }
 
+/// Returns whether a stream without a purpose has failed. Nothing arrives before its purpose is stated, so it can be read only then.
+pub(super) fn has_failed(stream: &mut Secure<MeteredStream>) -> bool {
+    stream.read_u8().now_or_never().is_some()
+}
+
 impl Spare {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -51,8 +56,7 @@ impl Spare {
                     State::Ready(held, mut stream) => {
                         // Its successor needs the permit.
                         drop((state, held));
-                        // Nothing arrives before its purpose is stated, so a stream that can be read has failed.
-                        return stream.read_u8().now_or_never().is_none().then_some(stream);
+                        return (!has_failed(&mut stream)).then_some(stream);
                     }
                     State::Empty | State::Connecting | State::Opening(_) | State::Failed => return None,
                 },

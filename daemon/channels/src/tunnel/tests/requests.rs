@@ -172,3 +172,13 @@ async fn only_the_first_request_has_its_stream_opened_in_advance() {
     consumer.requests(2);
     assert_eq!(consumer.answer(2).await, Ok(done()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_comes_too_late_for_its_early_stream_opens_another() {
+    let (mut consumer, mut provider) = pair();
+    consumer.tunnels.expect_request(&CONTRACT);
+    provider.metered(1).await;
+    provider.metered(0).await;
+    consumer.requests(1);
+    assert_eq!(consumer.answer(1).await, Ok(done()));
+}
