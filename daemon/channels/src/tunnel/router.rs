@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
+    sync::{Arc, Mutex, OnceLock, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -43,6 +43,8 @@ pub(super) struct Router {
     /// The only peer whose streams are accepted.
     pub(super) peer: NodeId,
     pub(super) keys: Keys,
+    /// The secret of both ends, once a token has needed it: the lists of many replicas have thousands of tokens.
+    pub(super) shared: OnceLock<Zeroizing<[u8; 32]>>,
     /// Limits the connections to ports, in both directions together.
     pub(super) connections: Arc<Semaphore>,
     /// Limits the senders of datagrams among them.
@@ -185,6 +187,7 @@ impl Routers {
             side,
             peer: peer.node,
             keys,
+            shared: OnceLock::new(),
             connections: Arc::new(Semaphore::new(streams as usize)),
             senders: Arc::new(Semaphore::new(streams.div_ceil(CONNECTIONS_PER_SENDER) as usize)),
             openings: Openings::new(),

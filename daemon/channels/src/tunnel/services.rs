@@ -51,8 +51,11 @@ impl Router {
     /// Returns the token of a replica under this contract, in a list for a workload under the `recipient`'s contract. Only
     /// someone at an end of both contracts can compute it, so no provider can pass it on to customers of its own.
     fn token(&self, recipient: &Self, workload: &str) -> Key {
-        let [own, other] = [self, recipient].map(|router| tunnel::shared(&router.keys.secret, &router.keys.remote));
-        Key::derive("service backend 1", &[&own, &other, workload.as_bytes()])
+        Key::derive("service backend 1", &[self.shared(), recipient.shared(), workload.as_bytes()])
+    }
+
+    fn shared(&self) -> &[u8; 32] {
+        self.shared.get_or_init(|| tunnel::shared(&self.keys.secret, &self.keys.remote).into())
     }
 }
 
