@@ -24,7 +24,7 @@ use crate::node::MIB;
 /// The command with which this program connects a cluster's pods with a node elsewhere.
 const SERVE_RELAY: &str = "serve-relay";
 /// The command with which this program serves the sockets of a container.
-const SERVE_SOCKETS: &str = "serve-sockets";
+pub const SERVE_SOCKETS: &str = "serve-sockets";
 
 /// A check starts programs, and must not do so without a pause.
 const LEAST_GPU_INTERVAL: Duration = Duration::from_millis(100);
@@ -132,8 +132,8 @@ pub(crate) async fn add_driver(
         network,
     };
     let containers = Containers::connect(settings, events).await.context(unusable)?.with_library(library);
-    let config::Runtime { max_image_gib, cdi_dirs, check_gpus_every, .. } = &config.runtime;
-    let containers = containers.with_image_limit(max_image_gib.saturating_mul(1 << 30));
+    let config::Runtime { max_image_gib, docker_stats, cdi_dirs, check_gpus_every, .. } = &config.runtime;
+    let containers = containers.with_image_limit(max_image_gib.saturating_mul(1 << 30)).with_statistics(*docker_stats);
     let containers = containers.with_longest_grace(grace).with_disk_floor(engine_floor(config));
     let containers = containers.with_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
     let (gpus, engine_room) = (Some(containers.gpus()), Some(containers.has_room()));

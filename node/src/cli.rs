@@ -338,6 +338,13 @@ pub fn main() -> ExitCode {
     if arguments.get(1).is_some_and(|command| command == daemon::COMPILE_COMMAND) {
         return runtime::compile_component().into();
     }
+    // So does each new pod.
+    if let [_, command, folder] = &arguments[..]
+        && command == daemon::containers::SERVE_SOCKETS
+        && folder.as_encoded_bytes().starts_with(b"/")
+    {
+        return serve_sockets(folder.as_ref());
+    }
     let cli = match parse(&arguments) {
         Ok(cli) => cli,
         // A program may end with the usual code for wrong arguments, too.
@@ -356,10 +363,7 @@ pub fn main() -> ExitCode {
         return daemon::read_tables(folder);
     }
     if let Command::ServeSockets { folder } = &cli.command {
-        // This command needs no log and no threads.
-        let served = runtime::serve_sockets(folder);
-        return Exit::from_result(served.with_context(|| format!("cannot serve sockets in {}", folder.display())))
-            .report();
+        return serve_sockets(folder);
     }
     let is_daemon = matches!(
         cli.command,
@@ -368,6 +372,12 @@ pub fn main() -> ExitCode {
     let level = cli.global.log_level(if is_daemon && !node::has_reader() { "info" } else { "warn" });
     cli.global.colour();
     program::run(level, Box::pin(dispatch(cli)))
+}
+
+/// Runs the command of that name, which needs no log and no threads.
+fn serve_sockets(folder: &std::path::Path) -> ExitCode {
+    let served = runtime::serve_sockets(folder);
+    Exit::from_result(served.with_context(|| format!("cannot serve sockets in {}", folder.display()))).report()
 }
 
 /// Parses the arguments, with advice for habits from other programs.

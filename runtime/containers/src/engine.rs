@@ -4,11 +4,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bollard::errors::Error;
 use bollard::exec::{CreateExecOptions, StartExecResults};
-use bollard::models::{ContainerCreateBody, ContainerInspectResponse, ContainerStateStatusEnum, VolumeCreateRequest};
+use bollard::models::{
+    ContainerCreateBody, ContainerInspectResponse, ContainerStateStatusEnum, SystemInfo, VolumeCreateRequest,
+};
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, ListContainersOptionsBuilder,
     ListVolumesOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder, RemoveVolumeOptions,
@@ -20,6 +23,7 @@ use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
+use super::cgroups;
 use super::disk::{Disk, EngineFacts};
 use super::errors::{NO_DEVICES, is_missing};
 use super::finding;
@@ -43,6 +47,8 @@ const KEPT: &str = "io.tombolo.kept";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks at a container before an engine that doesn't respond counts as lost.
 const LOOKS: u32 = 30;
+/// The first version of Docker that sets up the network of a container without starting itself again.
+const FAST_NETWORK: u32 = 28;
 
 /// An engine, as one node uses it.
 pub(super) struct Engine {
@@ -51,6 +57,8 @@ pub(super) struct Engine {
     pub(super) disk: Arc<Disk>,
     owner: String,
     pub(super) processors: Processors,
+    /// Whether namespaces start without the engine's network ([`has_slow_network`]).
+    pub(super) skips_network: AtomicBool,
 }
 
 /// How a container ended.
@@ -72,7 +80,8 @@ impl Engine {
         }
         let disk = Arc::new(Disk::new(EngineFacts::read(&info)));
         let images = Images::open(docker.clone(), Arc::clone(&disk), folder);
-        Ok(Self { docker, images, disk, owner, processors: Processors::read(&info) })
+        let skips_network = AtomicBool::new(has_slow_network(&info) && cgroups::are_visible());
+        Ok(Self { docker, images, disk, owner, processors: Processors::read(&info), skips_network })
     }
 
     /// Returns the start of the names of a workload's containers and volumes. It is unique on this machine, also if
@@ -92,13 +101,11 @@ impl Engine {
         format!("{}-net", self.name(id))
     }
 
-    /// Creates a container in place of a leftover with the same name, starts it, and returns the time of that.
-    pub(super) async fn start(&self, name: &str, body: ContainerCreateBody) -> Result<Option<String>, Error> {
-        self.remove(name).await?;
+    /// Creates a container, whose name must be free.
+    pub(super) async fn create(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
         // Podman waits this long when it removes a running container; `stop` names its own time.
         let mut body = ContainerCreateBody { stop_timeout: Some(0), ..body };
         let options = CreateContainerOptionsBuilder::default().name(name).build();
-        let needs_devices = body.host_config.as_ref().is_some_and(|host| host.device_requests.is_some());
         if let Err(error) = self.docker.create_container(Some(options.clone()), body.clone()).await {
             // An engine may lack the rights for the quotas of its file system.
             if body.host_config.as_mut().and_then(|host| host.storage_opt.take()).is_none() {
@@ -107,6 +114,11 @@ impl Engine {
             self.docker.create_container(Some(options), body).await?;
             tracing::warn!(name, %error, "the container engine has refused a quota for the layer of a container");
         }
+        Ok(())
+    }
+
+    /// Starts a created container, and returns the time of that.
+    pub(super) async fn start(&self, name: &str, needs_devices: bool) -> Result<Option<String>, Error> {
         self.docker.start_container(name, None).await?;
         if needs_devices && !self.has_devices(name).await? {
             self.remove(name).await?;
@@ -294,6 +306,13 @@ impl Engine {
     }
 }
 
+/// Returns whether an engine takes longer for the network `none` than for the rest of a container. The runtime creates the same
+/// namespace without it, but the engine then has no statistics of the containers in there.
+fn has_slow_network(info: &SystemInfo) -> bool {
+    let version = info.server_version.as_deref().and_then(|version| version.split('.').next()?.parse::<u32>().ok());
+    finding::is_docker_with_runc(info) && version.is_some_and(|version| version < FAST_NETWORK)
+}
+
 /// Reads a response about containers again if it has a status that only Podman knows: a container is `stopped` until
 /// Podman has cleaned up after it.
 fn read<T: DeserializeOwned>(response: Result<T, Error>) -> Result<T, Error> {
@@ -313,6 +332,17 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use super::*;
+
+    #[test]
+    fn only_docker_before_28_has_a_slow_network() {
+        let is_slow = |init: &str, version: &str| {
+            let (init_binary, server_version) = (Some(init.to_owned()), Some(version.to_owned()));
+            let default_runtime = Some("runc".to_owned());
+            has_slow_network(&SystemInfo { init_binary, server_version, default_runtime, ..SystemInfo::default() })
+        };
+        assert!(is_slow("docker-init", "20.10.24+dfsg1") && is_slow("docker-init", "27.5.1"));
+        assert!(!is_slow("docker-init", "28.0.0") && !is_slow("docker-init", "dev") && !is_slow("", "4.3.1"));
+    }
 
     #[test]
     fn containers_that_podman_calls_stopped_have_exited() {

@@ -76,12 +76,23 @@ pub fn open_engine(socket: &Path) -> Result<(), EngineProblem> {
 
 /// Connects to the engine behind a Unix socket.
 pub(super) async fn connect(socket: &Path) -> Result<Docker, Error> {
-    Docker::connect_with_unix(&socket.to_string_lossy(), CALL_TIMEOUT, API_DEFAULT_VERSION)?.negotiate_version().await
+    client(socket)?.negotiate_version().await
+}
+
+/// Returns a client without asking for the engine's version, for which Docker starts two programs. Its paths name no version, so
+/// it suits only calls that all versions answer alike.
+pub(super) fn client(socket: &Path) -> Result<Docker, Error> {
+    Docker::connect_with_unix(&socket.to_string_lossy(), CALL_TIMEOUT, API_DEFAULT_VERSION)
 }
 
 /// Returns the command that starts an engine.
 pub const fn start_remedy(is_podman: bool) -> &'static str {
     if is_podman { "`systemctl --user enable --now podman.socket`" } else { "`sudo systemctl start docker`" }
+}
+
+/// Returns whether an engine is Docker, and starts containers with runc by default. Podman names no program for init.
+pub(super) fn is_docker_with_runc(info: &SystemInfo) -> bool {
+    info.init_binary.as_deref().is_some_and(|name| !name.is_empty()) && info.default_runtime.as_deref() == Some("runc")
 }
 
 fn is_podman(socket: &Path) -> bool {

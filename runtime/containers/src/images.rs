@@ -21,7 +21,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use super::copying::without_digest;
 use super::disk::{Disk, LOOK_INTERVAL};
 use super::errors::{NO_ROOM, PullFailure, TOO_LARGE, is_missing};
-use super::finding::{connect, find_engine};
+use super::finding::{client, find_engine};
 use super::image_check;
 use super::library_images::{self, name_in_engine};
 use super::pulled::{self, List, Pulled};
@@ -372,7 +372,7 @@ impl From<ImageInspect> for Image {
 /// Returns the ids of images by their references; `None` if this machine lacks one of them, or has no engine.
 pub fn image_ids(references: Vec<String>) -> BoxFuture<'static, Option<Vec<String>>> {
     Box::pin(async move {
-        let docker = connect(&find_engine().ok()?).await.ok()?;
+        let docker = client(&find_engine().ok()?).ok()?;
         let mut ids = Vec::new();
         for reference in references {
             ids.push(docker.inspect_image(&reference).await.ok()?.id?);

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `workload.rs` | the state of a pod |
 //! | `task.rs`, `supervisor.rs` | the task of one pod, and of one of its containers |
+//! | `setup.rs`, `member.rs` | the start of a pod's namespace, and of one of its containers |
 //! | `board.rs`, `probes.rs` | the states of containers; their probes |
 //! | `finding.rs`, `engine.rs` | the engine of this machine; calls to it |
 //! | `images.rs`, `registry.rs`, `credentials.rs` | images; their registries; the credentials for these |
@@ -23,12 +24,13 @@
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
 //! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
 //! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
-//! | `usage.rs` | the processor time and memory that a pod uses |
+//! | `usage.rs`, `cgroups.rs` | the processor time and memory that a pod uses |
 //! | `own_image.rs` | images that consist of this program |
 //! | `leftovers.rs` | removes the containers and volumes of earlier runs, or of deleted nodes |
 
 mod board;
 mod calls;
+mod cgroups;
 mod copying;
 mod credentials;
 mod devices;
@@ -42,6 +44,7 @@ mod image_check;
 mod images;
 mod leftovers;
 mod library_images;
+mod member;
 mod more_ports;
 mod names;
 mod namespace;
@@ -55,6 +58,7 @@ mod registry;
 mod rules;
 mod seeds;
 mod settings;
+mod setup;
 mod sockets;
 mod supervisor;
 mod task;
@@ -221,6 +225,13 @@ impl Containers {
     #[must_use]
     pub fn with_image_limit(self, bytes: u64) -> Self {
         self.engine.images.limit.store(bytes, Ordering::Relaxed);
+        self
+    }
+
+    /// With `true`, the engine has statistics of all pods, also if these then start more slowly.
+    #[must_use]
+    pub fn with_statistics(self, is_wanted: bool) -> Self {
+        self.engine.skips_network.fetch_and(!is_wanted, Ordering::Relaxed);
         self
     }
 

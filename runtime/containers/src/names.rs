@@ -44,6 +44,8 @@ pub(super) struct PodNames {
     accepting: BTreeMap<(Ipv4Addr, u16), AbortOnDropHandle<()>>,
     /// The ports for which the program in the namespace keeps sockets; `None` until this run of the node has told it.
     listed: Option<Listed>,
+    /// The names and open ports that it has. A further replica behind a name changes none of them.
+    published: Option<Command>,
     connections: Arc<Semaphore>,
     carriers: Carriers,
     /// Whether the program in the namespace can open further ports; `None` until a name has some.
@@ -66,6 +68,7 @@ impl PodNames {
             addresses,
             accepting,
             listed: None,
+            published: None,
             connections,
             carriers,
             knows_more_ports: None,
@@ -133,7 +136,11 @@ impl PodNames {
         listed.udp.extend(&more.udp);
         let is_plain = more == MorePublished::default();
         let command = if is_plain { Command::Publish(published) } else { Command::PublishMore(published, more) };
-        let sent = sockets::send(&self.folder, command).await;
+        let sent = match self.published.take() {
+            Some(known) if known == command => Ok(()),
+            _ => sockets::send(&self.folder, command.clone()).await.map(drop),
+        };
+        self.published = sent.is_ok().then_some(command);
         // Also after a failure, or each further list would add sockets.
         self.accepting.retain(|to, _| listed.tcp.contains(to));
         self.carriers.retain(&listed.udp, &all_ports);
@@ -142,7 +149,7 @@ impl PodNames {
             sockets::send_if_known(&self.folder, Command::Retain(listed.clone())).await?;
         }
         self.listed = Some(listed);
-        sent.map(drop)
+        sent
     }
 
     /// Returns the further ports of names, by first form; none if an earlier version has started the pod.
@@ -208,6 +215,11 @@ impl PodNames {
             .zip(contents)
             .try_for_each(|(file, content)| change(&self.folder.join(file), content.as_bytes()))
     }
+}
+
+/// Creates the missing files, so that an engine can create containers before the names are known.
+pub(super) fn create_files(folder: &Path) -> io::Result<()> {
+    NAME_FILES.iter().try_for_each(|file| File::options().append(true).create(true).open(folder.join(file)).map(drop))
 }
 
 /// Notes in the log which hosts the pod cannot look up.

@@ -12,6 +12,7 @@ use driver::spec::Limits;
 
 use super::engine::Engine;
 use super::errors::is_missing;
+use super::finding::is_docker_with_runc;
 
 /// Least processor time that Linux can limit a container to, in thousandths of a processor.
 const LEAST: u64 = 10;
@@ -34,10 +35,9 @@ pub(super) struct Processors {
 impl Processors {
     pub(super) fn read(info: &SystemInfo) -> Self {
         let count = info.ncpu.and_then(|count| u64::try_from(count).ok()).filter(|count| *count > 0);
-        let is_docker = info.init_binary.as_deref().is_some_and(|name| !name.is_empty());
         Self {
             all: count.map_or(u64::MAX, |count| count.saturating_mul(ONE_PROCESSOR)),
-            can_change: is_docker && info.default_runtime.as_deref() == Some("runc"),
+            can_change: is_docker_with_runc(info),
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, MountType, MountVolumeOptions};
@@ -39,7 +40,7 @@ const QUOTA_MARGIN: u64 = 16 << 20;
 /// Most processes and threads of the program that serves a namespace.
 const MAX_HELPERS: i64 = 256;
 
-/// A container to start.
+/// A container to create.
 pub(super) struct ContainerPlan<'a> {
     pub(super) spec: &'a PodSpec,
     pub(super) container: &'a Container,
@@ -61,9 +62,9 @@ pub(super) struct ContainerPlan<'a> {
 }
 
 impl Engine {
-    /// Starts the container that holds a pod's network namespace, which has no network but loopback. `program` runs in
-    /// it with `args`, and shares `folder` with the driver. Returns the time of the start.
-    pub(super) async fn start_namespace(
+    /// Creates the container that holds a pod's network namespace, which has no network but loopback. `program` runs in
+    /// it with `args`, and shares `folder` with the driver.
+    pub(super) async fn create_namespace(
         &self,
         spec: &PodSpec,
         program: &Program,
@@ -71,7 +72,7 @@ impl Engine {
         folder: (&Path, &str),
         volumes: &[String],
         gpus: &[String],
-    ) -> Result<Option<String>, Error> {
+    ) -> Result<(), Error> {
         if self.docker.inspect_image(EMPTY_IMAGE).await.is_err() {
             let options = CreateImageOptionsBuilder::default().from_src("-").repo(EMPTY_IMAGE).build();
             let archive = bollard::body_full(EMPTY_ARCHIVE.to_vec().into());
@@ -90,7 +91,6 @@ impl Engine {
         });
         let shared = bound(&folder.0.to_string_lossy(), folder.1.to_owned(), false);
         let host = HostConfig {
-            // `NetworkDisabled` would start it faster, but Docker then reports no usage of the containers that join it.
             network_mode: Some("none".to_owned()),
             mounts: Some(files.chain(volumes).chain([shared]).collect()),
             // Any user of the workload may listen on any port, as in Kubernetes.
@@ -109,20 +109,23 @@ impl Engine {
             image: Some(EMPTY_IMAGE.to_owned()),
             entrypoint: Some(program.command(args)),
             hostname: Some(spec.hostname()),
+            // Other runtimes than runc may rely on the engine's network.
+            network_disabled: (self.skips_network.load(Ordering::Relaxed) && spec.oci_runtime.is_none())
+                .then_some(true),
             labels: Some(self.labels_with_gpus(&spec.id, &spec.digest(), gpus)),
             host_config: Some(host),
             ..ContainerCreateBody::default()
         };
-        self.start(&self.namespace(&spec.id), body).await
+        self.create(&self.namespace(&spec.id), body).await
     }
 
-    /// Starts one container in the namespace of its pod, and returns the time of that.
-    pub(super) async fn start_container(
+    /// Creates one container in the namespace of its pod.
+    pub(super) async fn create_container(
         &self,
         name: &str,
         plan: ContainerPlan<'_>,
         volumes: &[String],
-    ) -> Result<Option<String>, Error> {
+    ) -> Result<(), Error> {
         let ContainerPlan {
             spec,
             container,
@@ -203,7 +206,7 @@ impl Engine {
             host_config: Some(host),
             ..ContainerCreateBody::default()
         };
-        self.start(name, body).await
+        self.create(name, body).await
     }
 
     async fn mount(&self, mount: &PlannedMount, volume: &str) -> Result<Mount, Error> {

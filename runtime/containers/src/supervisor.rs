@@ -1,7 +1,7 @@
 //! One container of a pod: starts, probes and restarts it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bollard::container::LogOutput;
@@ -18,12 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, State};
 use super::engine::{Engine, Exit};
-use super::errors::{is_refused_for_good, lost, public_message};
-use super::images::Image;
+use super::errors::lost;
+use super::member::Member;
 use super::probes::Probed;
-use super::settings::ContainerPlan;
-use super::variables::Variables;
-use super::volumes::PlannedMount;
 use super::workload::Workload;
 
 /// How long the output of an ended container may still arrive.
@@ -35,20 +32,6 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const START_ERROR: i32 = 128;
 /// Least time for a program to stop, also if its `preStop` has used up the grace period.
 const MIN_GRACE: Duration = Duration::from_secs(2);
-
-/// A container with everything that its start needs.
-pub(super) struct Member {
-    pub(super) container: Container,
-    /// Its name in the engine.
-    pub(super) name: String,
-    pub(super) image: Image,
-    pub(super) limits: Limits,
-    /// Its GPUs, by their names for the engine.
-    pub(super) gpus: Vec<String>,
-    pub(super) mounts: Vec<PlannedMount>,
-    /// Whether the container is there already, from before a restart of the node.
-    pub(super) is_adopted: AtomicBool,
-}
 
 /// Runs one container.
 pub(super) struct Supervisor<'a> {
@@ -150,33 +133,9 @@ impl Supervisor<'_> {
         let turn = if may_fill { Some(Arc::clone(&workload.seeding).lock_owned().await) } else { None };
         let started = self.workload.creations.spawn(async move {
             let _turn = turn;
-            let variables = Variables::of(&workload.spec, &member.container).map_err(Ended::Final)?;
-            let expand = |texts: &[String]| texts.iter().map(|text| variables.expand(text)).collect::<Result<_, _>>();
-            let plan = ContainerPlan {
-                spec: &workload.spec,
-                container: &member.container,
-                image: &member.image,
-                limits: member.limits,
-                gpus: &member.gpus,
-                mounts: &member.mounts,
-                frozen: workload.frozen_volumes(),
-                names: &workload.folder,
-                variables: variables.to_engine(),
-                command: expand(&member.container.command).map_err(Ended::Final)?,
-                args: expand(&member.container.args).map_err(Ended::Final)?,
-                program: &workload.program,
-            };
-            let started = workload.engine.start_container(&member.name, plan, &volumes).await;
+            let started = member.start(&workload, &volumes).await;
             end_start(&workload, &member);
-            started.map_err(|error| {
-                tracing::warn!(id = workload.spec.id, %error, "cannot start a container");
-                let reason = format!("cannot start the container: {}", public_message(&error));
-                if is_refused_for_good(&error) {
-                    Ended::Final(reason)
-                } else {
-                    Ended::Failure(Reason::new(Cause::NotStarted, reason))
-                }
-            })
+            started
         });
         started.await.unwrap_or_else(|error| Err(Ended::Final(error.to_string())))
     }

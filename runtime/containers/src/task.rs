@@ -1,12 +1,9 @@
 //! The task of one pod: prepares its images, namespace and volumes, runs its containers, and removes everything.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use driver::clock::now;
 use driver::library::{self, Library, not_copied};
 use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
 use driver::network::Network;
@@ -26,20 +23,14 @@ use super::devices::{self, Claim};
 use super::disk::Excess;
 use super::errors::{PullFailure, lost, public_message};
 use super::images::Image;
+use super::member::Member;
 use super::names::PodNames;
 use super::pod_folder;
-use super::sockets::{self, Command};
-use super::supervisor::{Member, Supervisor};
+use super::setup::{STARTED_AT, Setup};
+use super::supervisor::Supervisor;
 use super::volumes::{Storage, Volumes};
 use super::workload::Workload;
 
-/// Folder in the namespace's container that the driver shares with it.
-const SHARED: &str = "/shared";
-/// File in that folder with the time at which the namespace's container has started.
-const STARTED_AT: &str = "started-at";
-/// How long the program in a new namespace may take until it serves, and the pause between two requests.
-const START_TIMEOUT: Duration = Duration::from_secs(5);
-const START_PAUSE: Duration = Duration::from_millis(2);
 /// Pause between two attempts to remove a container.
 const REMOVAL_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// Time limit for removing a pod.
@@ -62,6 +53,13 @@ struct Members {
     init: Vec<Arc<Member>>,
     containers: Vec<Arc<Member>>,
     volumes: Volumes,
+}
+
+impl Members {
+    /// Returns the containers that start first.
+    fn first(&self) -> &[Arc<Member>] {
+        self.init.get(..1).unwrap_or(&self.containers)
+    }
 }
 
 impl PodTask {
@@ -176,6 +174,7 @@ impl PodTask {
                     ..container.clone()
                 },
                 is_adopted: AtomicBool::new(is_there),
+                is_created: AtomicBool::new(false),
                 name,
                 limits: limits(spec, container),
                 gpus: devices::of_container(spec, &gpus, number),
@@ -296,7 +295,8 @@ impl PodTask {
         let Workload { spec, engine, folder, logs, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
         let names = PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs));
-        let (volumes, mut names) = tokio::try_join!(self.start_namespace(members, is_adopted), names.map(Ok))?;
+        let ((volumes, started_at), mut names) =
+            tokio::try_join!(self.start_namespace(members, is_adopted), names.map(Ok))?;
         let volumes = Arc::new(volumes);
         self.workload.open_account(is_adopted).await;
         names.publish().await.map_err(|error| {
@@ -307,7 +307,6 @@ impl PodTask {
             ))
         })?;
         let namespace = engine.namespace(&spec.id);
-        let started_at = engine.started_at(&namespace).await.map_err(lost)?;
         let on_disk = members.volumes.0.iter().enumerate().filter(|(_, volume)| volume.is_on_disk());
         let on_disk: Vec<_> = on_disk.map(|(number, _)| number).collect();
         let loss = |text| Err(Ended::Failure(Reason::new(Cause::Lost, text)));
@@ -326,61 +325,37 @@ impl PodTask {
         self.evict(members, excess.reason()).await
     }
 
-    /// Creates a new namespace, unless the pod `is_adopted`, and the volumes, and returns their names. This continues if
-    /// the caller is dropped, as the engine does.
-    async fn start_namespace(&self, members: &Members, is_adopted: bool) -> Result<Vec<String>, Ended> {
-        let workload = Arc::clone(&self.workload);
-        let args: Vec<_> = self.serve_args.iter().cloned().chain([SHARED.to_owned()]).collect();
+    /// Creates the volumes, and a new namespace unless the pod `is_adopted`. Returns the names of the volumes, and the time at
+    /// which the namespace has started. This continues if the caller is dropped, as the engine does.
+    async fn start_namespace(
+        &self,
+        members: &Members,
+        is_adopted: bool,
+    ) -> Result<(Vec<String>, Option<String>), Ended> {
+        let Workload { spec, engine, creations, .. } = &*self.workload;
         if !is_adopted {
             self.clear(members).await?;
         }
-        let mut preparations = Vec::new();
+        let planned = &members.volumes.0;
         let mut volumes = Vec::new();
-        for volume in &members.volumes.0 {
-            preparations.extend(volume.preparation.clone());
-            volumes.push(self.workload.engine.create_volume(&self.workload.spec.id, volume).await.map_err(lost)?);
+        for volume in planned {
+            volumes.push(engine.create_volume(&spec.id, volume).await.map_err(lost)?);
         }
         if is_adopted {
-            return Ok(volumes);
+            return Ok((volumes, engine.started_at(&engine.namespace(&spec.id)).await.map_err(lost)?));
         }
-        let seeds: Vec<_> = members.volumes.0.iter().filter_map(|volume| volume.seed.clone()).collect();
-        let started = self.workload.creations.spawn(async move {
-            let Workload { spec, engine, folder, .. } = &*workload;
-            let created = async {
-                pod_folder::clear_obstacles(folder)?;
-                tokio::fs::create_dir_all(folder).await?;
-                // The program there may be another user; the folder above is closed to others.
-                tokio::fs::set_permissions(folder, Permissions::from_mode(0o777)).await?;
-                // The next run of the node uses only a namespace that is complete.
-                tokio::fs::write(folder.join(STARTED_AT), "").await
-            };
-            created.await.map_err(|error| broken(&spec.id, &error))?;
-            let gpus = workload.claims.of(&spec.id).await;
-            let started_at =
-                engine.start_namespace(spec, &workload.program, &args, (folder, SHARED), &volumes, &gpus).await;
-            let started_at = started_at.map_err(lost)?.unwrap_or_default();
-            let since = now();
-            while let Err(error) = sockets::send(folder, Command::Prepare(preparations.clone())).await {
-                if now() - since >= START_TIMEOUT {
-                    return Err(broken(&spec.id, &error));
-                }
-                tokio::time::sleep(START_PAUSE).await;
-            }
-            for seed in seeds {
-                let seed = engine.resolve_seed(&spec.id, seed).await.map_err(lost)?;
-                sockets::send(folder, Command::Seed(seed)).await.map_err(|error| {
-                    tracing::warn!(id = spec.id, %error, "cannot fill a volume");
-                    Ended::Failure(Reason::new(Cause::NotStarted, "this node cannot write the first files of a volume"))
-                })?;
-            }
-            if spec.pod.share_processes {
-                sockets::send(folder, Command::Reap).await.map_err(|error| broken(&spec.id, &error))?;
-            }
-            let stored = tokio::fs::write(folder.join(STARTED_AT), started_at).await;
-            stored.map_err(|error| broken(&spec.id, &error))?;
-            Ok(volumes)
-        });
-        started.await.unwrap_or_else(|error| Err(Ended::Final(error.to_string())))
+        // An engine checks and fills the volumes of a container when it creates that.
+        let can_be_early = planned.is_empty();
+        let setup = Setup {
+            workload: Arc::clone(&self.workload),
+            serve_args: self.serve_args.clone(),
+            volumes: volumes.clone(),
+            preparations: planned.iter().filter_map(|volume| volume.preparation.clone()).collect(),
+            seeds: planned.iter().filter_map(|volume| volume.seed.clone()).collect(),
+            early: if can_be_early { members.first().to_vec() } else { Vec::new() },
+        };
+        let started = creations.spawn(setup.run()).await;
+        Ok((volumes, started.unwrap_or_else(|error| Err(Ended::Final(error.to_string())))?))
     }
 
     const fn supervisor<'a>(
@@ -476,6 +451,7 @@ impl PodTask {
         let Workload { spec, engine, .. } = &*self.workload;
         for member in members.init.iter().chain(&members.containers) {
             member.is_adopted.store(false, Ordering::Relaxed);
+            member.is_created.store(false, Ordering::Relaxed);
             // Podman removes no namespace while a container uses it.
             engine.remove(&member.name).await.map_err(lost)?;
         }
@@ -544,9 +520,4 @@ async fn first_end(sidecars: &mut [BoxFuture<'_, Result<(), Reason>>]) -> Result
         return std::future::pending().await;
     }
     select_all(sidecars).await.0
-}
-
-fn broken(id: &str, error: &std::io::Error) -> Ended {
-    tracing::warn!(id, %error, "cannot create the network namespace of a pod");
-    Ended::Failure(Reason::new(Cause::NotStarted, "this node cannot create a network namespace for containers"))
 }

@@ -1,4 +1,4 @@
-//! The usage of a pod's containers, from the engine's counters.
+//! The usage of a pod's containers, from the counters of the engine, or else of the kernel.
 
 use bollard::models::ContainerStatsResponse;
 use bollard::query_parameters::StatsOptionsBuilder;
@@ -6,16 +6,25 @@ use driver::{CallError, Stream, text_answer};
 use futures::TryStreamExt as _;
 use rear_proto::pod::{ContainerUsage, PodAnswer, PodUsage, UsedGpu};
 
-use super::devices;
 use super::engine::Engine;
 use super::workload::Workload;
+use super::{cgroups, devices};
 
 impl Engine {
     /// Returns the usage of a container; `None` if it doesn't run.
     async fn usage(&self, name: &str) -> Option<ContainerUsage> {
         let options = StatsOptionsBuilder::default().stream(false).one_shot(true).build();
-        let stats = std::pin::pin!(self.docker.stats(name, Some(options))).try_next().await.ok()??;
-        of(stats)
+        let stats = std::pin::pin!(self.docker.stats(name, Some(options))).try_next().await;
+        if let Some(usage) = stats.ok().flatten().and_then(of) {
+            return Some(usage);
+        }
+        let id = self
+            .inspect(name)
+            .await
+            .ok()
+            .filter(|it| it.state.as_ref().is_some_and(|it| it.running == Some(true)))?
+            .id?;
+        tokio::task::spawn_blocking(move || cgroups::usage(&id)).await.ok()?
     }
 }
 
@@ -38,14 +47,20 @@ impl Workload {
 fn of(stats: ContainerStatsResponse) -> Option<ContainerUsage> {
     let memory = stats.memory_stats.unwrap_or_default();
     let parts = memory.stats.unwrap_or_default();
-    // Kubelets leave out the same part: files that the system can read again. The second name is that of cgroups v1.
+    // The second name is that of cgroups v1.
     let cached = ["inactive_file", "total_inactive_file"].iter().find_map(|name| parts.get(*name)).copied();
-    Some(ContainerUsage {
+    counted(stats.cpu_stats?.cpu_usage?.total_usage?, memory.usage, cached)
+}
+
+/// Returns the usage by a container's counters; one that has ended has none.
+pub(super) fn counted(cpu_time: u64, memory: Option<u64>, cached: Option<u64>) -> Option<ContainerUsage> {
+    // Kubelets leave out the same part: files that the system can read again.
+    let memory = memory.unwrap_or_default().saturating_sub(cached.unwrap_or_default());
+    (cpu_time > 0).then(|| ContainerUsage {
         name: String::new(),
-        // A container that has ended has no counters.
-        cpu_time: Some(stats.cpu_stats?.cpu_usage?.total_usage.filter(|time| *time > 0)?),
+        cpu_time: Some(cpu_time),
         cpu_rate: 0,
         gpus: Vec::new(),
-        memory: memory.usage.unwrap_or_default().saturating_sub(cached.unwrap_or_default()),
+        memory,
     })
 }

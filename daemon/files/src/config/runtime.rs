@@ -48,6 +48,8 @@ kernel::settings! {
         /// Free space in MiB on the disk of Docker or Podman below which this node sells no containers, removes unused images,
         /// and stops pods that fill the disk. 0 means a tenth of that disk, at most 1024, and at least storage.floor-mib.
         pub engine_floor_mib: u64,
+        /// Whether `docker stats` shows figures for pods also with a Docker before version 28. Each pod then starts up to 0.2 s later.
+        pub docker_stats: bool,
         /// Folders with the CDI files that name this machine's GPUs; the same as the container engine's. Docker names its own.
         pub cdi_dirs: Vec<PathBuf>,
         /// Time between two checks of the GPUs. A GPU that is gone or overheated in four checks in a row loses its workloads.
@@ -122,6 +124,7 @@ impl Default for Runtime {
             oci_runtime: String::new(),
             containers: ContainerEngine::default(),
             max_image_gib: 64,
+            docker_stats: false,
             engine_floor_mib: 0,
             cdi_dirs: ["/etc/cdi", "/var/run/cdi"].map(PathBuf::from).into(),
             check_gpus_every: Span::secs(30),

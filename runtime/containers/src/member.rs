@@ -1,0 +1,82 @@
+//! One container of a pod in the engine: its creation and its start.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bollard::errors::Error;
+use driver::lifecycle::Ended;
+use driver::spec::Limits;
+use driver::{Cause, Reason};
+use rear_proto::pod::Container;
+
+use super::errors::{is_refused_for_good, public_message};
+use super::images::Image;
+use super::settings::ContainerPlan;
+use super::variables::Variables;
+use super::volumes::PlannedMount;
+use super::workload::Workload;
+
+/// A container with everything that its start needs.
+pub(super) struct Member {
+    pub(super) container: Container,
+    /// Its name in the engine.
+    pub(super) name: String,
+    pub(super) image: Image,
+    pub(super) limits: Limits,
+    /// Its GPUs, by their names for the engine.
+    pub(super) gpus: Vec<String>,
+    pub(super) mounts: Vec<PlannedMount>,
+    /// Whether the container is there already, from before a restart of the node.
+    pub(super) is_adopted: AtomicBool,
+    /// Whether the engine has created it for its next start.
+    pub(super) is_created: AtomicBool,
+}
+
+impl Member {
+    /// Creates the container of a pod without volumes in advance. After a failure, its start tries again, and reports the cause.
+    pub(super) async fn create_early(&self, workload: &Workload) {
+        let Ok(plan) = self.plan(workload) else { return };
+        let created = workload.engine.create_container(&self.name, plan, &[]).await;
+        self.is_created.store(created.is_ok(), Ordering::Relaxed);
+    }
+
+    /// Starts a new container in place of the last one, and returns the time of that. `volumes` has the names of those of the pod.
+    pub(super) async fn start(&self, workload: &Workload, volumes: &[String]) -> Result<Option<String>, Ended> {
+        let engine = &workload.engine;
+        let refused = |error| not_started(&workload.spec.id, &error);
+        if !self.is_created.swap(false, Ordering::Relaxed) {
+            let plan = self.plan(workload).map_err(Ended::Final)?;
+            engine.remove(&self.name).await.map_err(refused)?;
+            engine.create_container(&self.name, plan, volumes).await.map_err(refused)?;
+        }
+        engine.start(&self.name, !self.gpus.is_empty()).await.map_err(refused)
+    }
+
+    fn plan<'a>(&'a self, workload: &'a Workload) -> Result<ContainerPlan<'a>, String> {
+        let variables = Variables::of(&workload.spec, &self.container)?;
+        let expand = |texts: &[String]| texts.iter().map(|text| variables.expand(text)).collect::<Result<_, _>>();
+        Ok(ContainerPlan {
+            spec: &workload.spec,
+            container: &self.container,
+            image: &self.image,
+            limits: self.limits,
+            gpus: &self.gpus,
+            mounts: &self.mounts,
+            frozen: workload.frozen_volumes(),
+            names: &workload.folder,
+            variables: variables.to_engine(),
+            command: expand(&self.container.command)?,
+            args: expand(&self.container.args)?,
+            program: &workload.program,
+        })
+    }
+}
+
+fn not_started(id: &str, error: &Error) -> Ended {
+    tracing::warn!(id, %error, "cannot start a container");
+    let reason = format!("cannot start the container: {}", public_message(error));
+    if is_refused_for_good(error) {
+        Ended::Final(reason)
+    } else {
+        Ended::Failure(Reason::new(Cause::NotStarted, reason))
+    }
+}
