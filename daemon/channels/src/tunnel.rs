@@ -23,6 +23,7 @@
 //! | `connect.rs`, `carry.rs` | opening an encrypted stream; copying data between it and a workload |
 //! | `direct.rs` | streams without a relay, which need no second encryption |
 //! | `spare.rs`, `standby.rs` | streams that are ready before they are needed |
+//! | `zero_rtt.rs` | the first request to a distant end, inside the handshake |
 //! | `services.rs`, `service_list.rs` | connections between the workloads of one intent; the list of their names |
 //! | `networks.rs` | names and connections in the networks of federations, without a contract |
 //! | `more_ports.rs` | UDP ports and all TCP ports in the lists of services |
@@ -72,6 +73,7 @@ mod standby;
 #[cfg(test)]
 mod tests;
 mod usage;
+mod zero_rtt;
 
 use std::{
     io,

@@ -11,8 +11,12 @@ use rear_proto::{
     fabric::{FabricRequest, FabricRequestMessage, FabricResponseMessage},
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };
-use tokio::{io::AsyncWriteExt as _, sync::OwnedSemaphorePermit, time::timeout};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::{
+    io::AsyncWriteExt as _,
+    sync::OwnedSemaphorePermit,
+    time::{Instant, timeout},
+};
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
     TunnelState,
@@ -22,7 +26,7 @@ use super::{
     metered::MeteredStream,
     router::Router,
     secure::Secure,
-    spare, standby,
+    spare, standby, zero_rtt,
 };
 
 /// How long the remote end may take to accept or refuse a component: it may be waiting for a free slot.
@@ -34,24 +38,51 @@ pub(super) fn module_time(size: u64) -> Duration {
 }
 
 /// The task that opens a stream before its request.
-pub(super) type EarlyStream = AbortOnDropHandle<Result<Secure<MeteredStream>, Failure>>;
+pub(super) struct EarlyStream {
+    task: AbortOnDropHandle<Result<Secure<MeteredStream>, Failure>>,
+    /// Cancelled when the task ends.
+    done: CancellationToken,
+    since: Instant,
+}
 
 /// Starts to open the stream for a contract's first request, unless that was sent.
 pub(super) fn connect_early(state: &Arc<TunnelState>, router: &Arc<Router>) {
     let mut early = router.early.lock().unwrap_or_else(PoisonError::into_inner);
     if early.is_none() && !router.has_requested.load(Ordering::Relaxed) {
         let (shared, router) = (Arc::clone(state), Arc::clone(router));
-        *early = Some(AbortOnDropHandle::new(state.tasks.spawn(async move {
+        let done = CancellationToken::new();
+        let running = done.clone().drop_guard();
+        let task = AbortOnDropHandle::new(state.tasks.spawn(async move {
+            let _running = running;
             router.stop.run_until_cancelled(connect(&shared, &router, None)).await.unwrap_or(Err(Failure::NoRouter))
-        })));
+        }));
+        #[allow(clippy::disallowed_methods, reason = "measures the age of a stream, as its timeout does")]
+        let since = Instant::now();
+        *early = Some(EarlyStream { task, done, since });
     }
 }
 
-/// Takes the stream that was opened in advance, unless it has failed before this call: the remote end waits only seconds for its purpose.
-async fn take_early(router: &Router) -> Result<Option<Secure<MeteredStream>>, Failure> {
+/// Returns whether a request should travel inside a handshake of its own. The early stream then serves the next one.
+async fn is_worth_zero_rtt(state: &TunnelState, router: &Router, message: &FabricRequestMessage) -> bool {
+    if !router.zero_rtt.may_carry(message) {
+        return false;
+    }
+    let early = router.early.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(|early| early.done.clone());
+    match early {
+        Some(done) => timeout(state.timeouts.near, done.cancelled()).await.is_err(),
+        None => router.zero_rtt.has_served(),
+    }
+}
+
+/// Takes the stream that was opened in advance, unless it has failed before this call, or soon will: the remote end waits only seconds for
+/// its purpose.
+async fn take_early(state: &TunnelState, router: &Router) -> Result<Option<Secure<MeteredStream>>, Failure> {
     let Some(early) = router.early.lock().unwrap_or_else(PoisonError::into_inner).take() else { return Ok(None) };
-    let is_old = early.is_finished();
-    match early.await.unwrap_or(Err(Failure::NoRouter)) {
+    let is_old = early.task.is_finished();
+    if is_old && early.since.elapsed() > state.timeouts.opening / 2 {
+        return Ok(None);
+    }
+    match early.task.await.unwrap_or(Err(Failure::NoRouter)) {
         Ok(mut stream) => Ok((!spare::has_failed(&mut stream)).then_some(stream)),
         Err(_) if is_old => Ok(None),
         Err(failure) => Err(failure),
@@ -65,8 +96,14 @@ pub(super) async fn request(
     message: &FabricRequestMessage,
 ) -> Result<FabricResponseMessage, Failure> {
     let is_first = !router.has_requested.swap(true, Ordering::Relaxed);
+    if is_worth_zero_rtt(state, router, message).await
+        && let Some(response) = zero_rtt::request(state, router, message).await?
+    {
+        response.validate().map_err(Failure::Refused)?;
+        return Ok(response);
+    }
     let keeps = !state.timeouts.spare.is_zero() && (is_first || !is_regular(message));
-    let mut stream = match take_early(router).await? {
+    let mut stream = match take_early(state, router).await? {
         Some(early) => early,
         None if is_regular(message) => connect(state, router, None).await?,
         None => take_or_connect(state, router, None).await?,

@@ -131,7 +131,12 @@ fn hops(route: &RelayRoute) -> (Hop, Hop) {
 impl NextHop {
     /// Dials the next hop for a stream of which only the header was read. If that fails, closes the stream without an
     /// error message.
-    pub(super) async fn open(self, state: &TunnelState, inbound: Box<dyn Stream>) -> Result<RelayedStream, Failure> {
+    pub(super) async fn open(
+        self,
+        state: &TunnelState,
+        kind: secure::Kind,
+        inbound: Box<dyn Stream>,
+    ) -> Result<RelayedStream, Failure> {
         let Self { relay, to, side } = self;
         let permit = Arc::clone(&relay.streams).try_acquire_owned().map_err(|_| Failure::Busy)?;
         let others = most(relay.streams_limit).saturating_sub(relay.streams.available_permits() + 1);
@@ -141,7 +146,7 @@ impl NextHop {
         inbound.has_read(secure::HEADER);
         let opening = async {
             let mut outbound = state.environment.dial_for(&to.peer, to.contract).await?;
-            outbound.write_all(&secure::header(&to.contract)).await?;
+            outbound.write_all(&kind.header(&to.contract)).await?;
             // Lets the remote end time out an initiator that sends nothing after the header.
             outbound.flush().await?;
             Ok::<_, Failure>(outbound)

@@ -28,6 +28,7 @@ use super::{
     secure::Keys,
     shares::StreamShares,
     spare::Spare,
+    zero_rtt::ZeroRtt,
 };
 
 /// How long the streams of a contract go on after its end.
@@ -63,6 +64,7 @@ pub(super) struct Router {
     pub(super) has_requested: AtomicBool,
     /// The stream that is being opened for the first request.
     pub(super) early: Mutex<Option<EarlyStream>>,
+    pub(super) zero_rtt: ZeroRtt,
     /// Whether the remote end gives accounts at services to workloads; `None` until it has said so.
     gives_accounts: Mutex<Option<bool>>,
     /// Whether the remote end is so far away that a spare stream pays off.
@@ -199,6 +201,7 @@ impl Routers {
             has_tried_spare: AtomicBool::new(false),
             has_requested: AtomicBool::new(false),
             early: Mutex::default(),
+            zero_rtt: ZeroRtt::default(),
             gives_accounts: Mutex::default(),
             is_far: AtomicBool::new(false),
             standby: Arc::new(Semaphore::new(STANDBY)),

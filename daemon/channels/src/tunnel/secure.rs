@@ -31,14 +31,11 @@ use super::failure::Failure;
 /// The Noise pattern with both static keys known, X25519, ChaCha20-Poly1305, BLAKE2s (Noise Protocol Framework,
 /// revision 34, §7.5).
 const NOISE: &str = "Noise_KK_25519_ChaChaPoly_BLAKE2s";
-/// Protocol name that the handshake authenticates.
-const PROLOGUE: &[u8] = b"tombolo tunnel 1";
 const MAGIC: [u8; 4] = *b"TMBL";
-const VERSION: u16 = 1;
 /// Bytes of the clear header.
 pub(super) const HEADER: usize = 4 + 2 + 16;
 /// Bytes of each handshake message: an ephemeral key, and the tag of an empty payload.
-const HANDSHAKE: usize = 32 + TAG;
+pub(super) const HANDSHAKE: usize = 32 + TAG;
 /// Bytes of an authentication tag.
 const TAG: usize = 16;
 /// Bytes of a record's length field.
@@ -48,6 +45,34 @@ pub(super) const MAX_SEALED: usize = 16 * 1024;
 const MAX_RECORD: usize = MAX_SEALED + TAG;
 /// Maximum data of a plain record; also the bit that marks its length field.
 pub(super) const MAX_PLAIN: usize = 1 << 15;
+
+/// The kind of a stream, by its version in the header.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Records follow the handshake.
+    Records = 1,
+    /// The handshake contains one request and its response: see `zero_rtt.rs`.
+    ZeroRtt = 2,
+}
+
+impl Kind {
+    /// Returns the clear header, which tells the next node the contract's id.
+    pub(super) fn header(self, contract: &ContractId) -> [u8; HEADER] {
+        let mut header = [0; HEADER];
+        header[..4].copy_from_slice(&MAGIC);
+        header[4..6].copy_from_slice(&(self as u16).to_be_bytes());
+        header[6..].copy_from_slice(contract.as_bytes());
+        header
+    }
+
+    /// Returns the name that the handshake authenticates, so that no relay can change the kind.
+    const fn prologue(self) -> &'static [u8] {
+        match self {
+            Self::Records => b"tombolo tunnel 1",
+            Self::ZeroRtt => b"tombolo tunnel 2",
+        }
+    }
+}
 
 /// The keys of one end.
 #[derive(Clone, PartialEq, Eq)]
@@ -59,10 +84,12 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    fn handshake(&self, initiator: bool) -> Result<HandshakeState, Failure> {
+    /// Begins a handshake, which succeeds only if both ends have the same `context`.
+    pub(super) fn handshake(&self, kind: Kind, context: &[u8], initiator: bool) -> Result<HandshakeState, Failure> {
+        let prologue = [kind.prologue(), context].concat();
         let build = || {
             let builder = Builder::new(NOISE.parse()?)
-                .prologue(PROLOGUE)?
+                .prologue(&prologue)?
                 .local_private_key(self.secret.as_ref())?
                 .remote_public_key(&self.remote)?;
             if initiator { builder.build_initiator() } else { builder.build_responder() }
@@ -71,13 +98,9 @@ impl Keys {
     }
 }
 
-/// Returns the clear header, which tells the next node the contract's id.
+/// Returns the clear header of a stream with records.
 pub(super) fn header(contract: &ContractId) -> [u8; HEADER] {
-    let mut header = [0; HEADER];
-    header[..4].copy_from_slice(&MAGIC);
-    header[4..6].copy_from_slice(&VERSION.to_be_bytes());
-    header[6..].copy_from_slice(contract.as_bytes());
-    header
+    Kind::Records.header(contract)
 }
 
 /// Sends the header and performs the handshake with the remote end.
@@ -85,7 +108,7 @@ pub(super) async fn initiate<S>(mut io: S, keys: &Keys, contract: &ContractId) -
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut handshake = keys.handshake(true)?;
+    let mut handshake = keys.handshake(Kind::Records, &[], true)?;
     let mut hello = [0; HEADER + HANDSHAKE];
     hello[..HEADER].copy_from_slice(&header(contract));
     handshake.write_message(&[], &mut hello[HEADER..]).map_err(|_| Failure::Unauthenticated)?;
@@ -97,18 +120,17 @@ where
     Secure::new(io, handshake)
 }
 
-/// Reads the header and returns the contract's id. It is not authenticated.
-pub(super) async fn read_header(io: &mut (impl AsyncRead + Unpin)) -> Result<ContractId, Failure> {
+/// Reads the header and returns the stream's kind and the contract's id. It is not authenticated.
+pub(super) async fn read_header(io: &mut (impl AsyncRead + Unpin)) -> Result<(Kind, ContractId), Failure> {
     let mut header = [0; HEADER];
     io.read_exact(&mut header).await?;
     let [m0, m1, m2, m3, v0, v1, contract @ ..] = header;
     if [m0, m1, m2, m3] != MAGIC {
         return Err(Failure::BadMagic);
     }
-    match u16::from_be_bytes([v0, v1]) {
-        VERSION => Ok(ContractId(contract)),
-        other => Err(Failure::Version(other)),
-    }
+    let version = u16::from_be_bytes([v0, v1]);
+    let kind = [Kind::Records, Kind::ZeroRtt].into_iter().find(|kind| *kind as u16 == version);
+    Ok((kind.ok_or(Failure::Version(version))?, ContractId(contract)))
 }
 
 /// Performs the handshake with the initiator, after its header. Sends nothing to a peer without the contract's key.
@@ -118,7 +140,7 @@ pub(super) async fn respond<S>(mut io: S, keys: &Keys) -> Result<Secure<S>, Fail
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut handshake = keys.handshake(false)?;
+    let mut handshake = keys.handshake(Kind::Records, &[], false)?;
     let mut message = [0; HANDSHAKE];
     io.read_exact(&mut message).await?;
     handshake.read_message(&message, &mut []).map_err(|_| Failure::Unauthenticated)?;

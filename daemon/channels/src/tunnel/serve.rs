@@ -13,7 +13,7 @@ use rear_proto::{
 };
 use runtime::Stream;
 use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _},
     sync::{AcquireError, OwnedSemaphorePermit},
     time::timeout,
 };
@@ -34,8 +34,8 @@ use super::{
     pods,
     relay::RelayedStream,
     router::{Destination, Router},
-    secure::{self, Secure},
-    services, standby,
+    secure::{self, Kind, Secure},
+    services, standby, zero_rtt,
 };
 
 /// How long a component may wait for a free slot.
@@ -54,18 +54,20 @@ pub(super) async fn serve(
     mut stream: Box<dyn Stream>,
 ) -> Result<(), Failure> {
     let opening = async {
-        let contract = secure::read_header(&mut stream).await?;
+        let (kind, contract) = secure::read_header(&mut stream).await?;
         grouping.join(contract.0);
-        if contract == NO_CONTRACT {
+        if (kind, contract) == (Kind::Records, NO_CONTRACT) {
             return Ok(Open::Network(stream));
         }
         match state.routers.destination(contract, peer).ok_or(Failure::NoRouter)? {
+            Destination::Local(router) if kind == Kind::ZeroRtt => Ok(Open::ZeroRtt(router, stream)),
             Destination::Local(router) => Ok::<_, Failure>(Open::Local(Box::new(admit(state, router, stream).await?))),
-            Destination::NextHop(hop) => Ok(Open::Relayed(Box::new(hop.open(state, stream).await?))),
+            Destination::NextHop(hop) => Ok(Open::Relayed(Box::new(hop.open(state, kind, stream).await?))),
         }
     };
     let mut admitted = match timeout(state.timeouts.opening, opening).await?? {
         Open::Local(admitted) => *admitted,
+        Open::ZeroRtt(router, stream) => return zero_rtt::serve(state, &router, stream).await,
         Open::Relayed(joined) => return joined.copy().await,
         Open::Network(stream) => {
             return Tunnels(Arc::clone(state)).networks().map_err(Failure::Refused)?.serve(peer, stream).await;
@@ -84,6 +86,8 @@ pub(super) async fn serve(
 /// A stream after its opening.
 enum Open {
     Local(Box<Admitted>),
+    /// It ends here, and its handshake contains a request.
+    ZeroRtt(Arc<Router>, Box<dyn Stream>),
     Relayed(Box<RelayedStream>),
     /// It belongs to a network of a federation.
     Network(Box<dyn Stream>),
@@ -189,15 +193,13 @@ impl Admitted {
     }
 }
 
-/// Serves one request. Returns the stream if it is to be kept, and there is room for it.
-async fn fabric(
-    state: &Arc<TunnelState>,
-    router: &Arc<Router>,
-    mut stream: Secure<MeteredStream>,
-    keeps: bool,
-) -> Result<Option<(Secure<MeteredStream>, OwnedSemaphorePermit)>, Failure> {
-    let message: FabricRequestMessage = timeout(TRANSFER_TIMEOUT, messages::read(&mut stream, MAX_REQUEST)).await??;
-    let is_regular = dial::is_regular(&message);
+/// Returns the agent's response to a request, unless the initiator closes the stream before.
+pub(super) async fn respond(
+    state: &TunnelState,
+    router: &Router,
+    message: FabricRequestMessage,
+    stream: &mut (impl AsyncRead + Unpin),
+) -> Result<FabricResponseMessage, Failure> {
     let response = match message.validate() {
         Err(refusal) => Err(refusal),
         Ok(()) => tokio::select! {
@@ -209,9 +211,21 @@ async fn fabric(
             _ = stream.read_u8() => return Err(Failure::Unexpected),
         },
     };
+    Ok(response.unwrap_or_else(refused))
+}
+
+/// Serves one request. Returns the stream if it is to be kept, and there is room for it.
+async fn fabric(
+    state: &Arc<TunnelState>,
+    router: &Arc<Router>,
+    mut stream: Secure<MeteredStream>,
+    keeps: bool,
+) -> Result<Option<(Secure<MeteredStream>, OwnedSemaphorePermit)>, Failure> {
+    let message: FabricRequestMessage = timeout(TRANSFER_TIMEOUT, messages::read(&mut stream, MAX_REQUEST)).await??;
+    let is_regular = dial::is_regular(&message);
+    let response = respond(state, router, message, &mut stream).await?;
     let standby = if keeps { Arc::clone(&router.standby).try_acquire_owned().ok() } else { None };
     let sending = async {
-        let response = response.unwrap_or_else(refused);
         match messages::write(&mut stream, &response, MAX_ANSWER).await {
             Err(failure @ Failure::TooLarge { .. }) => {
                 messages::write(&mut stream, &refused(failure.into()), MAX_ANSWER).await?;

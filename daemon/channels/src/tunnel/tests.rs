@@ -16,6 +16,7 @@ mod refused;
 mod requests;
 mod spare;
 mod tap;
+mod zero_rtt;
 
 use std::{
     collections::BTreeMap,

@@ -141,7 +141,7 @@ async fn a_peer_without_the_key_gets_no_response() {
     let check = async |initiator: Keys, responder: Keys| {
         let (local, mut remote) = duplex(PIPE);
         let answering = async {
-            assert_eq!(secure::read_header(&mut remote).await.unwrap(), CONTRACT);
+            assert_eq!(secure::read_header(&mut remote).await.unwrap(), (secure::Kind::Records, CONTRACT));
             secure::respond(remote, &responder).await.err()
         };
         let (local, remote) = tokio::join!(secure::initiate(local, &initiator, &CONTRACT), answering);

@@ -116,7 +116,7 @@ async fn the_header_keeps_its_wire_format() {
     };
     let (_, header) = tokio::join!(secure::initiate(local, &keys, &CONTRACT), reading);
     assert_eq!(hex::encode(header), format!("544d424c0001{}", "07".repeat(16)));
-    for (header, version) in [(*b"TMBM\0\x01", None), (*b"TMBL\0\x02", Some(2))] {
+    for (header, version) in [(*b"TMBM\0\x01", None), (*b"TMBL\0\x03", Some(3))] {
         let bytes = [&header[..], &[0; 16]].concat();
         match secure::read_header(&mut bytes.as_slice()).await {
             Err(Failure::BadMagic) => assert_eq!(version, None),

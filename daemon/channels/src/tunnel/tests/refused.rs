@@ -46,7 +46,7 @@ async fn a_stream_of_another_peer_is_closed() {
     let mut strange = header;
     strange[0] ^= 1;
     let mut later = header;
-    later[5] += 1;
+    later[5] += 2;
     for garbage in [&strange[..], &later, b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", &[0; 100], &[0xff; 100]] {
         assert!(is_closed(open_raw(end, CONSUMER, garbage).await).await);
     }

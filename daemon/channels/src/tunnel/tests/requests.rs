@@ -174,6 +174,19 @@ async fn only_the_first_request_has_its_stream_opened_in_advance() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_request_takes_no_early_stream_that_its_responder_will_soon_close() {
+    let (mut consumer, mut provider) = pair();
+    consumer.tunnels.expect_request(&CONTRACT);
+    provider.metered(1).await;
+    tokio::time::advance(Timeouts::default().opening * 3 / 4).await;
+    let new_streams = Tap::listening();
+    consumer.is_tapped(PROVIDER, &new_streams);
+    consumer.requests(1);
+    assert_eq!(consumer.answer(1).await, Ok(done()));
+    assert!(!new_streams.passed(true).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_request_that_comes_too_late_for_its_early_stream_opens_another() {
     let (mut consumer, mut provider) = pair();
     consumer.tunnels.expect_request(&CONTRACT);

@@ -1,0 +1,125 @@
+//! Requests inside a handshake.
+
+use rear_proto::workload::Status;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::{
+    chain::{Chain, FAR, QUICK},
+    *,
+};
+use crate::tunnel::{
+    secure::{Keys, Kind},
+    zero_rtt::seal,
+};
+
+fn peering() -> FabricRequestMessage {
+    message(FabricRequest::ResourceRequest { contract: CONTRACT })
+}
+
+fn running() -> FabricRequestMessage {
+    message(FabricRequest::Status { workload: "web".into(), status: Status::Running })
+}
+
+/// Sends a request, and checks that it arrives once and gets its response.
+async fn exchange(from: &mut End, to: &mut End, request: FabricRequestMessage) {
+    from.tunnels.request(1, from.fake.contract, request.clone(), Span::secs(600));
+    assert!(matches!(to.next_event().await, TestEvent::Request(arrived) if arrived == request));
+    assert_eq!(from.answer(1).await, Ok(done()));
+    assert!(to.has_heard_nothing());
+}
+
+fn has_served(end: &End) -> bool {
+    end.tunnels.0.routers.of(&end.fake.contract).unwrap().zero_rtt.has_served()
+}
+
+/// Returns whether an end responds to a stream with these bytes.
+async fn is_answered(end: &End, from: NodeId, hello: &[u8]) -> bool {
+    let (mut local, remote) = duplex(PIPE);
+    end.tunnels.accept(from, Box::new(remote));
+    local.write_all(hello).await.unwrap();
+    soon(local.read_to_end(&mut Vec::new())).await.unwrap() > 0
+}
+
+/// Starts an early stream whose handshake never ends.
+async fn hold_early_stream(consumer: &End) {
+    consumer.fake.dial_hangs.store(true, Ordering::Relaxed);
+    consumer.tunnels.expect_request(&CONTRACT);
+    tokio::task::yield_now().await;
+    consumer.fake.dial_hangs.store(false, Ordering::Relaxed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn distant_ends_wait_for_no_handshake_before_the_peering_and_the_first_status() {
+    let Chain { mut consumer, near: _near, far: _far, mut provider } = Chain::at(QUICK);
+    hold_early_stream(&consumer).await;
+    exchange(&mut consumer, &mut provider, peering()).await;
+    assert!(has_served(&provider) && !has_served(&consumer));
+    for _ in 0..2 {
+        exchange(&mut provider, &mut consumer, running()).await;
+    }
+    assert!(has_served(&consumer));
+}
+
+#[tokio::test(start_paused = true)]
+async fn near_ends_use_ordinary_streams() {
+    let (mut consumer, mut provider) = pair();
+    consumer.tunnels.expect_request(&CONTRACT);
+    exchange(&mut consumer, &mut provider, peering()).await;
+    exchange(&mut provider, &mut consumer, running()).await;
+    assert!(!has_served(&provider) && !has_served(&consumer));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_takes_an_ordinary_stream_if_a_relay_closes_its_own() {
+    let Chain { mut consumer, near: _near, far, mut provider } = Chain::at(QUICK);
+    hold_early_stream(&consumer).await;
+    exchange(&mut consumer, &mut provider, peering()).await;
+    let is_new = |part: &[u8]| part[..6] == Kind::ZeroRtt.header(&CONTRACT)[..6];
+    let earlier = Tap::new(move |at, part| vec![if at.part == 0 && is_new(&part) { Vec::new() } else { part }]);
+    provider.is_tapped(FAR, &earlier);
+    exchange(&mut provider, &mut consumer, running()).await;
+    assert!(is_new(&earlier.passed(true)) && !has_served(&consumer));
+    drop(far);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_agent_hears_of_no_replayed_handshake_and_of_no_other_request_in_one() {
+    let (_consumer, mut provider) = pair();
+    let hello = |secret: [u8; 32], request: &FabricRequestMessage| {
+        let keys = Keys { secret: secret.into(), remote: public(&SECRETS[1]) };
+        let sealed = seal(&mut keys.handshake(Kind::ZeroRtt, &[], true).unwrap(), request).unwrap();
+        [&Kind::ZeroRtt.header(&CONTRACT)[..], &sealed].concat()
+    };
+    let with_extension = FabricRequestMessage { extensions: [(1, vec![1])].into(), ..peering() };
+    for other in [message(FabricRequest::Close), with_extension, running()] {
+        assert!(!is_answered(&provider, CONSUMER, &hello(SECRETS[0], &other)).await);
+    }
+    assert!(!is_answered(&provider, CONSUMER, &hello([13; 32], &peering())).await, "a stranger has no key");
+    assert!(provider.has_heard_nothing());
+    let first = hello(SECRETS[0], &peering());
+    assert!(is_answered(&provider, CONSUMER, &first).await);
+    assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
+    assert!(!is_answered(&provider, CONSUMER, &first).await && provider.has_heard_nothing());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_running_status_of_the_current_peering_is_served() {
+    let peered = async || {
+        let (mut consumer, mut provider) = pair();
+        hold_early_stream(&consumer).await;
+        exchange(&mut consumer, &mut provider, peering()).await;
+        (consumer, provider)
+    };
+    let hello = |provider: &End, request: &FabricRequestMessage| {
+        let router = provider.tunnels.0.routers.of(&CONTRACT).unwrap();
+        let sealed = seal(&mut router.zero_rtt.handshake(&router.keys, true).unwrap(), request).unwrap();
+        [&Kind::ZeroRtt.header(&CONTRACT)[..], &sealed].concat()
+    };
+    let recorded = hello(&peered().await.1, &running());
+    assert!(!is_answered(&pair().0, PROVIDER, &recorded).await, "the consumer has restarted");
+    let (consumer, provider) = peered().await;
+    assert!(!is_answered(&consumer, PROVIDER, &recorded).await, "both have restarted");
+    let ended = message(FabricRequest::Status { workload: "web".into(), status: Status::Stopped });
+    assert!(!is_answered(&consumer, PROVIDER, &hello(&provider, &ended)).await);
+    assert!(is_answered(&consumer, PROVIDER, &hello(&provider, &running())).await);
+}

@@ -1,0 +1,133 @@
+//! A request inside the first message of a handshake, with its response inside the second: one round trip instead of two.
+//!
+//! A relay could repeat that message, and a stolen key of the responder would reveal it later. So it carries only two requests
+//! without secrets, and each router serves only one: the provider's the request for the peering, the consumer's a status that is
+//! bound to that handshake. Earlier versions close such a stream; the request then takes an ordinary one.
+
+use std::sync::{
+    OnceLock,
+    atomic::{AtomicBool, Ordering},
+};
+
+use rear_proto::{
+    fabric::{FabricRequest, FabricRequestMessage, FabricResponseMessage},
+    wire::codec,
+    workload::Status,
+};
+use runtime::Stream;
+use serde::{Serialize, de::DeserializeOwned};
+use snow::HandshakeState;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    time::timeout,
+};
+
+use super::{
+    TunnelState, connect,
+    failure::Failure,
+    limits::TRANSFER_TIMEOUT,
+    metered::MeteredStream,
+    router::Router,
+    secure::{HANDSHAKE, HEADER, Keys, Kind},
+    serve::respond,
+};
+
+/// The use of such requests at one end of a contract.
+#[derive(Default)]
+pub(super) struct ZeroRtt {
+    has_sent: AtomicBool,
+    has_served: AtomicBool,
+    /// The hash of the handshake with the request for the peering. It depends on fresh keys of both ends, so no status of an
+    /// earlier run fits it.
+    peering: OnceLock<Vec<u8>>,
+}
+
+impl ZeroRtt {
+    /// Returns whether the remote end has sent one: then it is far away, and all nodes in between know them.
+    pub(super) fn has_served(&self) -> bool {
+        self.has_served.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether a message is the next of the two that the start of an intent waits for.
+    pub(super) fn may_carry(&self, message: &FabricRequestMessage) -> bool {
+        let is_peered = self.peering.get().is_some();
+        match &message.request {
+            // Extensions ask for more than the peering.
+            FabricRequest::ResourceRequest { .. } => !is_peered && message.extensions.is_empty(),
+            FabricRequest::Status { status, .. } => is_peered && *status == Status::Running,
+            FabricRequest::Deploy(_)
+            | FabricRequest::Undeploy { .. }
+            | FabricRequest::Logs { .. }
+            | FabricRequest::Close
+            | FabricRequest::Returned => false,
+        }
+    }
+
+    pub(super) fn handshake(&self, keys: &Keys, initiator: bool) -> Result<HandshakeState, Failure> {
+        keys.handshake(Kind::ZeroRtt, self.peering.get().map_or(&[], Vec::as_slice), initiator)
+    }
+
+    /// Notes a complete handshake; the first one is that of the peering.
+    fn complete(&self, handshake: &HandshakeState) {
+        self.peering.get_or_init(|| handshake.get_handshake_hash().to_vec());
+    }
+}
+
+/// Sends a request, and returns its response; `None` if it must take an ordinary stream.
+pub(super) async fn request(
+    state: &TunnelState,
+    router: &Router,
+    message: &FabricRequestMessage,
+) -> Result<Option<FabricResponseMessage>, Failure> {
+    if router.zero_rtt.has_sent.swap(true, Ordering::Relaxed) {
+        return Ok(None);
+    }
+    let mut handshake = router.zero_rtt.handshake(&router.keys, true)?;
+    let hello = [&Kind::ZeroRtt.header(&router.contract)[..], &seal(&mut handshake, message)?].concat();
+    let mut stream = connect::open(state, router, None).await?;
+    let exchange = async {
+        stream.write_all(&hello).await?;
+        stream.flush().await?;
+        read(&mut handshake, &mut stream).await.inspect(|_| router.zero_rtt.complete(&handshake))
+    };
+    let response = timeout(state.timeouts.proof, exchange).await?;
+    Ok(response.inspect_err(|failure| tracing::debug!(%failure, "cannot send a request inside a handshake")).ok())
+}
+
+/// Serves such a stream after its header.
+pub(super) async fn serve(state: &TunnelState, router: &Router, stream: Box<dyn Stream>) -> Result<(), Failure> {
+    let _permit = router.inbound.try_acquire().map_err(|_| Failure::Busy)?;
+    let mut stream = router.metered(stream, None);
+    stream.has_read(HEADER);
+    let mut handshake = router.zero_rtt.handshake(&router.keys, false)?;
+    let message = timeout(state.timeouts.opening, read(&mut handshake, &mut stream)).await??;
+    if !router.zero_rtt.may_carry(&message) || router.zero_rtt.has_served.swap(true, Ordering::Relaxed) {
+        return Err(Failure::Unexpected);
+    }
+    let response = seal(&mut handshake, &respond(state, router, message, &mut stream).await?)?;
+    router.zero_rtt.complete(&handshake);
+    let sending = async {
+        stream.write_all(&response).await?;
+        stream.shutdown().await
+    };
+    Ok(timeout(TRANSFER_TIMEOUT, sending).await??)
+}
+
+/// Returns the next message of a handshake with a value in it, after its length.
+pub(super) fn seal(handshake: &mut HandshakeState, value: &impl Serialize) -> Result<Vec<u8>, Failure> {
+    let payload = codec::encode(value);
+    let mut message = vec![0; HANDSHAKE + payload.len()];
+    let too_large = Failure::TooLarge { size: message.len(), limit: u16::MAX.into() };
+    let length = u16::try_from(message.len()).map_err(|_| too_large)?;
+    handshake.write_message(&payload, &mut message).map_err(|_| Failure::Unauthenticated)?;
+    Ok([&length.to_be_bytes()[..], &message].concat())
+}
+
+/// Reads the next message of a handshake, and returns the value in it.
+async fn read<T: DeserializeOwned>(handshake: &mut HandshakeState, stream: &mut MeteredStream) -> Result<T, Failure> {
+    let mut message = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut message).await?;
+    let mut payload = vec![0; message.len()];
+    let length = handshake.read_message(&message, &mut payload).map_err(|_| Failure::Unauthenticated)?;
+    Ok(codec::decode(&payload[..length])?)
+}
