@@ -1,8 +1,9 @@
-//! A download over a long link that may lose packets, beside plain TCP on the same link.
+//! A download over a long link that may lose packets, beside plain TCP on the same link; the round trips of an intent over such links.
 //!
 //! This program runs itself in a network namespace, where `link.py` plays the link.
 
 use std::{
+    path::Path,
     process::Stdio,
     time::{Duration, Instant},
 };
@@ -15,9 +16,14 @@ use tokio::{
     process::{Child, Command},
 };
 
-use crate::{docker::output, table::Row, tunnel::fill};
+use crate::{
+    docker::output,
+    table::{Row, percentile},
+    tunnel::fill,
+    world::{World, example, run_intent},
+};
 
-/// Marks the run in the namespace, which prints its rows as JSON.
+/// Marks the run in the namespace, which prints its rows as JSON, and names the program to measure.
 pub(crate) const INSIDE: &str = "TOMBOLO_BENCH_INSIDE";
 /// The address of all nodes, and the one that leads to them over the link.
 const NEAR: &str = "10.99.0.1";
@@ -26,8 +32,13 @@ const FAR: &str = "10.99.0.2";
 const TIME: Duration = Duration::from_secs(10);
 /// Per cent of the packets that get lost in each direction, with the aim.
 const LOSSES: [(f64, f64); 2] = [(0.0, 0.8), (0.5, 0.5)];
+/// One way over the link of the downloads, and over each of the three between consumer, supernodes and provider.
+const DELAY: Duration = Duration::from_millis(40);
+const HOP_DELAY: Duration = Duration::from_millis(15);
+/// Number of measured intents.
+const INTENTS: usize = 15;
 
-pub(crate) async fn measure() -> anyhow::Result<Vec<Row>> {
+pub(crate) async fn measure(program: &Path) -> anyhow::Result<Vec<Row>> {
     let unshare = || {
         let mut command = Command::new("unshare");
         command.args(["--net", "--map-root-user"]);
@@ -37,14 +48,14 @@ pub(crate) async fn measure() -> anyhow::Result<Vec<Row>> {
         eprintln!("left out: this part needs Python, iproute2, and the right to create network namespaces and devices");
         return Ok(Vec::new());
     }
-    Ok(serde_json::from_str(&output(unshare().arg(std::env::current_exe()?).env(INSIDE, "1")).await?)?)
+    Ok(serde_json::from_str(&output(unshare().arg(std::env::current_exe()?).env(INSIDE, program)).await?)?)
 }
 
 /// Measures in a namespace without other devices.
-pub(crate) async fn measure_inside() -> anyhow::Result<Vec<Row>> {
+pub(crate) async fn measure_inside(program: &Path) -> anyhow::Result<Vec<Row>> {
     let mut rows = Vec::new();
     for (loss, aim) in LOSSES {
-        let mut link = start_link(loss).await?;
+        let mut link = start_link(DELAY, loss).await?;
         let listener = TcpListener::bind((NEAR, 0)).await?;
         let client = TcpStream::connect((FAR, listener.local_addr()?.port())).await?;
         let reference = rate(listener.accept().await?.0, client).await?;
@@ -57,13 +68,38 @@ pub(crate) async fn measure_inside() -> anyhow::Result<Vec<Row>> {
         }
         link.kill().await?;
     }
+    rows.push(intent(program).await?);
     Ok(rows)
 }
 
-/// Starts a link of 200 Mbit/s with a round trip of 80 ms, and a queue of as many.
-async fn start_link(loss: f64) -> anyhow::Result<Child> {
+/// Measures an intent in another domain from its RESERVE on, in round trips between consumer and provider.
+async fn intent(program: &Path) -> anyhow::Result<Row> {
+    let _link = start_link(HOP_DELAY, 0.0).await?;
+    // The nodes must reach each other over the link alone.
+    let detour = format!(
+        "ip rule add pref 2 lookup local && ip rule add pref 1 iif lo to {NEAR} prohibit && ip rule del pref 0"
+    );
+    output(Command::new("sh").args(["-c", &detour])).await?;
+    let world = World::start_with(program, |number| {
+        let at = |address| format!("[\"/ip4/{address}/udp/{}/quic-v1\"]", 7401 + number);
+        format!("listen = {}\nexternal-addresses = {}\n", at(NEAR), at(FAR))
+    });
+    let world = world.await?;
+    let (file, mut took) = (example(&world.sandbox)?, Vec::new());
+    for _ in 0..=INTENTS {
+        let phases = run_intent(&world.consumer, &file).await?.0["phasesMs"].take();
+        let phase = |name: &str| Duration::from_millis(phases[name].as_u64().unwrap_or(0));
+        took.push(phase("reserve") + phase("peer") + phase("deploy"));
+    }
+    let figure = "intent in another domain over 90 ms, from RESERVE until it runs, median, beside a round trip";
+    // The provider gets the component in the first run.
+    Ok(Row::beside(figure, percentile(&mut took[1..], 50), HOP_DELAY * 6, 3.5))
+}
+
+/// Starts a link of 200 Mbit/s with a queue of 80 ms.
+async fn start_link(delay: Duration, loss: f64) -> anyhow::Result<Child> {
     let mut link = Command::new("python3")
-        .args(["-c", include_str!("link.py"), NEAR, "40", "200", "80", &loss.to_string()])
+        .args(["-c", include_str!("link.py"), NEAR, &delay.as_millis().to_string(), "200", "80", &loss.to_string()])
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()?;

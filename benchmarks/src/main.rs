@@ -87,8 +87,8 @@ impl Part {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    if std::env::var_os(distance::INSIDE).is_some() {
-        println!("{}", serde_json::to_string(&distance::measure_inside().await?)?);
+    if let Some(program) = std::env::var_os(distance::INSIDE) {
+        println!("{}", serde_json::to_string(&distance::measure_inside(program.as_ref()).await?)?);
         return Ok(());
     }
     let Args { parts, program, output } = Args::parse();
@@ -112,7 +112,7 @@ async fn main() -> anyhow::Result<()> {
             Part::Containers => containers::measure(&program).await?,
             Part::Start => start::measure(&program).await?,
             Part::Tunnel => tunnel::measure().await?,
-            Part::Distance => distance::measure().await?,
+            Part::Distance => distance::measure(&program).await?,
             Part::Library => library::measure(&program).await?,
             Part::Lookup => lookup::measure(),
             Part::Simulator => simulator::measure(&program).await?,

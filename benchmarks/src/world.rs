@@ -40,12 +40,18 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn start(program: &Path) -> anyhow::Result<Self> {
+        Self::start_with(program, |_| String::new()).await
+    }
+
+    /// Starts the nodes with further settings, which depend on a number that is different for each.
+    pub(crate) async fn start_with(program: &Path, of: impl Fn(u16) -> String) -> anyhow::Result<Self> {
         let sandbox = Sandbox::new(program)?;
-        let consumer_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", "").await?;
-        let provider_supernode = sandbox.create_domain_as("sp", "beta", "supernode", EXPOSE).await?;
-        let provider = sandbox.join_as("p", &provider_supernode, "node", &offer(40)).await?;
+        let consumer_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", &of(0)).await?;
+        let provider_supernode = sandbox.create_domain_as("sp", "beta", "supernode", &(of(1) + EXPOSE)).await?;
+        let provider = sandbox.join_as("p", &provider_supernode, "node", &(of(2) + &offer(40))).await?;
         // With this maximum age, the consumer sends a query each time, even if it knows an offer already.
-        let consumer = sandbox.join_as("c", &consumer_supernode, "node", "[rear]\nmax-age = \"1ms\"\n").await?;
+        let asks_always = of(3) + "[rear]\nmax-age = \"1ms\"\n";
+        let consumer = sandbox.join_as("c", &consumer_supernode, "node", &asks_always).await?;
         sandbox.make_partners(&consumer_supernode, &provider_supernode, "beta", "alpha").await?;
         for node in [&consumer, &provider] {
             node.until("/v1/partners", has_rows).await?;
