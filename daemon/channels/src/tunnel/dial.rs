@@ -14,7 +14,7 @@ use rear_proto::{
 use tokio::{
     io::AsyncWriteExt as _,
     sync::OwnedSemaphorePermit,
-    time::{Instant, timeout},
+    time::{sleep, timeout},
 };
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
@@ -37,12 +37,14 @@ pub(super) fn module_time(size: u64) -> Duration {
     Duration::from_secs(30 + size / (128 << 10))
 }
 
-/// The task that opens a stream before its request.
+/// The task that opens a stream before its request. It closes a stream that waits too long: the remote end waits only seconds for its
+/// purpose.
 pub(super) struct EarlyStream {
-    task: AbortOnDropHandle<Result<Secure<MeteredStream>, Failure>>,
-    /// Cancelled when the task ends.
+    task: AbortOnDropHandle<Result<Option<Secure<MeteredStream>>, Failure>>,
+    /// Cancelled when the stream is open, or has failed.
     done: CancellationToken,
-    since: Instant,
+    /// Cancelled when a request wants the stream.
+    wanted: CancellationToken,
 }
 
 /// Starts to open the stream for a contract's first request, unless that was sent.
@@ -50,15 +52,22 @@ pub(super) fn connect_early(state: &Arc<TunnelState>, router: &Arc<Router>) {
     let mut early = router.early.lock().unwrap_or_else(PoisonError::into_inner);
     if early.is_none() && !router.has_requested.load(Ordering::Relaxed) {
         let (shared, router) = (Arc::clone(state), Arc::clone(router));
-        let done = CancellationToken::new();
-        let running = done.clone().drop_guard();
+        let (done, wanted) = (CancellationToken::new(), CancellationToken::new());
+        let (connecting, request) = (done.clone().drop_guard(), wanted.clone());
         let task = AbortOnDropHandle::new(state.tasks.spawn(async move {
-            let _running = running;
-            router.stop.run_until_cancelled(connect(&shared, &router, None)).await.unwrap_or(Err(Failure::NoRouter))
+            let opening = async {
+                let expiry = sleep(shared.timeouts.opening / 2);
+                let stream = connect(&shared, &router, None).await?;
+                drop(connecting);
+                tokio::select! {
+                    biased;
+                    () = expiry, if !request.is_cancelled() => Ok(None),
+                    () = request.cancelled() => Ok(Some(stream)),
+                }
+            };
+            router.stop.run_until_cancelled(opening).await.unwrap_or(Err(Failure::NoRouter))
         }));
-        #[allow(clippy::disallowed_methods, reason = "measures the age of a stream, as its timeout does")]
-        let since = Instant::now();
-        *early = Some(EarlyStream { task, done, since });
+        *early = Some(EarlyStream { task, done, wanted });
     }
 }
 
@@ -74,16 +83,13 @@ async fn is_worth_zero_rtt(state: &TunnelState, router: &Router, message: &Fabri
     }
 }
 
-/// Takes the stream that was opened in advance, unless it has failed before this call, or soon will: the remote end waits only seconds for
-/// its purpose.
-async fn take_early(state: &TunnelState, router: &Router) -> Result<Option<Secure<MeteredStream>>, Failure> {
+/// Takes the stream that was opened in advance, unless it has failed or expired before this call.
+async fn take_early(router: &Router) -> Result<Option<Secure<MeteredStream>>, Failure> {
     let Some(early) = router.early.lock().unwrap_or_else(PoisonError::into_inner).take() else { return Ok(None) };
-    let is_old = early.task.is_finished();
-    if is_old && early.since.elapsed() > state.timeouts.opening / 2 {
-        return Ok(None);
-    }
+    let is_old = early.done.is_cancelled();
+    early.wanted.cancel();
     match early.task.await.unwrap_or(Err(Failure::NoRouter)) {
-        Ok(mut stream) => Ok((!spare::has_failed(&mut stream)).then_some(stream)),
+        Ok(stream) => Ok(stream.and_then(|mut stream| (!spare::has_failed(&mut stream)).then_some(stream))),
         Err(_) if is_old => Ok(None),
         Err(failure) => Err(failure),
     }
@@ -103,7 +109,7 @@ pub(super) async fn request(
         return Ok(response);
     }
     let keeps = !state.timeouts.spare.is_zero() && (is_first || !is_regular(message));
-    let mut stream = match take_early(state, router).await? {
+    let mut stream = match take_early(router).await? {
         Some(early) => early,
         None if is_regular(message) => connect(state, router, None).await?,
         None => take_or_connect(state, router, None).await?,
