@@ -16,14 +16,15 @@ use kernel::planted::{self, Bug};
 const MAY_USE: &[(&str, &[&str])] = &[
     ("kernel", &[]),
     ("rear-proto", &["kernel"]),
-    ("orchestrator", TYPES),
-    ("rear", TYPES),
-    ("discovery", TYPES),
-    ("contract", TYPES),
-    ("network", TYPES),
-    ("vfabric", TYPES),
-    ("federation", TYPES),
-    ("library", TYPES),
+    ("manager-messages", TYPES),
+    ("orchestrator", MANAGER),
+    ("rear", MANAGER),
+    ("discovery", MANAGER),
+    ("contract", MANAGER),
+    ("network", MANAGER),
+    ("vfabric", MANAGER),
+    ("federation", MANAGER),
+    ("library", MANAGER),
     ("manifests", &["kernel", "rear-proto", "orchestrator"]),
     ("compose", &["kernel", "rear-proto", "orchestrator", "manifests"]),
     ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "places", "kubernetes", "memory-cluster"]),
@@ -32,6 +33,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "kernel",
             "rear-proto",
+            "manager-messages",
             "orchestrator",
             "rear",
             "discovery",
@@ -47,6 +49,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "kernel",
             "rear-proto",
+            "manager-messages",
             "orchestrator",
             "rear",
             "discovery",
@@ -77,6 +80,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "kernel",
             "rear-proto",
+            "manager-messages",
             "orchestrator",
             "rear",
             "discovery",
@@ -124,6 +128,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "benchmarks",
         &["kernel", "rear-proto", "discovery", "federation", "simulations", "transport", "daemon", "tombolo"],
     ),
+    ("dev-features", &["transport", "daemon"]),
+    ("compatibility", &["kernel", "rear-proto", "runtime", "transport", "agent", "simulations"]),
     ("fuzz", &["kernel", "rear-proto", "orchestrator", "manifests", "compose", "ledger", "blob-store", "transport"]),
 ];
 
@@ -150,11 +156,15 @@ const PROGRAM: (&str, &str) = ("tombolo", "node");
 /// The crates that all deciders may use.
 const TYPES: &[&str] = &["kernel", "rear-proto"];
 
+/// The crates that a manager may use.
+const MANAGER: &[&str] = &["kernel", "rear-proto", "manager-messages"];
+
 /// The crates that decide, and those with the types for it. None of their dependencies may have an async runtime,
 /// network, disk or clock.
 const PURE: &[&str] = &[
     "kernel",
     "rear-proto",
+    "manager-messages",
     "orchestrator",
     "rear",
     "discovery",
@@ -208,6 +218,9 @@ const NAMED_BY: &[(&str, &[&str])] = &[
     ("plotters*", &["simulations"]),
 ];
 
+/// Crates without code that runs. They name the features and the types of any dependency.
+const DECLARATIONS_ONLY: &[&str] = &["dev-features", "compatibility"];
+
 /// Crates on which no pure crate may depend, not even indirectly.
 const NEVER_BELOW_PURE: &[&str] =
     &["tokio*", "libp2p*", "sled", "mio", "async-std", "wasmtime*", "axum", "hyper*", "reqwest", "futures*", "socket2"];
@@ -247,13 +260,8 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
 ];
 
 /// The signature scheme of simulations, and the files that may use it: none of a daemon or a decider.
-const NAME_CHEAP: &[&str] = &[
-    "rear-proto/src/signed.rs",
-    "rear-proto/src/signed/",
-    "rear-proto/src/renamed.rs",
-    "simulations/",
-    "node/tests/released_names.rs",
-];
+const NAME_CHEAP: &[&str] =
+    &["rear-proto/src/signed.rs", "rear-proto/src/signed/", "rear-proto/src/renamed.rs", "simulations/"];
 
 /// Words that pure crates must not use in code, except in tests.
 const FORBIDDEN_WORDS: &[&str] = &[
@@ -281,7 +289,10 @@ const FORBIDDEN_WORDS: &[&str] = &[
 /// The maximum length of a file, in lines.
 const LONGEST: usize = 800;
 
-fn metadata() -> Metadata {
+/// The generated files, which may be longer.
+const GENERATED: &str = "compatibility/src/v";
+
+pub(crate) fn metadata() -> Metadata {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
     // Building this test has downloaded the packages, except those for other platforms. So leave these out, and stay
     // offline.
@@ -329,6 +340,9 @@ fn each_crate_uses_only_those_of_ours_that_it_may() {
 #[test]
 fn outside_crates_are_named_only_by_those_that_may() {
     for package in metadata().workspace_packages() {
+        if DECLARATIONS_ONLY.contains(&package.name.as_str()) {
+            continue;
+        }
         for dependency in &package.dependencies {
             for (pattern, by) in NAMED_BY.iter().filter(|(pattern, _)| matches(pattern, &dependency.name)) {
                 let name = &package.name;
@@ -415,7 +429,7 @@ fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
 #[test]
 fn only_listed_files_name_restricted_libraries() {
     for (path, text) in crate::sources::all(".rs") {
-        if path == "kernel/tests/architecture.rs" {
+        if path == "kernel/tests/architecture.rs" || path.starts_with("compatibility/") {
             continue;
         }
         for (at, line) in code(&text) {
@@ -439,7 +453,8 @@ fn contains_word(line: &str, word: &str) -> bool {
 #[test]
 fn deciders_use_no_clock_disk_or_randomness() {
     for (path, text) in crate::sources::all(".rs") {
-        let pure = PURE.iter().any(|name| path.starts_with(&format!("{name}/src/")));
+        let pure = PURE.iter().any(|name| path.starts_with(&format!("{name}/src/")))
+            || path.starts_with("agent/manager-messages/");
         if !pure || path.ends_with("/tests.rs") || path.contains("/tests/") {
             continue;
         }
@@ -455,7 +470,7 @@ fn every_file_is_short_and_starts_with_its_purpose() {
     for (path, text) in crate::sources::all(".rs") {
         assert!(text.starts_with("//!"), "{path} must start with a `//!` comment");
         let lines = text.lines().count();
-        assert!(lines <= LONGEST, "{path} has {lines} lines, more than {LONGEST}");
+        assert!(lines <= LONGEST || path.starts_with(GENERATED), "{path} has {lines} lines, more than {LONGEST}");
     }
 }
 

@@ -1,0 +1,1 @@
+//! Messages between the managers of one node.

@@ -1,0 +1,1 @@
+//! Compiles only if the public API of every release still does.

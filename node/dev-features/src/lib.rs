@@ -1,0 +1,7 @@
+//! Makes `cargo run`, `cargo test --workspace` and `simulations/stack` share one build of their dependencies.
+//!
+//! Cargo compiles a crate, and everything that depends on it, once for each set of features. This crate has no code:
+//! its manifest turns on every feature that only some of those builds need, and it is a default member of the
+//! workspace. The programs don't depend on it, so `cargo install` and the packages leave these features out.
+//!
+//! `kernel/tests/build.rs` names any feature that is missing here.
