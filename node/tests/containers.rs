@@ -36,7 +36,7 @@ pub(crate) fn create_image() -> bool {
         if has_engine {
             import(IMAGE, "page of a container\n");
         } else {
-            eprintln!("skipped: needs Docker, and busybox-static for an image");
+            support::skip("needs Docker, and busybox-static for an image");
         }
         has_engine
     })

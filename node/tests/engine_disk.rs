@@ -191,7 +191,7 @@ impl Small {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn below_its_floor_an_engine_sells_nothing_frees_images_then_stops_a_pod_and_recovers() {
-    let Some(mut small) = Small::new().await else { return eprintln!("skipped: needs root, and Docker's engine") };
+    let Some(mut small) = Small::new().await else { return support::skip("needs root, and Docker's engine") };
     small.node.expect(&["init", "--domain", "test", "--runtime", "docker"]).await.unwrap();
     small.node.use_loopback().unwrap();
     small.node.configure(&format!("[vfabric]\ngrace = \"1s\"\n[runtime]\nengine-floor-mib = {FLOOR_MIB}")).unwrap();

@@ -236,7 +236,7 @@ fn files_that_another_user_left_in_a_node_are_named() {
     use std::os::unix::fs::chown;
 
     if !rustix::process::geteuid().is_root() {
-        return eprintln!("skipped: only root can run programs as another user");
+        return support::skip("only root can run programs as another user");
     }
     let sandbox = support::sandbox();
     fs::set_permissions(sandbox.path(), fs::Permissions::from_mode(0o755)).unwrap();
@@ -291,7 +291,7 @@ async fn a_node_reports_a_full_disk_and_starts_again() {
     match PrivateDisk::new(node.dir(), DISK_MIB).await {
         Ok(disk) => node.use_disk(disk),
         // The system may not permit it.
-        Err(error) => return eprintln!("skipped: cannot create a small disk: {error:#}"),
+        Err(error) => return support::skip(&format!("cannot create a small disk: {error:#}")),
     }
     node.expect(&["init", "--domain", "test", "--no-offer"]).await.unwrap();
     node.configure("listen = [\"/ip4/127.0.0.1/tcp/0\"]\nmdns = false\n[storage]\nfloor-mib = 2").unwrap();

@@ -26,7 +26,7 @@ fn create_image() -> bool {
     static HAS_IMAGE: OnceLock<bool> = OnceLock::new();
     *HAS_IMAGE.get_or_init(|| {
         if docker(&["version"]).is_none() {
-            eprintln!("skipped: needs Docker");
+            support::skip("needs Docker");
             return false;
         }
         let folder = tempfile::tempdir().unwrap();

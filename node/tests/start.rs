@@ -232,7 +232,7 @@ async fn a_node_with_damaged_files_starts_on_a_full_disk() {
     match PrivateDisk::new(node.dir(), 16).await {
         Ok(disk) => node.use_disk(disk),
         // The system may not permit it.
-        Err(error) => return eprintln!("skipped: cannot create a small disk: {error:#}"),
+        Err(error) => return support::skip(&format!("cannot create a small disk: {error:#}")),
     }
     node.expect(&["init", "--domain", "test", "--no-offer", "--runtime", "wasm"]).await.unwrap();
     node.use_loopback().unwrap();

@@ -1,5 +1,5 @@
-//! Pods in a real cluster, such as `.ci/kubernetes/cluster` starts. `TOMBOLO_TEST_KUBECONFIG` names its kubeconfig;
-//! without it, these tests only say so.
+//! Pods in a real cluster, such as `.ci/kubernetes/cluster` starts. `TOMBOLO_TEST_KUBECONFIG` names its kubeconfig.
+//! `.ci/run kubernetes` starts a cluster and runs these tests.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,11 +18,9 @@ use tokio::sync::mpsc;
 const SERVER: &str =
     "echo started; mkdir -p /tmp/www; echo hello from a pod > /tmp/www/index.html; httpd -f -p 80 -h /tmp/www";
 
-async fn cluster(owner: &str) -> Option<(Kubernetes, mpsc::Receiver<Event>)> {
-    let Some(kubeconfig) = std::env::var_os("TOMBOLO_TEST_KUBECONFIG").map(PathBuf::from) else {
-        eprintln!("skipped: needs a cluster for tests, and its kubeconfig in TOMBOLO_TEST_KUBECONFIG");
-        return None;
-    };
+async fn cluster(owner: &str) -> (Kubernetes, mpsc::Receiver<Event>) {
+    let kubeconfig = std::env::var_os("TOMBOLO_TEST_KUBECONFIG").map(PathBuf::from);
+    let kubeconfig = kubeconfig.expect("TOMBOLO_TEST_KUBECONFIG must name the kubeconfig of a cluster for tests");
     let (sender, events) = mpsc::channel(64);
     let config = KubernetesConfig {
         owner: owner.to_owned(),
@@ -38,7 +36,7 @@ async fn cluster(owner: &str) -> Option<(Kubernetes, mpsc::Receiver<Event>)> {
         clock: None,
         network: Arc::new(Isolated),
     };
-    Some((Kubernetes::connect(config, sender).await.unwrap(), events))
+    (Kubernetes::connect(config, sender).await.unwrap(), events)
 }
 
 fn spec(id: &str, script: &str, restart: Restart) -> PodSpec {
@@ -74,8 +72,9 @@ async fn until(events: &mut mpsc::Receiver<Event>, fits: impl Fn(&Status) -> boo
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a cluster: .ci/run kubernetes"]
 async fn pod_serves_its_port_and_survives_a_restart_of_the_node() {
-    let Some((first, mut events)) = cluster("survivor").await else { return };
+    let (first, mut events) = cluster("survivor").await;
     let spec = spec("aa", SERVER, Restart::Always);
     first.start_pod(spec.clone()).await.unwrap();
     until(&mut events, |status| *status == Status::Running).await;
@@ -93,7 +92,7 @@ async fn pod_serves_its_port_and_survives_a_restart_of_the_node() {
     assert!(page.1.starts_with("hello"), "{page:?}");
     first.shutdown().await;
 
-    let (second, mut events) = cluster("survivor").await.unwrap();
+    let (second, mut events) = cluster("survivor").await;
     second.start_pod(spec.clone()).await.unwrap();
     until(&mut events, |status| *status == Status::Running).await;
     let lines = second.logs(&spec.id, 0).await.lines;
@@ -103,8 +102,9 @@ async fn pod_serves_its_port_and_survives_a_restart_of_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a cluster: .ci/run kubernetes"]
 async fn workload_that_fails_is_reported_with_its_exit_code() {
-    let Some((driver, mut events)) = cluster("failing").await else { return };
+    let (driver, mut events) = cluster("failing").await;
     let spec = spec("bb", "echo broken; exit 3", Restart::Never);
     driver.start_pod(spec.clone()).await.unwrap();
     let status = until(&mut events, Status::has_ended).await;
@@ -114,8 +114,9 @@ async fn workload_that_fails_is_reported_with_its_exit_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a cluster: .ci/run kubernetes"]
 async fn room_of_a_contract_is_kept_for_its_pod() {
-    let Some((driver, mut events)) = cluster("room").await else { return };
+    let (driver, mut events) = cluster("room").await;
     let mut machines = driver.machines();
     let machine = soon(machines.wait_for(Option::is_some)).await.unwrap().clone().unwrap().remove(0);
     let most = machine.free.cpu.to_millis();

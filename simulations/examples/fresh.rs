@@ -1,9 +1,9 @@
 //! Runs all shipped scenarios for a short time with new seeds, and prints each failure with the command that repeats
-//! it. The exit status is always 0: a failure here must not block a change.
+//! it. Every scenario runs at least once; further rounds start until SECONDS have passed. Exits with 1 after a failure.
 //!
 //! `cargo run --release -p simulations --example fresh -- FIRST_SEED [SECONDS]`, for example with `$(date +%s)`.
 
-use std::{ops::ControlFlow, time::Duration};
+use std::{ops::ControlFlow, process::ExitCode, time::Duration};
 
 use kernel::Span;
 use simulations::{
@@ -16,32 +16,30 @@ use simulations::{
 /// Limits for large scenarios, so that all have their turn.
 const NODES: u32 = 300;
 const LENGTH: Span = Span::secs(600);
+/// A smaller run is only a convenience, so the search for one is short.
+const SHRINK_TIMEOUT: Duration = Duration::from_secs(15);
 
-fn main() {
+fn main() -> ExitCode {
     let mut numbers = std::env::args().skip(1).map(|text| text.parse::<u64>().ok());
     let first = numbers.next().flatten().unwrap_or(1);
     let time = Duration::from_secs(numbers.next().flatten().unwrap_or(60));
     let stopwatch = Stopwatch::start();
-    let in_time = || if stopwatch.elapsed() < time { ControlFlow::Continue(()) } else { ControlFlow::Break(()) };
     let threads = processors();
     let at_once = threads as u64;
     let (mut held, mut failed) = (0, 0);
-    for round in 0.. {
+    for round in (0..).take_while(|round| *round == 0 || stopwatch.elapsed() < time) {
         for scenario in shipped::all() {
-            if in_time().is_break() {
-                println!("new seeds from {first}: {held} runs passed, {failed} failed");
-                return;
-            }
             let trim = Trim {
                 nodes: (scenario.nodes() > NODES.into()).then_some(NODES),
                 length: (scenario.length > LENGTH).then_some(LENGTH),
                 ..Trim::default()
             };
             let seeds = first.saturating_add(round * at_once)..first.saturating_add((round + 1) * at_once);
-            let found = match search(&scenario, seeds, &trim, threads, &mut |_| in_time()) {
+            let found = match search(&scenario, seeds, &trim, threads, &mut |_| ControlFlow::Continue(())) {
                 Ok(found) => found,
                 Err(error) => {
                     println!("{}: {error}", scenario.name);
+                    failed += 1;
                     continue;
                 }
             };
@@ -57,10 +55,12 @@ fn main() {
             if !failure.may_shrink() {
                 continue;
             }
-            let budget = Budget { runs: 200, time: time / 4, threads };
+            let budget = Budget { runs: 200, time: SHRINK_TIMEOUT, threads };
             let run = |seed, trim: &Trim, watch: &mut Watch<'_>| run::run(&scenario, seed, trim, watch);
             let shrunk = shrink_failure(&scenario, &run, &failure, &trim, budget, &mut || ControlFlow::Continue(()));
             println!("  smaller run: {}", command(&scenario.name, seed, &shrunk.trim));
         }
     }
+    println!("new seeds from {first}: {held} runs passed, {failed} failed");
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

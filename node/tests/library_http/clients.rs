@@ -28,7 +28,7 @@ fn run(program: &str, args: &[&str]) -> Option<String> {
 fn works(program: &str, args: &[&str]) -> bool {
     let works = run(program, args).is_some();
     if !works {
-        eprintln!("skipped: needs {program} {}", args.join(" "));
+        support::skip(&format!("needs {program} {}", args.join(" ")));
     }
     works
 }

@@ -4,7 +4,7 @@
 pub mod borders;
 pub mod https;
 
-use std::{fs, path::PathBuf};
+use std::{fs, io::Write as _, path::PathBuf};
 
 use kernel::Resources;
 use serde_json::Value;
@@ -33,6 +33,13 @@ settle = "1s"
 /// Adds the longest time for which a contract lasts without contact.
 pub fn lasting(settings: &str, span: &str) -> String {
     settings.replace("[contract]", &format!("[contract]\nmax-away = \"{span}\""))
+}
+
+/// Reports that this machine can't run a test. With `TOMBOLO_NO_SKIP`, which CI sets, the test fails instead.
+pub fn skip(reason: &str) {
+    assert!(std::env::var_os("TOMBOLO_NO_SKIP").is_none(), "TOMBOLO_NO_SKIP forbids skipping this test: {reason}");
+    // Unlike `eprintln!`, this is shown for a test that passes.
+    writeln!(std::io::stderr(), "skipped: {reason}").unwrap();
 }
 
 pub fn sandbox() -> Sandbox {
