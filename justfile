@@ -66,7 +66,7 @@ ui-vendor:
 
 # The benchmarks, with their aims; `just bench lookup tunnel` runs some of them
 bench *parts:
-    cargo build --release
+    cargo build --release -p tombolo -p tombolo-sim
     cargo run --release -p benchmarks -- {{ parts }}
 
 # Commands and restarts of a node with ten times the usual size (wants 16 GB of memory)
@@ -129,7 +129,7 @@ hub:
 
 # Simulates 100,000 tasks, and prints their time and their rows
 simulated-tasks:
-    cargo test -p simulations --release --test agents -- --ignored --nocapture hundred_thousand
+    cargo test -p simulations --release --test all -- --ignored --nocapture hundred_thousand
 
 # Sells made-up GPUs with the Podman in a folder of conda-forge (wants root)
 gpus prefix:

@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod architecture;
+mod build;
 mod links;
+mod skipping;
 mod sources;
 mod wording;

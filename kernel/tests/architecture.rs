@@ -5,7 +5,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
     path::Path,
 };
 
@@ -292,7 +291,7 @@ const LONGEST: usize = 800;
 /// The generated files, which may be longer.
 const GENERATED: &str = "compatibility/src/v";
 
-pub(crate) fn metadata() -> Metadata {
+fn metadata() -> Metadata {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
     // Building this test has downloaded the packages, except those for other platforms. So leave these out, and stay
     // offline.
@@ -471,21 +470,5 @@ fn every_file_is_short_and_starts_with_its_purpose() {
         assert!(text.starts_with("//!"), "{path} must start with a `//!` comment");
         let lines = text.lines().count();
         assert!(lines <= LONGEST || path.starts_with(GENERATED), "{path} has {lines} lines, more than {LONGEST}");
-    }
-}
-
-#[test]
-fn every_file_of_tests_belongs_to_a_program_that_is_run() {
-    let sources: BTreeMap<_, _> = crate::sources::all(".rs").into_iter().collect();
-    for (path, all) in sources.iter().filter(|(path, _)| path.ends_with("/tests/all.rs")) {
-        let folder = path.trim_end_matches("all.rs");
-        let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().join(folder).join("../Cargo.toml");
-        let manifest = fs::read_to_string(manifest).unwrap();
-        let files = sources.keys().filter_map(|other| other.strip_prefix(folder)).filter(|file| !file.contains('/'));
-        for file in files {
-            let module = format!("mod {};", file.trim_end_matches(".rs"));
-            let is_run = all.contains(&module) || manifest.contains(&format!("path = \"tests/{file}\""));
-            assert!(is_run, "{folder}{file} is neither in all.rs nor in the manifest");
-        }
     }
 }

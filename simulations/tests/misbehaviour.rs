@@ -1,5 +1,4 @@
 //! Each kind of misbehaviour alone, of a member and of a partner's supernode: honest nodes pass all checks, and learn.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::ops::ControlFlow;
 

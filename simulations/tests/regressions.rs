@@ -2,7 +2,6 @@
 //!
 //! A failure prints the command that repeats it. A new failure becomes a row before it is corrected; `tombolo sim`
 //! prints the row.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 

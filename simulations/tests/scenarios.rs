@@ -2,7 +2,6 @@
 //!
 //! In release builds, scenarios have their full size, except for large ones; in debug builds all are small and run
 //! once, so that they take seconds. A failure prints the command that repeats it.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::ops::ControlFlow;
 

@@ -1,6 +1,5 @@
 //! Tests of the search with real runs: the failure is the same on any number of threads, and the smaller run fails in
 //! the same way.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::{ops::ControlFlow, time::Duration};
 

@@ -1,23 +1,22 @@
 //! Random inputs, in any number and order, cause no panic and break no promise.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod common;
 
 use std::collections::BTreeSet;
 
-use common::*;
 use kernel::{AllocationId, ContractId, Manager as _, RequestId, Rng, Span, Ticket, Time};
+use manager_messages::{FoundContract, Keep, ToContract, ToNetwork, ToRear, ToVfabric};
 use proptest::prelude::*;
 use rear_proto::{
     Code, Extensions, Refusal, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    local::{FoundContract, Keep, Placement, ToContract, ToNetwork, ToRear, ToVfabric},
+    local::Placement,
     workload::Status,
 };
 use vfabric::{
     Config, Effect, Input, Manager,
     messages::{Instance, RuntimeCommand, RuntimeEvent},
 };
+
+use crate::common::*;
 
 /// Returns an input for a small world with two contracts, two allocations, two names and two requests. `last` is the
 /// number of the latest request or inquiry that the manager sent.

@@ -1,18 +1,16 @@
 //! The consumer's side of a peering, tested through the manager's inputs and effects.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod common;
-
-use common::*;
 use kernel::{Digest, Manager as _, NodeId, Span, Ticket};
+use manager_messages::{ToOrchestrator, ToVfabric};
 use rear_proto::{
     Code,
     fabric::{FabricRequest, FabricResponse},
-    local::{ToOrchestrator, ToVfabric},
     pod::{Container, Pod},
     workload::{Cause, Image, Reason, Status, Workload},
 };
 use vfabric::{Effect, Input, PeeringState};
+
+use crate::common::*;
 
 fn reconnected() -> Input {
     Input::Manager(ToVfabric::PeerUp { node: PEER })
@@ -447,7 +445,7 @@ fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
     let (request, mut test) = (kernel::RequestId(8), running());
     let second = ToVfabric::Deploy { request, on: THERE, workload: Box::new(workload("web")) };
     let refused = ["status 8 Failed: another replica 'web' is deployed in the same place", "last lines 8 0"];
-    let keep = rear_proto::local::Keep::Nothing;
+    let keep = manager_messages::Keep::Nothing;
     test.on(Input::Manager(second), &refused)
         .on(
             Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload: "web".to_owned(), keep }),

@@ -1,17 +1,15 @@
 //! Ended workloads stay ended at both ends of a contract and across restarts, and their last log lines are kept.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod common;
-
-use common::*;
 use kernel::Span;
+use manager_messages::ToVfabric;
 use rear_proto::{
     Code, Extensions,
     fabric::{FabricRequest, FabricResponse},
-    local::ToVfabric,
     workload::{Restart, Status, Workload},
 };
 use vfabric::{Input, messages::RuntimeEvent};
+
+use crate::common::*;
 
 const RESTARTED: &str = "its node restarted while it ran, and 'restart: never' allows no second run";
 

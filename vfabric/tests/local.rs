@@ -1,15 +1,11 @@
 //! Replicas that run on the node that wants them.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod common;
-
-use common::*;
 use kernel::{Span, Ticket};
-use rear_proto::{
-    local::ToVfabric,
-    workload::{Image, Status},
-};
+use manager_messages::ToVfabric;
+use rear_proto::workload::{Image, Status};
 use vfabric::{Input, messages::RuntimeEvent};
+
+use crate::common::*;
 
 const STARTED: &str = "start web within cpu 1, memory 64Mi";
 

@@ -1,23 +1,21 @@
 //! A consumer and a provider over a connection that loses, repeats and reorders messages, with restarts of both. In
 //! the end exactly the wanted workloads run, and the consumer knows their status.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod common;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::{ALLOCATION, CONTRACT, DIGEST, ME, PEER, THERE, signed, workload};
 use kernel::{AllocationId, Manager as _, NodeId, RequestId, Rng, Span, Ticket, Time};
+use manager_messages::{FoundContract, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Code, Refusal, Trace,
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    local::{FoundContract, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric},
     workload::Status,
 };
 use vfabric::{
     Config, Effect, Input, Manager, PeeringState,
     messages::{Instance, RuntimeCommand, RuntimeEvent, Target},
 };
+
+use crate::common::{ALLOCATION, CONTRACT, DIGEST, ME, PEER, THERE, signed, workload};
 
 /// The consumer's allocation of type VirtualNode.
 const VIRTUAL: AllocationId = AllocationId([8; 16]);

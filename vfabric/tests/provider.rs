@@ -1,17 +1,15 @@
 //! The provider's side of a peering, tested through the manager's inputs and effects.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod common;
-
-use common::*;
 use kernel::{Manager as _, NodeId, Rng, Span, Ticket, Time};
+use manager_messages::{FoundContract, ToVfabric};
 use rear_proto::{
     Code, Extensions, Refusal, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    local::{FoundContract, ToVfabric},
     workload::{Image, Port, Status, Workload},
 };
 use vfabric::{Config, Effect, Input, Manager, PeeringState, messages::RuntimeEvent};
+
+use crate::common::*;
 
 fn peering_request() -> FabricRequest {
     FabricRequest::ResourceRequest { contract: CONTRACT }

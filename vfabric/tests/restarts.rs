@@ -1,17 +1,15 @@
 //! Restarts of a provider: the consumer notices them by its regular checks, or by the provider's notice.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-mod common;
-
-use common::*;
 use kernel::Span;
+use manager_messages::ToVfabric;
 use rear_proto::{
     Code,
     fabric::{FabricRequest, FabricResponse},
-    local::ToVfabric,
     workload::Status,
 };
 use vfabric::{Config, Input, PeeringState};
+
+use crate::common::*;
 
 // -- at the consumer ------------------------------------------------------------------------------------
 

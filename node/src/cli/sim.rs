@@ -106,7 +106,8 @@ fn build(own: &Path, root: &Path) -> anyhow::Result<()> {
     let folder = own.parent().context("this program is in no folder")?;
     let profile = folder.file_name().filter(|name| *name != "debug").unwrap_or_else(|| "dev".as_ref());
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(["build", "--package", PROGRAM, "--profile"]).arg(profile).current_dir(root);
+    // Unlike `--package`, `--bin` selects the same features as `cargo run`, so nothing is compiled twice.
+    command.args(["build", "--bin", PROGRAM, "--profile"]).arg(profile).current_dir(root);
     command.arg("--target-dir").arg(folder.parent().unwrap_or(folder));
     // Some dependencies are built again if these variables of `cargo run` differ.
     for (name, _) in env::vars_os() {

@@ -1,7 +1,4 @@
 //! A run depends only on its plan and its seed.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-
-mod plans;
 
 use std::{collections::BTreeSet, process::Command};
 
@@ -10,7 +7,7 @@ use simulations::plan::FaultAct;
 
 #[test]
 fn the_same_seed_gives_the_same_run_and_another_one_another() {
-    let plan = plans::story_three()
+    let plan = crate::plans::story_three()
         .with_intent("alpha/C1", 9_000, 10_000)
         .with_fault(2_000, |node| FaultAct::Crash { node: node("beta/S0"), back_after: Span::secs(2) })
         .with_fault(7_000, |node| FaultAct::Partition { side: vec![node("beta/P1")], lasts: Span::secs(4) });

@@ -1,5 +1,4 @@
 //! The simulator's misbehaviour over the real transport: honest nodes pass the same checks.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use simulations::{
     misbehaviour::{Costs, NodeCosts},

@@ -5,7 +5,7 @@ use kernel::{ContractId, Span};
 use orchestrator::{Intent, Phase};
 use rear_proto::workload::Restart;
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     domains::{
         open,

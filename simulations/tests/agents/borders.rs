@@ -7,7 +7,7 @@ use orchestrator::{IntentView, Phase, check_story};
 use rear_proto::Response;
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     domains::{
         Member, alike, catalogue, node, open, story_three,

@@ -7,7 +7,7 @@ use orchestrator::Phase;
 use rear_proto::{Mode, Selector};
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     make::{fast, id, intent, offer, one, resources},
 };

@@ -8,7 +8,7 @@ use rear::offer::Offer;
 use rear_proto::{Kind, Money};
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     domains::{alike, node, open, supernode},
     make::{id, impatient, intent, offer, resources},

@@ -6,7 +6,7 @@ use orchestrator::Phase;
 use rear_proto::{Mode, message::EndReason};
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     make::{fast, id, impatient, intent, offer, one, resources, slow},
     seeds::moments,

@@ -8,7 +8,7 @@ use orchestrator::Phase;
 use rear_proto::{Code, Refusal, operator::Quota};
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     domains::{alike, node, supernode, zone},
     make::{fast, id, intent, offer, resources},

@@ -5,7 +5,7 @@ use agent::Command;
 use kernel::Span;
 use orchestrator::Phase;
 
-use crate::{
+use crate::agents::{
     random_actions::{Storm, storm},
     world::{
         CrashKind, Faults, World,

@@ -7,7 +7,7 @@ use orchestrator::{Intent, Phase};
 use rear_proto::workload::Restart;
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     make::{fast, id, intent, offer, resources, with_restart},
     seeds,

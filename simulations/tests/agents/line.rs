@@ -15,7 +15,7 @@ use simulations::{
 };
 use vfabric::messages::RuntimeCommand;
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     make::{fast_with_workers, id, intent, offer_for_workers, with_restart, with_tasks},
 };

@@ -15,7 +15,7 @@ use rear_proto::{
 };
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     make::{fast, id, intent, offer, one, resources},
     seeds::{PrintsRepeat, are_all, seeds},

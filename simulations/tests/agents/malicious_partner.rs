@@ -12,7 +12,7 @@ use rear_proto::{
 };
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     domains::{alike, node, open, supernode},
     make::{id, intent, offer, resources},

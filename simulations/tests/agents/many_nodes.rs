@@ -8,7 +8,7 @@ use orchestrator::Phase;
 use rear_proto::membership::Role;
 use simulations::plan::{DomainNo, NodeNo};
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     domains::{Domain, Member, alike, node, open, supernode},
     make::{id, impatient, intent, offer, resources},

@@ -2,14 +2,14 @@
 //! within a lease, nothing is sold twice, the intent runs again if there is a second path, and all parties agree after
 //! a restart.
 //!
-//! `TOMBOLO_EVERY=1 cargo test -p simulations --test agents path_crashes` tests every batch; by default only some are tested.
+//! `TOMBOLO_EVERY=1 cargo test -p simulations --test all path_crashes` tests every batch; by default only some are tested.
 
 use agent::Command;
 use kernel::{Rng, Span};
 use orchestrator::Phase;
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     domains::{
         node, story_three,
@@ -222,7 +222,7 @@ fn storm(range: std::ops::Range<u64>, faults: Faults, acts: usize, crashes: bool
             world.run(Span::millis(below(most)));
         }
         world.heal();
-        world.run(crate::world::quiet::QUIET);
+        world.run(crate::agents::world::quiet::QUIET);
         world.check_quiet();
         contracts += world.seen().get("contracts").copied().unwrap_or(0);
     }

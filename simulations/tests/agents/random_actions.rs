@@ -6,7 +6,7 @@ use rear_proto::{Mode, workload::Restart};
 
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     make::{fast, hasty, id, intent, offer, one, resources, with_restart},
     seeds::{PrintsRepeat, seeds},
@@ -171,7 +171,7 @@ impl Run {
         self.world.run(Span::secs(5));
         let offer = Box::new(Self::offer(1));
         self.world.command(self.provider, Command::Offer(offer));
-        self.world.run(crate::world::quiet::QUIET);
+        self.world.run(crate::agents::world::quiet::QUIET);
     }
 
     fn consumer(&mut self) -> NodeNo {

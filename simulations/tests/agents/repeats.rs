@@ -9,7 +9,7 @@ use orchestrator::Phase;
 use rear_proto::{Mode, Table};
 use simulations::{plan::NodeNo, world::Rows};
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, World,
     domains::{story_three, story_three::C},
     make::{fast, id, intent, offer, one, resources},

@@ -6,7 +6,7 @@ use kernel::Span;
 use orchestrator::Phase;
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     domains::{
         open, story_three,

@@ -1,7 +1,7 @@
 //! Tests of subscriptions by polling, which partners don't know of: new, changed and vanished offers must be noticed
 //! within an interval.
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     domains::story_three::{self, P, SC, SP},
     make::{offer, resources},

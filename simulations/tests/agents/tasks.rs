@@ -15,7 +15,7 @@ use simulations::{
     world::World as Engine,
 };
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     make::{fast_with_workers, id, offer_for_workers, with_tasks},
     quiet::QUIET,

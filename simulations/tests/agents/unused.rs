@@ -6,7 +6,7 @@ use orchestrator::Phase;
 use rear_proto::{Code, Mode};
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     Faults, World,
     domains::{alike, node, supernode},
     make::{fast, id, impatient, offer, resources},

@@ -7,7 +7,7 @@ use orchestrator::Phase;
 use rear_proto::{Selector, local::Side};
 use simulations::plan::NodeNo;
 
-use crate::world::{
+use crate::agents::world::{
     CrashKind, Faults, World,
     domains::{
         alike, catalogue, node,

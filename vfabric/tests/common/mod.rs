@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use kernel::{
     AllocationId, ContractId, Digest, Manager as _, NodeId, Quantity, RequestId, Resources, Rng, Span, Ticket, Time,
 };
+use manager_messages::{FoundContract, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Code, Extensions, Refusal, Row, Table, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    local::{FoundContract, Keep, Placement, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric},
+    local::Placement,
     workload::{Image, LogLine, Port, Restart, Status, Workload},
 };
 use vfabric::{

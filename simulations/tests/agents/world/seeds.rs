@@ -44,7 +44,7 @@ impl Drop for PrintsRepeat {
         if std::thread::panicking() {
             let name = std::thread::current().name().unwrap_or("NAME").to_owned();
             let seed = self.seed;
-            eprintln!("to repeat: TOMBOLO_SEED={seed} TOMBOLO_TRACE=1 cargo test -p simulations --test agents {name}");
+            eprintln!("to repeat: TOMBOLO_SEED={seed} TOMBOLO_TRACE=1 cargo test -p simulations --test all {name}");
         }
     }
 }

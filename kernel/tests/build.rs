@@ -1,0 +1,61 @@
+//! Checks that the usual cargo commands share one build of their dependencies.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    process::Command,
+};
+
+/// Packages with their versions, each with the sets of features that it is compiled with. There can be two sets: one
+/// for programs, and one for macros and build scripts.
+type Build = BTreeMap<String, BTreeSet<String>>;
+
+fn build(arguments: &[&str]) -> Build {
+    let output = Command::new(env!("CARGO"))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+        .args(["tree", "--locked", "--color", "never", "--prefix", "none", "--format", "{p}|{f}"])
+        .args(arguments)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let mut build = Build::new();
+    for (package, features) in String::from_utf8(output.stdout).unwrap().lines().filter_map(|it| it.rsplit_once('|')) {
+        build.entry(package.to_owned()).or_default().insert(features.trim_end_matches(" (*)").to_owned());
+    }
+    build
+}
+
+/// Panics if `later` compiles a package of `cargo run` with other features.
+fn assert_shares_the_first_build(later: &Build) {
+    let first = build(&["--edges", "no-dev"]);
+    assert!(first.keys().any(|package| package.starts_with("wasmtime ") && later.contains_key(package)));
+    let differences: Vec<_> = later
+        .iter()
+        .filter_map(|(package, features)| {
+            let before = first.get(package).filter(|before| !features.is_subset(before))?;
+            Some(format!("{package}: {before:?} for `cargo run`, but {features:?} here"))
+        })
+        .collect();
+    assert!(
+        differences.is_empty(),
+        "these packages are compiled twice: add the missing features to node/dev-features/Cargo.toml\n{}",
+        differences.join("\n")
+    );
+}
+
+#[test]
+fn the_tests_reuse_the_build_of_the_demo() {
+    assert_shares_the_first_build(&build(&["--workspace"]));
+}
+
+#[test]
+#[ignore = "downloads the packages of another workspace: .ci/run stack"]
+fn the_real_stack_reuses_the_dependencies_of_the_demo() {
+    assert_shares_the_first_build(&build(&["--manifest-path", "simulations/stack/Cargo.toml"]));
+}
+
+#[test]
+fn the_installed_program_has_no_features_for_tests() {
+    let installed = build(&["--package", "tombolo", "--edges", "no-dev"]);
+    let (_, tokio) = installed.iter().find(|(package, _)| package.starts_with("tokio ")).unwrap();
+    assert!(!tokio.iter().any(|features| features.contains("test-util")), "{tokio:?}");
+}

@@ -1,0 +1,91 @@
+//! Checks that no test can be left out without anybody noticing.
+
+use std::{collections::BTreeMap, fs, path::Path};
+
+use crate::sources;
+
+const THIS_FILE: &str = "kernel/tests/skipping.rs";
+
+/// The files with tests that `cargo test --workspace` ignores, and the number of those tests.
+const IGNORED: &[(&str, usize)] = &[
+    // The stage `stack` runs it.
+    ("kernel/tests/build.rs", 1),
+    // The stage `kubernetes` runs them.
+    ("runtime/tests/kubernetes.rs", 3),
+    // The child process of other tests.
+    ("runtime/wasm/src/compiled/tests.rs", 1),
+    // A measurement: `just simulated-tasks`.
+    ("simulations/tests/agents/tasks.rs", 1),
+    // The stage `simulator` runs it.
+    ("simulations/tests/regressions.rs", 1),
+];
+
+fn has_tests(text: &str) -> bool {
+    text.lines().map(str::trim).any(|line| line.starts_with("#[test]") || line.starts_with("#[tokio::test"))
+}
+
+fn has_doctests(text: &str) -> bool {
+    let docs = text.lines().map(str::trim).filter_map(|line| line.strip_prefix("///").or(line.strip_prefix("//!")));
+    let mut languages = docs.filter_map(|line| line.trim().strip_prefix("```")).step_by(2);
+    languages.any(|language| !["text", "yaml", "toml", "json", "sh", "console"].contains(&language))
+}
+
+/// Returns whether a table of a manifest, such as `[lib]`, has this line.
+fn table_has(manifest: &str, table: &str, line: &str) -> bool {
+    manifest.lines().skip_while(|it| *it != table).skip(1).take_while(|it| !it.starts_with('[')).any(|it| it == line)
+}
+
+/// Manifests turn off empty test targets, which take time to compile and link.
+#[test]
+fn targets_whose_tests_are_turned_off_have_none() {
+    let files = sources::all(".rs");
+    for (manifest_path, manifest) in sources::all("Cargo.toml") {
+        let folder = manifest_path.replace("Cargo.toml", "src/");
+        for (path, text) in files.iter().filter(|(path, _)| path.starts_with(&folder)) {
+            let table = if path.ends_with("/src/main.rs") { "[[bin]]" } else { "[lib]" };
+            for (line, has_some) in [("test = false", has_tests(text)), ("doctest = false", has_doctests(text))] {
+                let never_run = has_some && table_has(&manifest, table, line);
+                assert!(!never_run, "tests in {path} never run: remove `{line}` from {table} in {manifest_path}");
+            }
+        }
+    }
+}
+
+#[test]
+fn only_the_listed_tests_are_ignored() {
+    let ignores =
+        |line: &&str| line.starts_with("#[ignore") || line.starts_with("#[cfg_attr") && line.contains("ignore");
+    let files = sources::all(".rs");
+    let counts = files.iter().map(|(path, text)| (path.as_str(), text.lines().map(str::trim).filter(ignores).count()));
+    let found: BTreeMap<_, _> = counts.filter(|(_, count)| *count > 0).collect();
+    let listed: BTreeMap<_, _> = IGNORED.iter().copied().collect();
+    assert_eq!(found, listed, "let a stage in .ci/stages run each ignored test, and list it in {THIS_FILE}");
+}
+
+#[test]
+fn tests_skip_themselves_only_in_the_way_that_fails_in_ci() {
+    for (path, text) in sources::all(".rs") {
+        let is_test = path.contains("/tests/") || has_tests(&text);
+        if !is_test || path == THIS_FILE {
+            continue;
+        }
+        let skips = text.lines().find(|line| line.contains("println!") && line.to_lowercase().contains("skipp"));
+        assert_eq!(skips, None, "{path} must use `skip` of node/tests/support/mod.rs");
+    }
+}
+
+#[test]
+fn every_file_of_tests_belongs_to_a_program_that_is_run() {
+    let sources: BTreeMap<_, _> = sources::all(".rs").into_iter().collect();
+    for (path, all) in sources.iter().filter(|(path, _)| path.ends_with("/tests/all.rs")) {
+        let folder = path.trim_end_matches("all.rs");
+        let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().join(folder).join("../Cargo.toml");
+        let manifest = fs::read_to_string(manifest).unwrap();
+        let files = sources.keys().filter_map(|other| other.strip_prefix(folder)).filter(|file| !file.contains('/'));
+        for file in files {
+            let module = format!("mod {};", file.trim_end_matches(".rs"));
+            let is_run = all.contains(&module) || manifest.contains(&format!("path = \"tests/{file}\""));
+            assert!(is_run, "{folder}{file} is neither in all.rs nor in the manifest");
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! All tests of the manager, as one program, so that it is linked only once.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod any_order;
+mod common;
+mod consumer;
+mod ended;
+mod local;
+mod pair;
+mod provider;
+mod restarts;
