@@ -1,6 +1,6 @@
 # Tombolo as a provider in a cluster, with the default settings. Build the image first (`just release`), and write its name in
 # two places below. Then: kubectl apply -f deploy/kubernetes/provider.yaml
-# `just manifest` renders this file from the chart with the digest c5589d8a093d220f.
+# `just manifest` renders this file from the chart with the digest 0eaadfbc279cf0fd.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -15,7 +15,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 ---
 # Source: tombolo/templates/config.yaml
 apiVersion: v1
@@ -26,7 +26,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 data:
   config.toml: |
     role = "supernode"
@@ -66,7 +66,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -97,7 +97,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -137,7 +137,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [tombolo.io]
     resources: [federations]
@@ -152,7 +152,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -211,7 +211,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -223,7 +223,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo-federations }
 subjects: [{ kind: Group, name: "system:authenticated", apiGroup: rbac.authorization.k8s.io }]
 ---
@@ -237,7 +237,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [services]
@@ -257,7 +257,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -270,7 +270,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   type: LoadBalancer
   selector:
@@ -293,7 +293,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   serviceName: tombolo
   replicas: 1
@@ -306,7 +306,7 @@ spec:
       labels:
         app.kubernetes.io/name: tombolo
         app.kubernetes.io/instance: tombolo
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.4.0"
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
@@ -316,7 +316,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
       initContainers:
         - name: init
-          image: "tombolo:0.2.0"
+          image: "tombolo:0.4.0"
           imagePullPolicy: IfNotPresent
           args:
             - init
@@ -328,7 +328,7 @@ spec:
           volumeMounts: [{ name: data, mountPath: /data }]
       containers:
         - name: tombolo
-          image: "tombolo:0.2.0"
+          image: "tombolo:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [run, --config=/etc/tombolo/config.toml]
           ports:

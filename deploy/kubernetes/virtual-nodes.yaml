@@ -1,6 +1,6 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest c5589d8a093d220f.
+# `just manifest` renders this file from the chart with the digest 0eaadfbc279cf0fd.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -15,7 +15,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 ---
 # Source: tombolo/templates/config.yaml
 apiVersion: v1
@@ -26,7 +26,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 data:
   config.toml: |
     role = "supernode"
@@ -79,7 +79,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -109,7 +109,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -143,7 +143,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -177,7 +177,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
   annotations: { helm.sh/resource-policy: keep }
 spec:
   group: tombolo.io
@@ -208,7 +208,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -248,7 +248,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [tombolo.io]
     resources: [federations]
@@ -263,7 +263,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [pods]
@@ -323,7 +323,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [nodes]
@@ -400,7 +400,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [configmaps, secrets]
@@ -414,7 +414,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -426,7 +426,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo-federations }
 subjects: [{ kind: Group, name: "system:authenticated", apiGroup: rbac.authorization.k8s.io }]
 ---
@@ -438,7 +438,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: tombolo-virtual-nodes }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -452,7 +452,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [services]
@@ -472,7 +472,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -487,7 +487,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -500,7 +500,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: tombolo-virtual-nodes }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -514,7 +514,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: extension-apiserver-authentication-reader }
 subjects: [{ kind: ServiceAccount, name: tombolo, namespace: tombolo }]
 ---
@@ -527,7 +527,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   type: LoadBalancer
   selector:
@@ -550,7 +550,7 @@ metadata:
   labels:
     app.kubernetes.io/name: tombolo
     app.kubernetes.io/instance: tombolo
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   serviceName: tombolo
   replicas: 1
@@ -563,7 +563,7 @@ spec:
       labels:
         app.kubernetes.io/name: tombolo
         app.kubernetes.io/instance: tombolo
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.4.0"
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
@@ -573,7 +573,7 @@ spec:
       securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
       initContainers:
         - name: init
-          image: "tombolo:0.2.0"
+          image: "tombolo:0.4.0"
           imagePullPolicy: IfNotPresent
           args:
             - init
@@ -585,7 +585,7 @@ spec:
           volumeMounts: [{ name: data, mountPath: /data }]
       containers:
         - name: tombolo
-          image: "tombolo:0.2.0"
+          image: "tombolo:0.4.0"
           imagePullPolicy: IfNotPresent
           args: [run, --config=/etc/tombolo/config.toml]
           ports:
