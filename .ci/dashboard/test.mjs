@@ -1,4 +1,4 @@
-// Two operators share a zone and run a workload on it, with the mouse: sections 2 to 6 of docs/operators.md in a real browser, with real
+// Two operators share a zone and run a workload on it, with the mouse: sections 2 to 6 of docs/guides/operators.md in a real browser, with real
 // daemons. Also: no message in the console, no request to another host, no barrier that axe knows, and markup of strangers stays text.
 // Then a node with trouble (trouble.mjs), and the log-in (sessions.mjs).
 //

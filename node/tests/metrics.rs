@@ -59,7 +59,7 @@ fn reference(metrics: &str) -> String {
         metrics.lines().filter_map(|line| line.strip_prefix(prefix)?.split_once(' ')).collect()
     };
     let (kinds, helps) = (described("# TYPE "), described("# HELP "));
-    let mut page = "# All metrics\n\n`just reference` writes this page from the program. [monitoring.md](monitoring.md) says how to \
+    let mut page = "# All metrics\n\n`just reference` writes this page from the program. [monitoring.md](../guides/monitoring.md) says how to \
                     read them.\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n"
         .to_owned();
     for (family, kind) in kinds {
@@ -85,14 +85,14 @@ async fn alerts_the_dashboard_and_the_reference_use_metrics_that_exist() {
     }
     let known: BTreeSet<_> = metrics.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let (page, wanted) = (root.join("docs/metrics.md"), reference(&metrics));
+    let (page, wanted) = (root.join("docs/reference/metrics.md"), reference(&metrics));
     if std::env::var_os("TOMBOLO_WRITE_DOCS").is_some() {
         fs::write(&page, &wanted).unwrap();
     }
     assert_eq!(
         fs::read_to_string(page).unwrap(),
         wanted,
-        "docs/metrics.md differs from the program: run `just reference`"
+        "docs/reference/metrics.md differs from the program: run `just reference`"
     );
     let deploy = root.join("deploy");
     for file in ["prometheus/alerts.yaml", "grafana/tombolo.json"] {

@@ -21,7 +21,7 @@ use crate::support::{
 };
 
 pub(crate) const LOGIN: &str = include_str!("services/login.wat");
-const MANUAL: &str = include_str!("../../docs/services.md");
+const MANUAL: &str = include_str!("../../docs/guides/services.md");
 /// A part of every password.
 const SECRET: &str = "s3cret";
 

@@ -1,7 +1,7 @@
 //! The recorded steps of a story: the action, the manager, the place and the time.
 //!
 //! A manager records only its action. The consumer, which knows the story, derives the number of the step
-//! (`docs/steps.md` has the tables).
+//! (`docs/reference/steps.md` has the tables).
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
 //! The files and folders of a data directory beside the ledger and the keys: their shapes, and the consequences of their loss.
 //!
-//! Each start checks the shapes (`repairs.rs`), and the owner of each file checks its content. `docs/configuration.md` has the same list.
+//! Each start checks the shapes (`repairs.rs`), and the owner of each file checks its content. `docs/reference/configuration.md` has the same list.
 
 /// A file or folder of the data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_entry() {
-        let manual = include_str!("../../../docs/configuration.md");
+        let manual = include_str!("../../../docs/reference/configuration.md");
         for Entry { name, .. } in ENTRIES {
             assert!(manual.contains(&format!("`{name}`")) || manual.contains(&format!("`{name}/`")), "{name}");
         }

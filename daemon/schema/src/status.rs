@@ -159,9 +159,9 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_kind_of_warning() {
-        let objects = include_str!("../../../docs/api-objects.md");
+        let objects = include_str!("../../../docs/reference/api-objects.md");
         let field = objects.lines().find(|line| line.contains("`duplicate-key`")).unwrap_or_default();
-        let checks = include_str!("../../../docs/monitoring.md");
+        let checks = include_str!("../../../docs/guides/monitoring.md");
         for kind in WarningKind::ALL {
             let name = format!("`{}`", kind.name());
             assert!(field.contains(&name), "the comment on `Warning::kind` lacks {name}");

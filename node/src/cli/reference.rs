@@ -13,12 +13,12 @@ fn the_reference_in_docs_is_that_of_the_program() {
     command.build();
     let mut wanted = TOP.to_owned();
     write(&command, &mut wanted);
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/commands.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/commands.md");
     if std::env::var_os("TOMBOLO_WRITE_DOCS").is_some() {
         fs::write(&page, &wanted).unwrap();
     }
     let found = fs::read_to_string(page).unwrap_or_default();
-    assert!(found == wanted, "docs/commands.md differs from the program: run `just reference`");
+    assert!(found == wanted, "docs/reference/commands.md differs from the program: run `just reference`");
 }
 
 /// Writes the commands below this one, in the order of the help.

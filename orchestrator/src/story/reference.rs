@@ -1,11 +1,11 @@
-//! Writes `docs/steps.md`, and checks that it is up to date.
+//! Writes `docs/reference/steps.md`, and checks that it is up to date.
 #![allow(clippy::unwrap_used)]
 
 use std::{fmt::Write as _, fs, path::Path};
 
 use super::table::table;
 
-const TOP: &str = "# The steps of all stories\n\n`just reference` writes this page from the program. [stories.md](stories.md) \
+const TOP: &str = "# The steps of all stories\n\n`just reference` writes this page from the program. [stories.md](../concepts/stories.md) \
                    explains the stories and the managers.\nActions of one step may come in either order.\n";
 const TITLES: [&str; 5] =
     ["one node", "two nodes of a domain", "with the domain's supernode", "two domains", "two domains and a catalogue"];
@@ -26,12 +26,12 @@ fn the_reference_in_docs_is_that_of_the_program() {
             }
         }
     }
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/steps.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/steps.md");
     if std::env::var_os("TOMBOLO_WRITE_DOCS").is_some() {
         fs::write(&page, &wanted).unwrap();
     }
     assert!(
         fs::read_to_string(page).unwrap_or_default() == wanted,
-        "docs/steps.md differs from the program: run `just reference`"
+        "docs/reference/steps.md differs from the program: run `just reference`"
     );
 }

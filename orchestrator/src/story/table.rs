@@ -1,4 +1,4 @@
-//! Tables of the stories: the number of each step, by action and role (`docs/steps.md`).
+//! Tables of the stories: the number of each step, by action and role (`docs/reference/steps.md`).
 //!
 //! ```text
 //!             1 … 6 │ discovery 7 … 13          │ agreement 14 … 31             two nodes (1); with a supernode (2)

@@ -149,7 +149,7 @@ fn stories_match_their_tables() {
     }
 }
 
-/// Checks the role of each step, written as in `docs/steps.md`: `11-13 SP` for several in a row.
+/// Checks the role of each step, written as in `docs/reference/steps.md`: `11-13 SP` for several in a row.
 #[track_caller]
 fn check_roles(path: OrderPath, expected: &str) {
     let mut runs: Vec<(u8, u8, &str)> = Vec::new();

@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::document;
 use crate::calls;
 
-/// Between these lines of `docs/api.md` is the table of calls.
+/// Between these lines of `docs/reference/api.md` is the table of calls.
 const BORDERS: [&str; 2] = ["<!-- `just reference` writes these tables -->\n", "<!-- end of these tables -->\n"];
-/// The part of the API that `docs/api.md` describes by hand.
+/// The part of the API that `docs/reference/api.md` describes by hand.
 const ELSEWHERE: &str = "Operators' interconnect";
 const OBJECTS: &str = "# Objects of the API\n\n`just reference` writes this page from the daemon's types. `?` marks optional fields: in responses, they are \
                        `null` or left out.\nThe calls are in [api.md](api.md).\n";
@@ -35,7 +35,7 @@ fn callers_can_choose_parts_of_every_list() {
 #[test]
 fn the_reference_in_docs_is_that_of_the_routes() {
     let document = document(&calls::all());
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
     let api = fs::read_to_string(docs.join("api.md")).unwrap();
     let (before, rest) = api.split_once(BORDERS[0]).unwrap();
     let (_, after) = rest.split_once(BORDERS[1]).unwrap();
@@ -48,7 +48,7 @@ fn the_reference_in_docs_is_that_of_the_routes() {
             fs::write(docs.join(name), &wanted).unwrap();
         }
         let found = fs::read_to_string(docs.join(name)).unwrap_or_default();
-        assert!(found == wanted, "docs/{name} differs from the routes: run `just reference`");
+        assert!(found == wanted, "docs/reference/{name} differs from the routes: run `just reference`");
     }
 }
 

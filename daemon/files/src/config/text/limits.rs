@@ -1,4 +1,4 @@
-//! Checks the tables of limits in `docs/security.md`: they have every setting that limits something, with its real default, and
+//! Checks the tables of limits in `docs/concepts/security.md`: they have every setting that limits something, with its real default, and
 //! name only tests that exist.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -53,7 +53,7 @@ struct Line {
 }
 
 fn docs() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/concepts")
 }
 
 fn lines() -> Vec<Line> {
@@ -94,7 +94,7 @@ fn settings() -> BTreeMap<String, (String, &'static str)> {
 fn every_setting_has_one_line_or_is_declared_to_limit_nothing() {
     let mut left = settings();
     for name in lines().iter().flat_map(|line| &line.settings) {
-        assert!(left.remove(name).is_some(), "{name} is no setting, or has a second line in docs/security.md");
+        assert!(left.remove(name).is_some(), "{name} is no setting, or has a second line in docs/concepts/security.md");
     }
     for (section, keys) in NO_LIMITS {
         for name in keys.split_whitespace().map(|key| full_name(section, key)) {
@@ -105,7 +105,7 @@ fn every_setting_has_one_line_or_is_declared_to_limit_nothing() {
     let left: Vec<_> = left.keys().collect();
     assert!(
         left.is_empty(),
-        "give these settings a line under Limits in docs/security.md, or add them to NO_LIMITS: {left:?}"
+        "give these settings a line under Limits in docs/concepts/security.md, or add them to NO_LIMITS: {left:?}"
     );
 }
 

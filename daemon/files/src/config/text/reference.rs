@@ -1,4 +1,4 @@
-//! Writes `docs/settings.md`, and checks that it is up to date.
+//! Writes `docs/reference/settings.md`, and checks that it is up to date.
 #![allow(clippy::unwrap_used)]
 
 use std::{fmt::Write as _, fs, path::Path};
@@ -22,13 +22,13 @@ fn the_reference_in_docs_is_that_of_the_program() {
             }
         }
     }
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/settings.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/settings.md");
     if std::env::var_os("TOMBOLO_WRITE_DOCS").is_some() {
         fs::write(&page, &wanted).unwrap();
     }
     assert!(
         fs::read_to_string(page).unwrap_or_default() == wanted,
-        "docs/settings.md differs from the program: run `just reference`"
+        "docs/reference/settings.md differs from the program: run `just reference`"
     );
 }
 
