@@ -5,9 +5,11 @@ use std::{collections::BTreeSet, process::Command};
 use kernel::Span;
 use simulations::plan::FaultAct;
 
+use crate::plans;
+
 #[test]
 fn the_same_seed_gives_the_same_run_and_another_one_another() {
-    let plan = crate::plans::story_three()
+    let plan = plans::story_three()
         .with_intent("alpha/C1", 9_000, 10_000)
         .with_fault(2_000, |node| FaultAct::Crash { node: node("beta/S0"), back_after: Span::secs(2) })
         .with_fault(7_000, |node| FaultAct::Partition { side: vec![node("beta/P1")], lasts: Span::secs(4) });

@@ -5,15 +5,15 @@ use orchestrator::Phase;
 use simulations::plan::FaultAct;
 use stack::IntentOutcome;
 
-use crate::plans::PlanBuilder;
+use crate::plans::{self, PlanBuilder};
 
 /// Returns all four stories, each with the names of its nodes.
 fn stories() -> [(PlanBuilder, &'static [&'static str]); 4] {
     [
-        (crate::plans::story_one(), &["alpha/C0", "alpha/P1", "alpha/P2"]),
-        (crate::plans::story_two(), &["alpha/S0", "alpha/C1", "alpha/P2", "alpha/P3"]),
-        (crate::plans::story_three(), &["alpha/S0", "alpha/C1", "beta/S0", "beta/P1"]),
-        (crate::plans::story_four(), &["market/K0", "alpha/S0", "alpha/C1", "beta/S0", "beta/P1"]),
+        (plans::story_one(), &["alpha/C0", "alpha/P1", "alpha/P2"]),
+        (plans::story_two(), &["alpha/S0", "alpha/C1", "alpha/P2", "alpha/P3"]),
+        (plans::story_three(), &["alpha/S0", "alpha/C1", "beta/S0", "beta/P1"]),
+        (plans::story_four(), &["market/K0", "alpha/S0", "alpha/C1", "beta/S0", "beta/P1"]),
     ]
 }
 
@@ -29,7 +29,7 @@ fn ran(intent: &IntentOutcome, seed: u64) {
 #[test]
 fn a_healed_partition_leaves_nothing_behind_and_later_intents_run() {
     for seed in 0..2 {
-        let plan = crate::plans::story_three()
+        let plan = plans::story_three()
             .with_fault(4_000, |node| FaultAct::Partition {
                 side: vec![node("alpha/S0"), node("alpha/C1")],
                 lasts: Span::secs(12),
@@ -45,7 +45,7 @@ fn a_healed_partition_leaves_nothing_behind_and_later_intents_run() {
 fn messages_held_for_less_than_a_lease_are_not_lost() {
     for seed in 0..2 {
         let hold = |node: &dyn Fn(&str) -> u32| FaultAct::Hold { side: vec![node("alpha/C1")], lasts: Span::secs(3) };
-        let before = crate::plans::story_three().with_intent("alpha/C1", 6_500, 9_000).with_fault(5_000, hold);
+        let before = plans::story_three().with_intent("alpha/C1", 6_500, 9_000).with_fault(5_000, hold);
         let report = before.run_checked(seed);
         ran(&report.intents[0], seed);
         // The second intent arrives while the messages are held, and runs once they are delivered.
@@ -105,7 +105,7 @@ fn workloads_of_a_restarted_node_run_again_within_their_lifetime() {
 #[test]
 fn a_clock_that_is_set_and_a_disk_that_is_full_break_no_promise() {
     for seed in 0..2 {
-        let plan = crate::plans::story_three()
+        let plan = plans::story_three()
             .with_fault(5_000, |node| FaultAct::Skew { node: node("beta/P1"), ahead: 20_000, lasts: Span::secs(8) })
             .with_fault(6_000, |node| FaultAct::FullDisk { node: node("beta/S0"), lasts: Span::secs(5) })
             .with_intent("alpha/C1", 7_000, 5_000)

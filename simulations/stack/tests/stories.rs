@@ -1,6 +1,6 @@
 //! The four stories with the daemon's real code, in virtual time.
 
-use crate::plans::PlanBuilder;
+use crate::plans::{self, PlanBuilder};
 
 /// Runs a story with several seeds. Checks that its intent runs with the steps of that story, and serves a page that
 /// names `who`.
@@ -20,20 +20,20 @@ fn check(plan: &PlanBuilder, story: u8, steps: usize, who: Option<&str>) {
 
 #[test]
 fn story_one_runs_within_a_domain() {
-    check(&crate::plans::story_one(), 1, 31, None);
+    check(&plans::story_one(), 1, 31, None);
 }
 
 #[test]
 fn story_two_runs_through_a_supernode() {
-    check(&crate::plans::story_two(), 2, 31, None);
+    check(&plans::story_two(), 2, 31, None);
 }
 
 #[test]
 fn story_three_runs_across_a_border_and_names_no_node_beyond_it() {
-    check(&crate::plans::story_three(), 3, 41, Some("beta"));
+    check(&plans::story_three(), 3, 41, Some("beta"));
 }
 
 #[test]
 fn story_four_runs_through_a_catalogue() {
-    check(&crate::plans::story_four(), 4, 41, Some("beta"));
+    check(&plans::story_four(), 4, 41, Some("beta"));
 }
