@@ -1,4 +1,4 @@
-//! Checks the tables of limits in `docs/concepts/security.md`: they have every setting that limits something, with its real default, and
+//! Checks the tables of limits in `docs/internals/limits.md`: they have every setting that limits something, with its real default, and
 //! name only tests that exist.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -53,13 +53,12 @@ struct Line {
 }
 
 fn docs() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/concepts")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals")
 }
 
 fn lines() -> Vec<Line> {
-    let page = fs::read_to_string(docs().join("security.md")).unwrap();
-    let part = page.split("\n## ").find(|part| part.starts_with("Limits\n")).unwrap();
-    let rows = part.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| limit |"));
+    let page = fs::read_to_string(docs().join("limits.md")).unwrap();
+    let rows = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| limit |"));
     let line = |row: &str| {
         let cells: Vec<_> = row.trim_matches('|').split('|').map(str::trim).collect();
         let [limit, defaults, effect, tests] = cells[..] else { panic!("a line needs four cells: {row}") };
@@ -94,7 +93,7 @@ fn settings() -> BTreeMap<String, (String, &'static str)> {
 fn every_setting_has_one_line_or_is_declared_to_limit_nothing() {
     let mut left = settings();
     for name in lines().iter().flat_map(|line| &line.settings) {
-        assert!(left.remove(name).is_some(), "{name} is no setting, or has a second line in docs/concepts/security.md");
+        assert!(left.remove(name).is_some(), "{name} is no setting, or has a second line in docs/internals/limits.md");
     }
     for (section, keys) in NO_LIMITS {
         for name in keys.split_whitespace().map(|key| full_name(section, key)) {
@@ -105,7 +104,7 @@ fn every_setting_has_one_line_or_is_declared_to_limit_nothing() {
     let left: Vec<_> = left.keys().collect();
     assert!(
         left.is_empty(),
-        "give these settings a line under Limits in docs/concepts/security.md, or add them to NO_LIMITS: {left:?}"
+        "give these settings a line in docs/internals/limits.md, or add them to NO_LIMITS: {left:?}"
     );
 }
 
