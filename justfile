@@ -23,8 +23,9 @@ reference:
 # The manual as a website with a search, in target/manual-site (wants mdbook)
 manual:
     rm -rf target/manual && mkdir -p target/manual
-    git ls-files --cached '*.md' '*.png' examples | xargs cp --parents --target-directory target/manual
-    sed -n '/^## Documentation/,$ { s/^\*\*\(.*\)\*\*$/# \1/p; s/^- \(\[[^]]*\]([^)]*)\).*/- \1/p }' README.md >target/manual/SUMMARY.md
+    git ls-files --cached '*.md' '*.png' 'docs/*.svg' examples | xargs cp --parents --target-directory target/manual
+    printf '[Tombolo](README.md)\n[Contents](docs/README.md)\n\n' >target/manual/SUMMARY.md
+    sed -n 's/^## /# /p; s/^- \(\[[^]]*\]\)(\([^)]*\)).*/- \1(docs\/\2)/p' docs/README.md | sed 's,docs/\.\./,,' >>target/manual/SUMMARY.md
     for page in docs/decisions/0*.md; do echo "- [$(head -n 1 $page | cut -c3-)]($page)"; done >>target/manual/SUMMARY.md
     mdbook build
 
