@@ -1,77 +1,38 @@
-//! Checks that comments, messages and documents name their subjects and objects.
-//!
-//! The sentence "returns the stored rows" names its object; "returns what is stored" hides it in a clause. These tests
-//! find such clauses by their first words.
+//! Checks the Markdown pages for a few phrases that have a clearer equivalent in standard English.
 
-/// Words that begin such clauses.
-const CLAUSES: &[&str] = &["what", "whatever", "whoever", "whomever"];
-/// Words before "who" or "whose" that make it the start of such a clause, as in "decides who may vote". In "the operator
-/// who may vote", it describes a person, and the test permits it.
-const BEFORE_WHO: &[&str] = &[
-    "and", "by", "decide", "decided", "decides", "from", "know", "knows", "nor", "of", "prove", "proves", "say",
-    "says", "to", "use",
+/// Each phrase, with what to write instead. Only list phrases that are wrong in any context.
+const PHRASES: &[(&str, &str)] = &[
+    ("also if", "even if"),
+    ("as people say it", "human-readable"),
+    ("for ever", "forever"),
+    ("workload goes on", "workload keeps running"),
+    ("workloads go on", "workloads keep running"),
 ];
-/// Files that may contain them: this one, and samples with texts of the first release.
-const EXCEPT: &[&str] = &["kernel/tests/wording.rs", "rear-proto/tests/samples/messages.rs"];
 
-/// Returns the comments and the quoted sentences of a line of code.
-fn prose(line: &str) -> Vec<&str> {
-    let (code, comment) = match line.trim_start().strip_prefix("//") {
-        Some(comment) => ("", comment),
-        None => line.split_once(" // ").unwrap_or((line, "")),
-    };
-    let quoted = code.split('"').skip(1).step_by(2).filter(|text| text.contains(' '));
-    quoted.chain([comment]).collect()
-}
-
-/// Returns the first word of `text` that begins a clause. Code between backticks and names as in `{what}` don't count.
-fn clause(text: &str) -> Option<&str> {
-    let is_word = |c: char| c.is_alphanumeric() || "_{".contains(c);
-    let words: Vec<_> = text.split('`').step_by(2).flat_map(|text| text.split(|c| !is_word(c))).collect();
-    let begins = |at: &usize| {
-        let word = words[*at].to_lowercase();
-        let before = at.checked_sub(1).map(|before| words[before]);
-        let is_person = !before.is_some_and(|before| BEFORE_WHO.contains(&before));
-        CLAUSES.contains(&word.as_str()) || (matches!(word.as_str(), "who" | "whose") && !is_person)
-    };
-    (0..words.len()).find(begins).map(|at| words[at])
-}
-
-/// Panics if there are lines with such clauses.
-fn check(lines: impl Iterator<Item = String>) {
-    let found: Vec<_> = lines.collect();
-    assert!(found.is_empty(), "name the subject or object in {} lines:\n{}", found.len(), found.join("\n"));
+/// Returns whether a page uses the phrase outside of code, even across a line break.
+fn uses(page: &str, phrase: &str) -> bool {
+    let prose = page.split('`').step_by(2).collect::<Vec<_>>().join("`");
+    let prose = prose.split_whitespace().collect::<Vec<_>>().join(" ").to_lowercase();
+    prose.match_indices(phrase).any(|(at, _)| {
+        !prose[..at].ends_with(char::is_alphanumeric) && !prose[at + phrase.len()..].starts_with(char::is_alphanumeric)
+    })
 }
 
 #[test]
-fn comments_and_messages_name_subjects_and_objects() {
-    let files = crate::sources::all(".rs").into_iter().filter(|(path, _)| !EXCEPT.contains(&path.as_str()));
-    check(files.flat_map(|(path, text)| {
-        let lines =
-            text.lines().enumerate().filter(|(_, line)| prose(line).into_iter().any(|text| clause(text).is_some()));
-        lines.map(|(at, line)| format!("{path}:{}: {}", at + 1, line.trim())).collect::<Vec<_>>()
-    }));
+fn pages_use_standard_phrases() {
+    let mut found = Vec::new();
+    for (path, page) in crate::sources::all(".md").into_iter().filter(|(path, _)| !path.contains("node_modules")) {
+        for (phrase, better) in PHRASES.iter().filter(|(phrase, _)| uses(&page, phrase)) {
+            found.push(format!("{path}: write '{better}' instead of '{phrase}'"));
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
 }
 
 #[test]
-fn documents_name_subjects_and_objects() {
-    check(crate::sources::all(".md").into_iter().flat_map(|(path, text)| {
-        let mut is_code = false;
-        let lines = text.lines().enumerate().filter(|(_, line)| {
-            is_code ^= line.starts_with("```");
-            !is_code && clause(line).is_some()
-        });
-        lines.map(|(at, line)| format!("{path}:{}: {line}", at + 1)).collect::<Vec<_>>()
-    }));
-}
-
-#[test]
-fn clauses_are_found_in_comments_and_texts() {
-    let found = |line| prose(line).into_iter().find_map(clause);
-    assert_eq!(found("    /// Returns what is stored."), Some("what"));
-    assert_eq!(found(r#"let error = "refuses whoever asks"; // as agreed"#), Some("whoever"));
-    assert_eq!(found("// The partners, and who may use whose offers."), Some("who"));
-    assert_eq!(found("// Operators who wait, and nodes whose clocks differ."), None);
-    assert_eq!(found(r#"format!("cannot read the {what}")"#), None);
-    assert_eq!(found("let what = rows.next(); // the first row"), None);
+fn only_whole_words_in_prose_count() {
+    assert!(uses("It runs, also\n  if you sleep.", "also if"));
+    assert!(uses("Also if you sleep.", "also if"));
+    assert!(!uses("One for every node.", "for ever"));
+    assert!(!uses("It prints `also if`.\n```\nalso if\n```", "also if"));
 }
