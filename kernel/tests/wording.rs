@@ -3,8 +3,7 @@
 /// Each phrase, with what to write instead. Only list phrases that are wrong in any context.
 const PHRASES: &[(&str, &str)] = &[
     ("also if", "even if"),
-    ("as people say it", "human-readable"),
-    ("for ever", "forever"),
+    ("wait in a line", "wait in a queue"),
     ("workload goes on", "workload keeps running"),
     ("workloads go on", "workloads keep running"),
 ];
@@ -33,6 +32,6 @@ fn pages_use_standard_phrases() {
 fn only_whole_words_in_prose_count() {
     assert!(uses("It runs, also\n  if you sleep.", "also if"));
     assert!(uses("Also if you sleep.", "also if"));
-    assert!(!uses("One for every node.", "for ever"));
+    assert!(!uses("These workloads go online.", "workloads go on"));
     assert!(!uses("It prints `also if`.\n```\nalso if\n```", "also if"));
 }
