@@ -60,7 +60,7 @@ impl Routes {
         T: 'static,
         H: Handler<T, State> + Documented<T>,
     {
-        self.add::<T, H>(Method::GET, Some(scope), path, on(MethodFilter::GET, handler), text)
+        self.add(Method::GET, Some(scope), path, on(MethodFilter::GET, handler), text, H::describe)
     }
 
     /// Adds a `GET` call that returns a list.
@@ -71,7 +71,7 @@ impl Routes {
     {
         let rows = RowType::of::<H::Row>();
         let handler = list::with_parts(on(MethodFilter::GET, handler), rows);
-        let mut routes = self.add::<T, H>(Method::GET, Some(scope), path, handler, text);
+        let mut routes = self.add(Method::GET, Some(scope), path, handler, text, H::describe);
         routes.listed.last_mut().into_iter().for_each(|route| route.rows = Some(rows));
         routes
     }
@@ -81,7 +81,7 @@ impl Routes {
         T: 'static,
         H: Handler<T, State> + Documented<T>,
     {
-        self.add::<T, H>(Method::POST, Some(scope), path, on(MethodFilter::POST, handler), text)
+        self.add(Method::POST, Some(scope), path, on(MethodFilter::POST, handler), text, H::describe)
     }
 
     pub(super) fn put<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
@@ -89,7 +89,7 @@ impl Routes {
         T: 'static,
         H: Handler<T, State> + Documented<T>,
     {
-        self.add::<T, H>(Method::PUT, Some(scope), path, on(MethodFilter::PUT, handler), text)
+        self.add(Method::PUT, Some(scope), path, on(MethodFilter::PUT, handler), text, H::describe)
     }
 
     pub(super) fn delete<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
@@ -97,7 +97,7 @@ impl Routes {
         T: 'static,
         H: Handler<T, State> + Documented<T>,
     {
-        self.add::<T, H>(Method::DELETE, Some(scope), path, on(MethodFilter::DELETE, handler), text)
+        self.add(Method::DELETE, Some(scope), path, on(MethodFilter::DELETE, handler), text, H::describe)
     }
 
     /// Adds a `GET` call that needs no token.
@@ -106,7 +106,7 @@ impl Routes {
         T: 'static,
         H: Handler<T, State> + Documented<T>,
     {
-        self.add::<T, H>(Method::GET, None, path, on(MethodFilter::GET, handler), text)
+        self.add(Method::GET, None, path, on(MethodFilter::GET, handler), text, H::describe)
     }
 
     /// Adds a `POST` call that needs no token, and so takes only a small body in JSON.
@@ -117,16 +117,18 @@ impl Routes {
     {
         let handler: MethodRouter<State> =
             on(MethodFilter::POST, handler).layer(DefaultBodyLimit::max(MAX_PUBLIC_BODY));
-        self.add::<T, H>(Method::POST, None, path, handler.layer(middleware::from_fn(require_json)), text)
+        self.add(Method::POST, None, path, handler.layer(middleware::from_fn(require_json)), text, H::describe)
     }
 
-    fn add<T, H: Documented<T>>(
+    /// Not generic over the handler: axum's middleware would otherwise be compiled once for each route.
+    fn add(
         mut self,
         method: Method,
         scope: Option<Scope>,
         path: &str,
         handler: MethodRouter<State>,
         text: &'static str,
+        describe: fn(&mut Operation<'_>),
     ) -> Self {
         let handler = match scope {
             Some(scope) => {
@@ -134,7 +136,7 @@ impl Routes {
             }
             None => handler,
         };
-        let (group, describe) = (self.group, H::describe);
+        let group = self.group;
         self.listed.push(Route { method, path: path.to_owned(), scope, group, text, describe, rows: None });
         Self { router: self.router.route(path, handler), ..self }
     }
