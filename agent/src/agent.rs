@@ -7,10 +7,8 @@ mod requests;
 use std::collections::BTreeMap;
 
 use kernel::{NodeId, OutgoingRequestId, Rng, Ticket, Time, Wake};
-use rear_proto::{
-    Code, RecordError, RequestMessage, Table, Trace,
-    local::{NodeIdentity, ToDiscovery},
-};
+use manager_messages::ToDiscovery;
+use rear_proto::{Code, RecordError, RequestMessage, Table, Trace, local::NodeIdentity};
 
 use crate::{
     command::CommandResponse,

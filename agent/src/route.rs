@@ -1,18 +1,13 @@
 //! The route table: turns every effect of every manager into an input, a row or an output.
 //!
-//! A message from one manager to another is defined in `rear_proto::local`, and is delivered unchanged. Effects that
+//! A message from one manager to another is defined in `manager_messages`, and is delivered unchanged. Effects that
 //! become several messages, or that the agent handles itself, have match arms of their own.
 //!
 //! There is no wildcard arm, so a new effect does not compile until it has a destination.
 
 use kernel::{OutgoingRequestId, RequestId, Span, Ticket};
-use rear_proto::{
-    Request, Response, Row, Trace,
-    fabric::FabricResponseMessage,
-    flavour::Party,
-    local::{ToContract, ToDiscovery, ToFederation, ToNetwork, ToOrchestrator, ToRear, ToVfabric},
-    story::Action,
-};
+use manager_messages::{ToContract, ToDiscovery, ToFederation, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
+use rear_proto::{Request, Response, Row, Trace, fabric::FabricResponseMessage, flavour::Party, story::Action};
 use vfabric::messages::Target;
 
 use crate::{

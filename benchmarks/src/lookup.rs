@@ -4,10 +4,11 @@ use std::time::{Duration, Instant};
 
 use discovery::{Config, Effect, Input, Manager};
 use kernel::{DomainKey, FlavourId, Manager as _, NodeId, Quantity, RequestId, Resource, Resources, Rng, Span, Time};
+use manager_messages::{OfferQuery, Partner, ToDiscovery, ToRear};
 use rear_proto::{
     Epoch, Flavour, Kind, Policies, Properties, Row as StoredRow, Selector, Table,
     flavour::{Domain, K8Slice, Partitionable, Party},
-    local::{DomainSecret, NodeIdentity, OfferQuery, Partner, ToDiscovery, ToRear},
+    local::{DomainSecret, NodeIdentity},
     membership::Role,
     price::{Money, Period, Price},
     signed::Signer,

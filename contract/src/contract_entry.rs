@@ -6,11 +6,9 @@ use kernel::{
     AllocationId, ContractId, Digest, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::{BoughtContract, FoundContract, PeerOutcome, ToNetwork};
 use rear_proto::{
-    Endorsement, Order, Renewal, Row, Signed, Table, Trace,
-    local::{BoughtContract, FoundContract, PeerOutcome, Side, ToNetwork},
-    message::EndReason,
-    price::Rate,
+    Endorsement, Order, Renewal, Row, Signed, Table, Trace, local::Side, message::EndReason, price::Rate,
 };
 
 use crate::{

@@ -9,11 +9,8 @@ use kernel::{
     ClockCorrection, ContractId, NodeId, Rebase as _, Span, Ticket, Time,
     planted::{self, Bug},
 };
-use rear_proto::{
-    Renewal, Row, Signed,
-    flavour::Party,
-    local::{FoundContract, Side},
-};
+use manager_messages::FoundContract;
+use rear_proto::{Renewal, Row, Signed, flavour::Party, local::Side};
 
 use crate::{contract_entry::ContractEntry, record::End};
 

@@ -38,10 +38,11 @@ use kernel::{
     Timers, Wake,
     planted::{self, Bug},
 };
+use manager_messages::{Partner, ToContract};
 use rear_proto::{
     Code, Refusal, Request, Response, Signer, Trace,
     flavour::Party,
-    local::{Caller, NodeIdentity, Partner, ToContract},
+    local::{Caller, NodeIdentity},
     membership::{Credentials, Role},
     message::EndReason,
 };

@@ -1,12 +1,9 @@
 //! The inputs and effects of the Contract Manager.
 
 use kernel::{AllocationId, ContractId, NodeId, OutgoingRequestId, Span, Ticket};
+use manager_messages::{ToContract, ToDiscovery, ToFederation, ToNetwork, ToRear, ToVfabric};
 use rear_proto::{
-    Refusal, Request, Response, Row, Trace,
-    flavour::Party,
-    local::{Caller, ToContract, ToDiscovery, ToFederation, ToNetwork, ToRear, ToVfabric},
-    story::Action,
-    unused::UnusedSale,
+    Refusal, Request, Response, Row, Trace, flavour::Party, local::Caller, story::Action, unused::UnusedSale,
 };
 
 /// The time of the present input, and its effects so far.

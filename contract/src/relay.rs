@@ -18,9 +18,9 @@ use kernel::{
     planted::{self, Bug},
     rebase,
 };
+use manager_messages::{NextHop, ToNetwork};
 use rear_proto::{
     Code, Endorsement, Order, Purchase, Refusal, RenewalRequest, Signed, Signer, Trace, away,
-    local::{NextHop, ToNetwork},
     membership::Credentials,
     message::Extensions,
     price::{Margin, Rate},

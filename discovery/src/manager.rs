@@ -25,10 +25,11 @@ use std::{
 use kernel::{
     ClockCorrection, NodeId, OutgoingRequestId, RateLimit, Rebase as _, RequestId, Rng, Span, Time, Timers, Wake,
 };
+use manager_messages::{OfferQuery, Partner, ToDiscovery, ToRear};
 use rear_proto::{
     RecordError, Request, Selector, Table, Trace,
     flavour::Party,
-    local::{Candidate, NodeIdentity, OfferQuery, Partner, Realm, ToDiscovery, ToRear},
+    local::{Candidate, NodeIdentity, Realm},
     membership::Role,
 };
 

@@ -1,10 +1,11 @@
 //! Inputs and effects of the Discovery Manager.
 
 use kernel::{AllocationId, NodeId, OutgoingRequestId, RequestId, Span, Ticket};
+use manager_messages::{OrderRoute, QuotaOrder, ToDiscovery, ToRear};
 use rear_proto::{
     Mismatch, Refusal, Request, Response, Row, Selector, Trace,
     flavour::{Domain, Party},
-    local::{Caller, Candidate, OrderRoute, QuotaOrder, ToDiscovery, ToRear},
+    local::{Caller, Candidate},
     story::Action,
 };
 

@@ -1,13 +1,8 @@
 //! Checks of received offers: which party may bring which offer.
 
 use kernel::{DomainKey, NodeId, Span, Time};
-use rear_proto::{
-    Flavour, Signed,
-    local::{Partner, Realm},
-    membership::Role,
-    published::Published,
-    wire::codec,
-};
+use manager_messages::Partner;
+use rear_proto::{Flavour, Signed, local::Realm, membership::Role, published::Published, wire::codec};
 
 use crate::{endpoints::Endpoint, publishing};
 

@@ -22,10 +22,11 @@ use kernel::{
     DomainKey, FlavourId, NodeId, Resources, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::{OpenZone, Partner, ZoneTerms};
 use rear_proto::{
     Flavour,
     flavour::{Domain, Party},
-    local::{NodeIdentity, OpenZone, Partner, ZoneTerms},
+    local::NodeIdentity,
     membership::Role,
     operator::ZoneId,
 };

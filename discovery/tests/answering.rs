@@ -3,7 +3,8 @@
 use crate::common::*;
 use discovery::{Config, Effect, Input};
 use kernel::{FlavourId, Span};
-use rear_proto::{Response, local::ToDiscovery};
+use manager_messages::ToDiscovery;
+use rear_proto::Response;
 
 fn stocked() -> World {
     let mut world = world();

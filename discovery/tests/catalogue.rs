@@ -4,10 +4,10 @@
 use crate::net::{self, Delivery, Net, domain, everything, list, offer};
 use discovery::{Config, Input, config::Expose};
 use kernel::Span;
+use manager_messages::ToDiscovery;
 use proptest::prelude::*;
 use rear_proto::{
-    Extensions, Flavour, Request, Response, local::ToDiscovery, membership::Role, message::PublishedFlavours,
-    published::Published,
+    Extensions, Flavour, Request, Response, membership::Role, message::PublishedFlavours, published::Published,
 };
 
 const SECOND: Span = Span::secs(1);

@@ -3,7 +3,8 @@
 use crate::net::{three::*, *};
 use discovery::{Config, Input, PartnerQueryCounts, config::Expose};
 use kernel::Span;
-use rear_proto::{CapacityDigest, Code, Kind, Money, Request, Response, local::ToDiscovery, membership::Role};
+use manager_messages::ToDiscovery;
+use rear_proto::{CapacityDigest, Code, Kind, Money, Request, Response, membership::Role};
 
 /// The delays for growth and for a decrease, and the heartbeat.
 pub(super) const GROWTH: Span = Span::millis(100);

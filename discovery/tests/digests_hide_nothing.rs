@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use crate::net::{three::*, *};
 use discovery::{Config, Input, config::Expose};
 use kernel::{FlavourId, QueryId, Span};
+use manager_messages::ToDiscovery;
 use proptest::{collection::vec, prelude::*, sample::select};
 use rear_proto::{
     Currency, Epoch, Flavour, Kind, Location, Money, Request, Response,
     flavour::{Domain, K8Slice},
-    local::ToDiscovery,
     message::List,
 };
 

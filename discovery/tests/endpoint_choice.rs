@@ -3,9 +3,10 @@
 use crate::common::*;
 use discovery::{Config, Effect, Input, messages::Why};
 use kernel::{FlavourId, Span, Time};
+use manager_messages::ToDiscovery;
 use rear_proto::{
     Code, Extensions, Flavour, Response, Signed, Trace,
-    local::{Realm, ToDiscovery},
+    local::Realm,
     membership::Role,
     message::{PublishedFlavours, Scope},
     published::Published,
@@ -266,7 +267,7 @@ fn catalogue_offers_need_a_valid_signature() {
         if accepted {
             // Ten seconds of the offer's minute have passed since it was signed.
             assert_eq!(listed(&effects)[0].expires_in, Span::secs(50));
-            let Ok(rear_proto::local::OrderRoute::Onward(route)) = world.resolve(listed(&effects)[0].id, MEMBER) else {
+            let Ok(manager_messages::OrderRoute::Onward(route)) = world.resolve(listed(&effects)[0].id, MEMBER) else {
                 panic!("{what}")
             };
             assert_eq!((route.seller, route.flavour, route.abroad), (party(200), FlavourId([4; 16]), true));

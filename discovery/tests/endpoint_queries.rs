@@ -3,12 +3,8 @@
 use crate::common::*;
 use discovery::{Config, Effect, Input};
 use kernel::{FlavourId, NodeId, OutgoingRequestId, Span};
-use rear_proto::{
-    Code, Flavour,
-    flavour::Party,
-    local::{OfferQuery, Realm, ToDiscovery},
-    membership::Role,
-};
+use manager_messages::{OfferQuery, ToDiscovery};
+use rear_proto::{Code, Flavour, flavour::Party, local::Realm, membership::Role};
 
 #[test]
 fn all_endpoints_are_queried_in_parallel_until_the_last_response() {

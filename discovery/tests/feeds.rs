@@ -4,8 +4,9 @@
 use crate::net::{Delivery, Net, domain, offer};
 use discovery::{Config, Input};
 use kernel::{FlavourId, NodeId, Span};
+use manager_messages::ToDiscovery;
 use proptest::prelude::*;
-use rear_proto::{Request, Response, local::ToDiscovery, membership::Role, message::FeedAck};
+use rear_proto::{Request, Response, membership::Role, message::FeedAck};
 
 pub(super) const SECOND: Span = Span::secs(1);
 

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::common::*;
 use discovery::{Config, Effect, Input, Manager};
 use kernel::{DomainKey, Manager as _, NodeId, OutgoingRequestId, QueryId, Rng, Span, Ticket, Time};
+use manager_messages::{OrderRoute, ToDiscovery};
 use rear_proto::{
     Flavour, Request, Response, Trace,
-    local::{Caller, DomainSecret, NodeIdentity, OrderRoute, Realm, ToDiscovery},
+    local::{Caller, DomainSecret, NodeIdentity, Realm},
     membership::Role,
     message::{List, Scope},
 };
@@ -50,7 +51,7 @@ impl Ring {
             let are_near = |m: u8| (n + 1) % count == m || (m + 1) % count == n;
             let others: Vec<u8> = (0..count).filter(|m| *m != n && (complete || are_near(*m))).collect();
             let named =
-                |m: &u8| rear_proto::local::Partner { name: format!("domain-{m}"), ..partner(key(*m), &[200 + m]) };
+                |m: &u8| manager_messages::Partner { name: format!("domain-{m}"), ..partner(key(*m), &[200 + m]) };
             ring.feed(200 + n, Input::Manager(ToDiscovery::Secret(DomainSecret([n; 32]))));
             ring.feed(200 + n, Input::Manager(ToDiscovery::Partners(others.iter().map(named).collect())));
             for m in others {

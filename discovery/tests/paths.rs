@@ -3,10 +3,11 @@
 use crate::common::*;
 use discovery::{Config, Effect, Input};
 use kernel::{FlavourId, RequestId, Span, Ticket};
+use manager_messages::{OfferQuery, OrderRoute, ToDiscovery, ToRear};
 use rear_proto::{
     Code, Extensions, Flavour, Request, Trace,
     flavour::Party,
-    local::{OfferQuery, OrderRoute, PathNews, Realm, ToDiscovery, ToRear},
+    local::{PathNews, Realm},
     membership::Role,
     message::{Advertise, FeedOffer},
 };

@@ -6,9 +6,10 @@ use crate::{
 };
 use discovery::{Config, Effect, Input, PartnerQueryCounts};
 use kernel::{FlavourId, Manager as _, RequestId, Span, Ticket};
+use manager_messages::{OfferQuery, ToDiscovery};
 use rear_proto::{
     Code, Kind, Money, Request, Response, Selector, Trace,
-    local::{Caller, OfferQuery, ToDiscovery},
+    local::Caller,
     membership::Role,
     message::{List, Scope},
     price::Rate,

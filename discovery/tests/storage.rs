@@ -6,12 +6,9 @@ use std::collections::BTreeMap;
 use crate::common::*;
 use discovery::{Config, Input};
 use kernel::{Span, Time};
+use manager_messages::{ToDiscovery, ToRear};
 use proptest::prelude::*;
-use rear_proto::{
-    Row, Table,
-    local::{Realm, ToDiscovery, ToRear},
-    membership::Role,
-};
+use rear_proto::{Row, Table, local::Realm, membership::Role};
 
 /// Returns the table as the ledger stores it: the last row of each key.
 fn table(rows: &[Row]) -> BTreeMap<Vec<u8>, Vec<u8>> {

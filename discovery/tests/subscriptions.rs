@@ -4,9 +4,9 @@
 use crate::net::{Delivery, Net, domain, everything, offer};
 use discovery::{Config, Input, subscriptions::Subscribe};
 use kernel::Span;
+use manager_messages::ToDiscovery;
 use rear_proto::{
     Code, Extensions, Request, Response,
-    local::ToDiscovery,
     membership::Role,
     message::{self, FeedAck},
 };

@@ -4,10 +4,11 @@
 use crate::common::*;
 use discovery::{Config, Effect, Input};
 use kernel::{FlavourId, Span, Ticket};
+use manager_messages::{NextHop, OrderRoute, ToDiscovery};
 use rear_proto::{
     Code, Flavour,
     flavour::Party,
-    local::{Caller, NextHop, OrderRoute, Realm, ToDiscovery},
+    local::{Caller, Realm},
     membership::Role,
     message::{List, Scope},
     price::Margin,
@@ -130,7 +131,7 @@ fn partners_see_only_exposed_offers() {
 #[test]
 fn suspended_partner_sees_nothing() {
     let mut world = stocked(open());
-    let off = rear_proto::local::Partner { on: false, ..partner(BETA, &[20]) };
+    let off = manager_messages::Partner { on: false, ..partner(BETA, &[20]) };
     world.handle(Input::Manager(ToDiscovery::Partners([off].into())));
     assert_eq!(origins(&world.shown_to(BETA, 1, "")), [0; 0]);
     for caller in [Caller::Partner { domain: BETA, on: false }, Caller::Visitor { domain: BETA }, Caller::Stranger] {
@@ -498,7 +499,7 @@ fn domains_have_the_names_of_this_node() {
     let mut world = stocked(Config::default());
     // Beta calls itself like this domain. Its local name is dock.
     let itself = rear_proto::flavour::Domain { key: BETA, name: "alpha".to_owned() };
-    let dock = rear_proto::local::Partner { domain: itself.clone(), name: "dock".to_owned(), ..partner(BETA, &[20]) };
+    let dock = manager_messages::Partner { domain: itself.clone(), name: "dock".to_owned(), ..partner(BETA, &[20]) };
     world.handle(Input::Manager(ToDiscovery::Partners([dock].into())));
     let later = at_epoch(offer(20, 4, 4, 2), 2);
     for (at, offered) in [None, Some(Flavour { domain: itself, ..later })].into_iter().enumerate() {
@@ -524,7 +525,7 @@ fn domains_have_the_names_of_this_node() {
 #[test]
 fn a_partner_named_like_this_domain_is_known_by_its_key() {
     let mut world = stocked(Config::default());
-    let same = rear_proto::local::Partner { name: "Alpha".to_owned(), ..partner(BETA, &[20]) };
+    let same = manager_messages::Partner { name: "Alpha".to_owned(), ..partner(BETA, &[20]) };
     world.handle(Input::Manager(ToDiscovery::Partners([same].into())));
     assert_eq!(origins(&world.shown_to_member(1, "domain=alpha")), [1, 2, 3]);
     let shown = world.shown_to_member(2, &format!("domain={BETA}"));

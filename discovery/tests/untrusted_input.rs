@@ -4,9 +4,10 @@ use crate::common;
 use crate::common::*;
 use discovery::{Config, Effect, Input};
 use kernel::{FlavourId, Span};
+use manager_messages::{OrderRoute, ToDiscovery};
 use rear_proto::{
     Code, Extensions, Flavour, Request, Response, Selector,
-    local::{Caller, OrderRoute, Realm, ToDiscovery},
+    local::{Caller, Realm},
     membership::Role,
     message::{List, Scope, Subscribe},
     selector::{Field, Filter, WordTest},

@@ -43,10 +43,11 @@ use std::{
 };
 
 use kernel::{ClockCorrection, DomainKey, NodeId, OutgoingRequestId, RateLimit, Rng, Time, Timers, Wake};
+use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation};
 use rear_proto::{
     Signed, Signer, Table,
     flavour::Party,
-    local::{DomainSecret, Partner, ToContract, ToDiscovery, ToFederation},
+    local::DomainSecret,
     membership::{Certificate, Role},
 };
 

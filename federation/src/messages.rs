@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use kernel::{AllocationId, Digest, NodeId, OutgoingRequestId, Span, Ticket, Time};
+use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation};
 use rear_proto::{
     Refusal, Request, Response, Row,
     flavour::{Domain, Party},
-    local::{Partner, Realm, ToContract, ToDiscovery, ToFederation},
+    local::Realm,
     membership::{Role, Token},
     message::{Accept, GovernanceSync, Hello, Join, Partners},
     operator::{ManagedState, Statement},

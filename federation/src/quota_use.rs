@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use kernel::planted::{self, Bug};
 use kernel::{AllocationId, ContractId, DomainKey, Resource, Resources, Span, Time};
+use manager_messages::QuotaOrder;
 use rear_proto::{
     Code, Refusal,
-    local::QuotaOrder,
     operator::{Quota, ZoneId},
     unused::{UnusedSale, UnusedSales},
 };

@@ -8,9 +8,9 @@ use federation::{
     messages::FederationRequest,
 };
 use kernel::{AllocationId, ContractId, Manager as _, Quantity, Resources, Span, Ticket};
+use manager_messages::{OrderRoute, QuotaOrder, ToFederation};
 use rear_proto::{
     Code, Extensions, Refusal, Request,
-    local::{OrderRoute, QuotaOrder, ToFederation},
     operator::{Federator, Nodes, Quota, Zone, ZoneId, ZoneInfo},
 };
 

@@ -26,7 +26,19 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("library", MANAGER),
     ("manifests", &["kernel", "rear-proto", "orchestrator"]),
     ("compose", &["kernel", "rear-proto", "orchestrator", "manifests"]),
-    ("virtual-node", &["kernel", "rear-proto", "orchestrator", "manifests", "places", "kubernetes", "memory-cluster"]),
+    (
+        "virtual-node",
+        &[
+            "kernel",
+            "rear-proto",
+            "manager-messages",
+            "orchestrator",
+            "manifests",
+            "places",
+            "kubernetes",
+            "memory-cluster",
+        ],
+    ),
     (
         "agent",
         &[
@@ -48,7 +60,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "kernel",
             "rear-proto",
-            "manager-messages",
             "orchestrator",
             "rear",
             "discovery",
@@ -79,7 +90,6 @@ const MAY_USE: &[(&str, &[&str])] = &[
         &[
             "kernel",
             "rear-proto",
-            "manager-messages",
             "orchestrator",
             "rear",
             "discovery",
@@ -125,7 +135,17 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("tombolo-sim", &["kernel", "rear-proto", "orchestrator", "rear", "agent", "simulations", "daemon", "tombolo"]),
     (
         "benchmarks",
-        &["kernel", "rear-proto", "discovery", "federation", "simulations", "transport", "daemon", "tombolo"],
+        &[
+            "kernel",
+            "rear-proto",
+            "manager-messages",
+            "discovery",
+            "federation",
+            "simulations",
+            "transport",
+            "daemon",
+            "tombolo",
+        ],
     ),
     ("dev-features", &["transport", "daemon"]),
     ("compatibility", &["kernel", "rear-proto", "runtime", "transport", "agent", "simulations"]),

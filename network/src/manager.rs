@@ -6,11 +6,8 @@ use kernel::{
     ContractId, NodeId, Time, Wake,
     planted::{self, Bug},
 };
-use rear_proto::{
-    Action, Code, Refusal, Signer, Trace,
-    local::{Side, ToContract, ToNetwork, ToVfabric},
-    tunnel,
-};
+use manager_messages::{ToContract, ToNetwork, ToVfabric};
+use rear_proto::{Action, Code, Refusal, Signer, Trace, local::Side, tunnel};
 
 use crate::{
     config::Config,

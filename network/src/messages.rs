@@ -1,12 +1,12 @@
 //! Inputs and effects of the Network Manager.
 
 use kernel::{ContractId, Digest, Span, Ticket};
+use manager_messages::{ToContract, ToNetwork, ToVfabric};
 use rear_proto::{
     Refusal, Trace,
-    fabric::FabricRequestMessage,
-    fabric::FabricResponseMessage,
+    fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::Party,
-    local::{Side, ToContract, ToNetwork, ToVfabric},
+    local::Side,
     story::Action,
 };
 

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{ContractId, Digest, Key, Manager as _, NodeId, Span, Ticket, Time};
+use manager_messages::{ToContract, ToNetwork, ToVfabric};
 use network::{
     Config, Effect, Input, Manager, RouterView,
     messages::{RelayRoute, Route},
@@ -13,7 +14,7 @@ use rear_proto::{
     Action, Code, Refusal, Signer, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     flavour::Party,
-    local::{Side, ToContract, ToNetwork, ToVfabric},
+    local::Side,
     tunnel,
 };
 

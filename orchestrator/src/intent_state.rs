@@ -33,11 +33,8 @@ mod waiting;
 use std::collections::BTreeMap;
 
 use kernel::{ClockCorrection, ContractId, IntentId, Key, NodeId, Rebase as _, RequestId, Time};
-use rear_proto::{
-    Action, Row, Step, Table,
-    local::{Keep, Placement, ToRear, ToVfabric},
-    story::StepNode,
-};
+use manager_messages::{Keep, ToRear, ToVfabric};
+use rear_proto::{Action, Row, Step, Table, local::Placement, story::StepNode};
 
 pub(crate) use self::capacity_intents::CapacityState;
 #[cfg(test)]

@@ -9,10 +9,8 @@ mod turns;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{ClockCorrection, ContractId, IntentId, NodeId, Rebase as _, RequestId, Ticket, Time, Timers, Wake};
-use rear_proto::{
-    Code, RecordError, Refusal, Table, Trace,
-    local::{Placement, ToOrchestrator},
-};
+use manager_messages::ToOrchestrator;
+use rear_proto::{Code, RecordError, Refusal, Table, Trace, local::Placement};
 
 use crate::{
     config::Config,

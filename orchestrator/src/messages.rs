@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, IntentId, NodeId, RequestId, Span, Ticket};
+use manager_messages::{ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Step, Trace,
-    local::{Placement, ToOrchestrator, ToRear, ToVfabric},
+    local::Placement,
     story::Action,
     tasks::{Brief, Plan, Progress, TaskEnd},
     workload::LogLine,

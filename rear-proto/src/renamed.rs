@@ -155,6 +155,7 @@ pub(crate) mod message {
     pub type Taken = crate::message::FeedAck;
 }
 
+#[allow(deprecated, reason = "most of these types are deprecated under both names")]
 pub(crate) mod local {
     /// Former name of [`OrderRoute`](crate::local::OrderRoute).
     #[deprecated(note = "renamed to `OrderRoute`")]

@@ -19,11 +19,11 @@ use kernel::{
     AllocationId, ClockCorrection, FlavourId, Key, NodeId, Quantity, Resources,
     planted::{self, Bug},
 };
+use manager_messages::ToDiscovery;
 use rear_proto::{
     Code, Epoch, Flavour, RecordError, Refusal, Row, Table, Trace,
     flavour::{Domain, Party},
     gpu::{self, Device},
-    local::ToDiscovery,
     partition,
     price::{Money, Rate},
     record::decode,

@@ -22,10 +22,11 @@ use kernel::{
     Time, Wake,
     planted::{self, Bug},
 };
+use manager_messages::{Keep, PeerOutcome, ToRear, ToVfabric};
 use rear_proto::{
     Flavour, RecordError, Selector, Table,
     flavour::Domain,
-    local::{Candidate, Keep, PeerOutcome, Placement, ToRear, ToVfabric},
+    local::{Candidate, Placement},
     message::EndReason,
     record,
 };

@@ -1,14 +1,9 @@
 //! Inputs and effects of the REAR Manager.
 
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Ticket};
+use manager_messages::{ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
-    Mode, Refusal, Row, Trace,
-    flavour::Domain,
-    gpu::Device,
-    local::{ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric},
-    price::Rate,
-    story::Action,
-    unused::UnusedSale,
+    Mode, Refusal, Row, Trace, flavour::Domain, gpu::Device, price::Rate, story::Action, unused::UnusedSale,
 };
 
 use crate::offer::Offer;

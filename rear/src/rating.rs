@@ -14,7 +14,8 @@
 use std::collections::BTreeMap;
 
 use kernel::{ClockCorrection, NodeId, Rebase, Span, Time, Timers};
-use rear_proto::{Record, Row, Table, local::PeerOutcome};
+use manager_messages::PeerOutcome;
+use rear_proto::{Record, Row, Table};
 use serde::{Deserialize, Serialize};
 
 use crate::{

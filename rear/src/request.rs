@@ -15,12 +15,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{AllocationId, ContractId, DomainKey, FlavourId, Key, NodeId, Quantity, Resource, Resources, Span, Time};
+use manager_messages::{DataPlace, OfferQuery, RemoteData};
 use rear_proto::{
-    Code, Epoch, Mode, Refusal, Selector, Trace,
-    flavour::Party,
-    local::{Candidate, DataPlace, OfferQuery, RemoteData},
-    price::Rate,
-    story::Action,
+    Code, Epoch, Mode, Refusal, Selector, Trace, flavour::Party, local::Candidate, price::Rate, story::Action,
 };
 
 use crate::{

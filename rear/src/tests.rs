@@ -20,10 +20,11 @@ use std::collections::BTreeMap;
 use kernel::{
     AllocationId, ContractId, DomainKey, FlavourId, Key, Manager as _, NodeId, RequestId, Resources, Span, Ticket, Time,
 };
+use manager_messages::{BoughtContract, OrderPlan, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Epoch, Flavour, Mode, Refusal, Table, Trace,
     flavour::{K8Slice, Kind, Party, Policies, Properties},
-    local::{BoughtContract, Candidate, OrderPlan, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric},
+    local::Candidate,
     message::EndReason,
     price::Rate,
 };

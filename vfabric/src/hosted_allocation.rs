@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, NodeId, Resources, Span, Ticket};
+use manager_messages::Keep;
 use rear_proto::{
     Epoch, Trace,
-    local::Keep,
     workload::{Status, Workload},
 };
 

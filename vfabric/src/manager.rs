@@ -19,7 +19,8 @@ mod stopping;
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, RequestId, Rng, Time, Timers, Wake};
-use rear_proto::{Code, RecordError, Refusal, Table, fabric::FabricResponseMessage, local::ToVfabric};
+use manager_messages::ToVfabric;
+use rear_proto::{Code, RecordError, Refusal, Table, fabric::FabricResponseMessage};
 
 use self::{
     dormant::Dormant, logs::Reader, restart_notice::RestartNotice, serve::ContractLookup, stopping::StoppingReplica,

@@ -1,10 +1,10 @@
 //! The inputs and effects of the Virtual Fabric Manager.
 
 use kernel::{AllocationId, ContractId, Digest, RequestId, Resources, Span, Ticket};
+use manager_messages::{DataTerms, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Trace,
     fabric::{FabricRequestMessage, FabricResponseMessage},
-    local::{DataTerms, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric},
     story::Action,
     workload::{LogLine, Status, Workload},
 };

@@ -1,7 +1,8 @@
 //! A peering as its consumer sees it: its state, and how responses and timeouts change it.
 
 use kernel::{AllocationId, ClockCorrection, NodeId, Rebase, Span, Time};
-use rear_proto::{Epoch, Trace, local::DataTerms};
+use manager_messages::DataTerms;
+use rear_proto::{Epoch, Trace};
 
 use crate::timers::Tries;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use kernel::{ContractId, Digest, RequestId, Span, Ticket, Time};
+use manager_messages::ToNetwork;
 use rear_proto::{
     Code, Extensions, Refusal, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
-    local::ToNetwork,
 };
 
 use crate::messages::{Context, Effect, Instance};

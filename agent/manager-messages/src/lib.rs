@@ -1,1 +1,37 @@
-//! Messages between the managers of one node.
+//! Messages between the managers of one node. They never leave the node and are not part of a released API, so they can
+//! change freely.
+//!
+//! They have a crate of their own because managers don't depend on each other. Each manager has one enum of all messages that
+//! the other managers can send it, in the file of its name. A sender's effect carries such a message unchanged, and so
+//! does the receiver's input. The other files define the types inside these messages:
+//!
+//! - `partners.rs`: partners, with their zones and quotas
+//! - `offers.rs`: searches, and how orders are routed
+//! - `buying.rs`: orders and bought contracts
+//! - `data.rs`: data that outlasts a workload
+//!
+//! Types that the host of an agent also sees are in [`rear_proto::local`].
+
+mod buying;
+mod contract;
+mod data;
+mod discovery;
+mod federation;
+mod network;
+mod offers;
+mod orchestrator;
+mod partners;
+mod rear;
+mod vfabric;
+
+pub use buying::{BoughtContract, FoundContract, OrderPlan};
+pub use contract::ToContract;
+pub use data::{DataPlace, DataTerms, Keep, RemoteData};
+pub use discovery::ToDiscovery;
+pub use federation::ToFederation;
+pub use network::ToNetwork;
+pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};
+pub use orchestrator::ToOrchestrator;
+pub use partners::{OpenZone, Partner, QuotaOrder, ZoneTerms};
+pub use rear::ToRear;
+pub use vfabric::ToVfabric;

@@ -2,8 +2,9 @@
 //! failure.
 
 use kernel::{ClockCorrection, Rebase as _, Time};
+use manager_messages::ToOrchestrator;
 use orchestrator::Input;
-use rear_proto::{Code, Refusal, local::ToOrchestrator};
+use rear_proto::{Code, Refusal};
 
 use super::Agent;
 use crate::{

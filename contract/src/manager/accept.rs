@@ -4,10 +4,9 @@
 use std::fmt;
 
 use kernel::{Key, Time};
+use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{
-    Code, Contract, Mode, Order, Party, Refusal, Reserved, Response, Signed,
-    local::{PeerOutcome, Side, ToRear},
-    message::EndReason,
+    Code, Contract, Mode, Order, Party, Refusal, Reserved, Response, Signed, local::Side, message::EndReason,
     story::Action,
 };
 

@@ -1,12 +1,10 @@
 //! The buyer's side: signs and sends orders, retries them, and gives them up.
 
 use kernel::{Key, NodeId, OutgoingRequestId, RequestId, Span, Time};
+use manager_messages::{OrderPlan, PeerOutcome, ToDiscovery, ToRear};
 use rear_proto::{
-    Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away,
-    local::{OrderPlan, PathNews, PeerOutcome, ToDiscovery, ToRear},
-    message::EndReason,
-    story::Action,
-    tunnel,
+    Code, Endorsement, Extensions, Order, Purchase, Refusal, Response, Signed, Trace, away, local::PathNews,
+    message::EndReason, story::Action, tunnel,
 };
 
 use super::Manager;

@@ -4,12 +4,8 @@ use kernel::{
     ContractId, Key, NodeId, Span, Time,
     planted::{self, Bug},
 };
-use rear_proto::{
-    Trace,
-    local::{PeerOutcome, Side, ToRear, ToVfabric},
-    message::EndReason,
-    story::Action,
-};
+use manager_messages::{PeerOutcome, ToRear, ToVfabric};
+use rear_proto::{Trace, local::Side, message::EndReason, story::Action};
 
 use super::Manager;
 use crate::{

@@ -4,11 +4,8 @@ use kernel::{
     AllocationId, Ticket,
     planted::{self, Bug},
 };
-use rear_proto::{
-    Code, Party, Refusal, Response,
-    local::{PeerOutcome, ToRear},
-    message::EndReason,
-};
+use manager_messages::{PeerOutcome, ToRear};
+use rear_proto::{Code, Party, Refusal, Response, message::EndReason};
 
 use super::Manager;
 use crate::{

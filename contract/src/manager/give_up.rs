@@ -1,7 +1,8 @@
 //! Ends this node's own orders, when this node or the seller gives them up.
 
 use kernel::{Key, NodeId, RequestId, Time};
-use rear_proto::{Code, Refusal, local::ToRear, message::EndReason};
+use manager_messages::ToRear;
+use rear_proto::{Code, Refusal, message::EndReason};
 
 use super::Manager;
 use crate::{

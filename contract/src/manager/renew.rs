@@ -1,9 +1,10 @@
 //! RENEW: extends a contract. Each renewal is a signed promise of its own.
 
 use kernel::{ContractId, NodeId, OutgoingRequestId, Span, Ticket, Time};
+use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{
     Code, Extensions, Refusal, Renewal, Request, Response, Signed, Trace,
-    local::{Caller, PeerOutcome, Side, ToRear},
+    local::{Caller, Side},
     message::Renew,
 };
 

@@ -7,11 +7,9 @@ use kernel::{
     ContractId, Manager as _, Time,
     planted::{self, Bug},
 };
+use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{
-    Contract, Mode, RecordError, Reserved, Table, Trace,
-    local::{Side, ToRear, ToVfabric},
-    message::EndReason,
-    record::decode,
+    Contract, Mode, RecordError, Reserved, Table, Trace, local::Side, message::EndReason, record::decode,
 };
 
 use super::Manager;

@@ -4,9 +4,10 @@ use kernel::{
     AllocationId, ContractId, FlavourId, NodeId, Span, Ticket,
     planted::{self, Bug},
 };
+use manager_messages::{ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
-    local::{Caller, Side, ToDiscovery, ToFederation, ToRear},
+    local::{Caller, Side},
     membership::Role,
     message::{EndReason, Reserve},
     price::Rate,

@@ -1,11 +1,8 @@
 //! Contracts that last without contact.
 
 use kernel::{Manager as _, Span};
-use rear_proto::{
-    Mode, Trace,
-    local::{OrderPlan, PeerOutcome, ToContract, ToRear, ToVfabric},
-    message::EndReason,
-};
+use manager_messages::{OrderPlan, PeerOutcome, ToContract, ToRear, ToVfabric};
+use rear_proto::{Mode, Trace, message::EndReason};
 
 use super::{chain_world::*, samples::*, world::*};
 use crate::{Config, Effect, Input};

@@ -1,9 +1,10 @@
 //! Trade across a border: valid endorsements, the rights of partners, and the facts hidden from them.
 
 use kernel::{Key, Span};
+use manager_messages::{NextHop, PeerOutcome, ToContract, ToRear};
 use rear_proto::{
     Code, Endorsement, Mode, Order, Refusal, Request, Response,
-    local::{Caller, NextHop, PeerOutcome, ToContract, ToRear},
+    local::Caller,
     membership::Role,
     message::{EndReason, Release},
 };

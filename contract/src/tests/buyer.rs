@@ -1,9 +1,9 @@
 //! The buyer: the responses that it accepts, its retries and its releases.
 
 use kernel::{Key, Manager as _, OutgoingRequestId, RequestId, Span};
+use manager_messages::{PeerOutcome, ToContract, ToRear};
 use rear_proto::{
     Code, Contract, Mode, Order, Refusal, Request, Reserved, Response, Signed, Signer, Trace,
-    local::{PeerOutcome, ToContract, ToRear},
     message::{EndReason, Extensions, Release},
 };
 

@@ -5,8 +5,9 @@
 //! `PROPTEST_CASES=20000 cargo test -p contract chain` runs more cases than the default few hundred.
 
 use kernel::{Span, Ticket};
+use manager_messages::ToContract;
 use proptest::prelude::*;
-use rear_proto::{Mode, local::ToContract};
+use rear_proto::Mode;
 
 use super::{chain_run::*, samples::*, world::*};
 use crate::Input;

@@ -2,11 +2,8 @@
 //! end together, all hops agree, and no capacity is held without a contract.
 
 use kernel::{ContractId, Manager as _, Span};
-use rear_proto::{
-    Table,
-    local::{Side, ToContract},
-    message::EndReason,
-};
+use manager_messages::ToContract;
+use rear_proto::{Table, local::Side, message::EndReason};
 
 use super::{samples::*, world::*};
 use crate::{Config, ContractState, Input, Part};

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use kernel::{FlavourId, NodeId};
+use manager_messages::{NextHop, OrderRoute, ToContract};
 use rear_proto::{
     Mode,
-    local::{Caller, NextHop, OrderRoute, Side, ToContract},
+    local::{Caller, Side},
     membership::Role,
     message::EndReason,
 };

@@ -2,12 +2,9 @@
 //! both parties must agree, and no capacity may be held without a contract. Repeated messages must have no effect.
 
 use kernel::{Manager as _, Span, Ticket};
+use manager_messages::{ToContract, ToRear};
 use proptest::prelude::*;
-use rear_proto::{
-    Mode, Request, Response, Table,
-    local::{ToContract, ToRear},
-    message::EndReason,
-};
+use rear_proto::{Mode, Request, Response, Table, message::EndReason};
 
 use super::{samples::*, world::*};
 use crate::{Config, ContractState, Effect, Input};

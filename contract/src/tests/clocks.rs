@@ -1,11 +1,10 @@
 //! The three clocks of a contract, the time to purchase a hold, and clock jumps.
 
 use kernel::Span;
+use manager_messages::{PeerOutcome, ToContract, ToRear};
 use rear_proto::{
     Mode, Request, Response,
-    local::{PeerOutcome, ToContract, ToRear},
-    message::EndReason,
-    message::Keepalive,
+    message::{EndReason, Keepalive},
 };
 
 use super::{samples::*, world::*};

@@ -2,7 +2,8 @@
 //! partner, or a clock jump. Afterwards all hops must agree, and no capacity may be held without a contract.
 
 use kernel::{Span, Ticket};
-use rear_proto::{Mode, local::ToContract};
+use manager_messages::ToContract;
+use rear_proto::Mode;
 
 use super::{chain_world::*, samples::*, world::*};
 use crate::Input;

@@ -1,12 +1,8 @@
 //! A relay's part in each workflow, along a chain of four: C, its supernode, the provider's supernode, the provider.
 
 use kernel::{FlavourId, Key, Span, Ticket};
-use rear_proto::{
-    Code, Mode, Renewal, Request, Response, Signed,
-    local::{ToContract, ToDiscovery, ToNetwork, ToRear, ToVfabric},
-    message::EndReason,
-    story::Action,
-};
+use manager_messages::{ToContract, ToDiscovery, ToNetwork, ToRear, ToVfabric};
+use rear_proto::{Code, Mode, Renewal, Request, Response, Signed, message::EndReason, story::Action};
 
 use super::{chain_world::*, samples::*, world::*};
 use crate::{ContractState, Effect, Input};

@@ -1,11 +1,8 @@
 //! How a relay's contracts and holds end, and how they survive a restart, along a chain of four.
 
 use kernel::{ContractId, Span};
-use rear_proto::{
-    Code, Mode, Request, Response, Table,
-    local::{ToContract, ToNetwork},
-    message::EndReason,
-};
+use manager_messages::{ToContract, ToNetwork};
+use rear_proto::{Code, Mode, Request, Response, Table, message::EndReason};
 
 use super::{chain_world::*, samples::*, world::*};
 use crate::{ContractState, Effect, Input};

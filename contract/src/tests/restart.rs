@@ -1,11 +1,8 @@
 //! A manager resumes its work from its rows after a restart.
 
 use kernel::{Manager as _, Span};
-use rear_proto::{
-    Code, Mode, Table,
-    local::{ToRear, ToVfabric},
-    message::EndReason,
-};
+use manager_messages::{ToRear, ToVfabric};
+use rear_proto::{Code, Mode, Table, message::EndReason};
 
 use super::{samples::*, world::*};
 use crate::{Config, Effect, Manager};

@@ -1,10 +1,11 @@
 //! Fixed keys, domains and orders for the tests of this crate.
 
 use kernel::{DomainKey, FlavourId, Key, NodeId, Quantity, Resources, Rng, Span, Time};
+use manager_messages::{OrderPlan, Partner, ToContract};
 use rear_proto::{
     Epoch, Mode, Party, Signed, Signer,
     flavour::Domain,
-    local::{NodeIdentity, OrderPlan, Partner, ToContract},
+    local::NodeIdentity,
     membership::{Certificate, Credentials, IssuerList, Role},
     message::Extensions,
     price::Rate,

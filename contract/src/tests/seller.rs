@@ -1,9 +1,9 @@
 //! The seller: its refusals, their order, and its responses to repeats.
 
 use kernel::{ContractId, Key, NodeId, Span, Time};
+use manager_messages::ToContract;
 use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Purchase, RenewalRequest, Request, Reserved, Response, Signed,
-    local::ToContract,
     message::{EndReason, Extensions, PurchaseRequest, Release, Renew, Reserve},
 };
 

@@ -1,12 +1,8 @@
 //! The normal workflows: agree, use, renew, release.
 
 use kernel::{Key, RequestId, Span, Ticket};
-use rear_proto::{
-    Mode,
-    local::{PeerOutcome, ToContract, ToNetwork, ToRear, ToVfabric},
-    message::EndReason,
-    story::Action,
-};
+use manager_messages::{PeerOutcome, ToContract, ToNetwork, ToRear, ToVfabric};
+use rear_proto::{Mode, message::EndReason, story::Action};
 
 use super::{samples::*, world::*};
 use crate::{Config, ContractState, Effect, Input, ReservationState};

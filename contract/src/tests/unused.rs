@@ -1,7 +1,8 @@
 //! Holds and contracts that nobody uses: their firm time, and the pauses of their buyers.
 
 use kernel::{Key, Span};
-use rear_proto::{Code, Mode, local::ToRear};
+use manager_messages::ToRear;
+use rear_proto::{Code, Mode};
 
 use super::{chain_world::*, samples::*, world::*};
 use crate::{Config, Effect};

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use kernel::{AllocationId, ContractId, Key, Manager as _, NodeId, OutgoingRequestId, RequestId, Span, Ticket, Time};
+use manager_messages::{OrderPlan, Partner, ToContract, ToDiscovery, ToRear};
 use rear_proto::{
     Code, Epoch, Mode, Refusal, Request, Response, Row, Table, Trace,
-    local::{OrderPlan, Partner, ToContract, ToDiscovery, ToRear},
     membership::Role,
     message::EndReason,
     price::{Margin, Rate},

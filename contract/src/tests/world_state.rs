@@ -1,12 +1,8 @@
 //! The state of the nodes in a test world: their contracts, and their reports to their other managers.
 
 use kernel::{ContractId, Key};
-use rear_proto::{
-    Code,
-    local::{Side, ToNetwork, ToRear},
-    message::EndReason,
-    story::Action,
-};
+use manager_messages::{ToNetwork, ToRear};
+use rear_proto::{Code, local::Side, message::EndReason, story::Action};
 
 use super::world::*;
 use crate::{ContractView, Effect};

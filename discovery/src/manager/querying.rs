@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use kernel::{FlavourId, QueryId, Span, Time};
+use manager_messages::ToRear;
 use rear_proto::{
     Action, Selector,
     limits::{MAX_HOPS, MAX_LIST},
-    local::{Candidate, ToRear},
+    local::Candidate,
 };
 
 use super::{Manager, query_targets::Targets, search::Search};

@@ -1,12 +1,8 @@
 //! Resolves the flavour id of an order to this node or to the next seller.
 
 use kernel::{AllocationId, DomainKey, FlavourId, Resources, Time};
-use rear_proto::{
-    Code, Refusal,
-    local::{Caller, NextHop, OrderRoute, QuotaOrder},
-    operator::ZoneId,
-    price::Margin,
-};
+use manager_messages::{NextHop, OrderRoute, QuotaOrder};
+use rear_proto::{Code, Refusal, local::Caller, operator::ZoneId, price::Margin};
 
 use super::Manager;
 use crate::{

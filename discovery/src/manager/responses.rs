@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{DomainKey, NodeId, OutgoingRequestId, Span, Time};
+use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{
     Action, Code, Flavour, Refusal, Response, Signed,
     flavour::Party,
-    local::{Candidate, PeerOutcome, ToRear},
+    local::Candidate,
     membership::Role,
     message::{Flavours, PublishedFlavours},
     published::Published,

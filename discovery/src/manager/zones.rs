@@ -6,9 +6,9 @@ use std::{
 };
 
 use kernel::{DomainKey, FlavourId, NodeId, Quantity, Resource, Resources, Time};
+use manager_messages::OpenZone;
 use rear_proto::{
     Flavour,
-    local::OpenZone,
     operator::{Guarantees, Nodes, ZoneId},
 };
 

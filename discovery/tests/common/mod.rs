@@ -12,12 +12,11 @@ use kernel::{
     DomainKey, FlavourId, Manager as _, NodeId, OutgoingRequestId, Quantity, RequestId, Resources, Rng, Span, Ticket,
     Time,
 };
+use manager_messages::{OfferQuery, OrderRoute, Partner, ToDiscovery, ToRear};
 use rear_proto::{
     Action, Epoch, Extensions, Flavour, Kind, Policies, Properties, Refusal, Request, Response, Row, Selector, Trace,
     flavour::{Domain, K8Slice, Partitionable, Party},
-    local::{
-        Caller, Candidate, DomainSecret, NodeIdentity, OfferQuery, OrderRoute, Partner, Realm, ToDiscovery, ToRear,
-    },
+    local::{Caller, Candidate, DomainSecret, NodeIdentity, Realm},
     membership::Role,
     message::{Flavours, List, Scope},
     price::{Money, Period, Price},

@@ -14,10 +14,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use discovery::{Config, Effect, Input, Manager};
 use kernel::{DomainKey, FlavourId, Manager as _, NodeId, OutgoingRequestId, Rng, Span, Ticket, Time};
+use manager_messages::{Partner, PeerOutcome, ToDiscovery, ToRear};
 use rear_proto::{
     CapacityDigest, Code, Flavour, Refusal, Request, Response, Signer, Trace,
     flavour::{Domain, Party},
-    local::{Caller, DomainSecret, NodeIdentity, Partner, PeerOutcome, Realm, ToDiscovery, ToRear},
+    local::{Caller, DomainSecret, NodeIdentity, Realm},
     membership::Role,
 };
 

@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::planted::{self, Bug};
 use kernel::{Digest, DomainKey, FederationId, NodeId, Span, Ticket, Time};
+use manager_messages::ToContract;
 use rear_proto::{
     Refusal, Request, Response, Table,
     governance::{Change, GovernanceMessage, Outcome},
     limits::MAX_GOVERNANCE_IDS,
-    local::ToContract,
     membership::Role,
     message::GovernanceSync,
     record::decode,

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use kernel::{DomainKey, NodeId, OutgoingRequestId, Ticket, Time};
-use rear_proto::{
-    Code, Extensions, Refusal, Request, Response, flavour::Party, local::ToDiscovery, message::Hello, signed::alike,
-};
+use manager_messages::ToDiscovery;
+use rear_proto::{Code, Extensions, Refusal, Request, Response, flavour::Party, message::Hello, signed::alike};
 
 use super::{Manager, peer::limit_addresses, peer_exchange::KNOWN_MEMBERS, requests::PendingRequest};
 use crate::{

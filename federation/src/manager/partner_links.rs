@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::planted::{self, Bug};
 use kernel::{AllocationId, Digest, DomainKey, FederationId, NodeId, OutgoingRequestId, Ticket, Time};
+use manager_messages::OpenZone;
 use rear_proto::{
     Code, Epoch, Refusal, Request, Response, Table,
-    local::OpenZone,
     operator::{Quota, Statement, ZoneGrant, ZoneId, ZoneRequestNumber},
     record::decode,
 };

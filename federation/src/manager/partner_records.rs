@@ -231,7 +231,7 @@ impl Manager {
         let partners = self
             .partners
             .live()
-            .map(|(domain, partner)| rear_proto::local::Partner {
+            .map(|(domain, partner)| manager_messages::Partner {
                 domain: partner.trust.domain().clone(),
                 name: partner.name.clone(),
                 on: partner.is_on() && self.business_ban(domain).is_none(),

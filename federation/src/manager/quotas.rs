@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::planted::{self, Bug};
 use kernel::{AllocationId, ContractId, DomainKey, Time};
+use manager_messages::{OpenZone, OrderRoute, QuotaOrder, ToContract, ToDiscovery, ZoneTerms};
 use rear_proto::{
     Code, Refusal,
-    local::{OpenZone, OrderRoute, QuotaOrder, ToContract, ToDiscovery, ZoneTerms},
     operator::{Quota, ZoneId},
     unused::UnusedSale,
 };

@@ -10,11 +10,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{DomainKey, NodeId, Resources, Ticket, Time};
+use manager_messages::{OpenZone, ZoneTerms};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Request, Response, Signed,
     flavour::Party,
     limits::MAX_EXTENSION,
-    local::{OpenZone, ZoneTerms},
     membership::{Descriptor, Role},
     operator::{ManagedState, Nodes, PartnerLinkState, Zone, ZoneId, ZoneResponse},
     wire::codec,

@@ -21,10 +21,11 @@ use federation::{
     messages::{CommandResponse, FederationRequest},
 };
 use kernel::{AllocationId, Manager as _, NodeId, Rng, Span, Ticket, Time};
+use manager_messages::{OpenZone, Partner, ToContract, ToDiscovery};
 use rear_proto::{
     Extensions, Flavour, Refusal, Request, Response, Row, Table,
     flavour::Party,
-    local::{Caller, DomainSecret, OpenZone, Partner, Realm, ToContract, ToDiscovery},
+    local::{Caller, DomainSecret, Realm},
     membership::Role,
     message::{Accept, Hello},
 };

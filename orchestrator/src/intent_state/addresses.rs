@@ -6,10 +6,8 @@
 use std::collections::BTreeMap;
 
 use kernel::RequestId;
-use rear_proto::{
-    local::{LocalPort, ToVfabric},
-    workload::Status,
-};
+use manager_messages::ToVfabric;
+use rear_proto::{local::LocalPort, workload::Status};
 
 use super::{Context, IntentState, TargetState, local_ports::port_of, replica::State};
 use crate::{

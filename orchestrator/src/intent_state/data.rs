@@ -14,9 +14,10 @@ use kernel::{
     FlavourId, Key, NodeId, RequestId, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::{DataPlace, DataTerms, Keep, RemoteData, ToVfabric};
 use rear_proto::{
     Code, Refusal,
-    local::{DataPlace, DataTerms, Keep, Placement, RemoteData, ToVfabric},
+    local::Placement,
     story::StepNode,
     workload::{Cause, Reason, Restart, Status},
 };

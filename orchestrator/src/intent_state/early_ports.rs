@@ -1,6 +1,7 @@
 //! Local ports of a pod that opens them before it is ready. The replica that it replaces keeps its own until then.
 
-use rear_proto::{local::ToVfabric, workload::Status};
+use manager_messages::ToVfabric;
+use rear_proto::workload::Status;
 
 use super::{IntentState, State};
 use crate::{context::Context, messages::Effect};

@@ -6,10 +6,9 @@
 //! since their volumes would be lost.
 
 use kernel::{IntentId, Span};
+use manager_messages::ToVfabric;
 use rear_proto::{
-    RecordError, Row, Table,
-    local::ToVfabric,
-    record,
+    RecordError, Row, Table, record,
     workload::{Cause, LogLine, Reason, Restart, Status},
 };
 

@@ -11,9 +11,9 @@
 use std::collections::BTreeSet;
 
 use kernel::Span;
+use manager_messages::Keep;
 use rear_proto::{
     Code, Refusal,
-    local::Keep,
     pod::{Pod, VolumeSource},
     workload::{Cause, Reason, Restart, Status, Workload},
 };

@@ -1,6 +1,7 @@
 //! Chooses the local ports for the ports of replicas: those that the user chose, or else the same ones as before.
 
-use rear_proto::local::{LocalPort, ToVfabric};
+use manager_messages::ToVfabric;
+use rear_proto::local::LocalPort;
 
 use super::{Context, IntentState, replica::State};
 use crate::messages::Effect;

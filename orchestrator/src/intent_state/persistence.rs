@@ -3,13 +3,8 @@
 use std::collections::BTreeMap;
 
 use kernel::{IntentId, RequestId};
-use rear_proto::{
-    RecordError, Table,
-    local::{DataPlace, Placement, RemoteData},
-    record,
-    story::StepNode,
-    workload::Status,
-};
+use manager_messages::{DataPlace, RemoteData};
+use rear_proto::{RecordError, Table, local::Placement, record, story::StepNode, workload::Status};
 
 use super::{
     IntentState, PendingRelease, TargetState,

@@ -6,12 +6,8 @@ use kernel::{
     RequestId, Span,
     planted::{self, Bug},
 };
-use rear_proto::{
-    Action, Mode, Refusal,
-    local::{DataPlace, Keep, Placement, ToRear, ToVfabric},
-    price::Rate,
-    workload::Status,
-};
+use manager_messages::{DataPlace, Keep, ToRear, ToVfabric};
+use rear_proto::{Action, Mode, Refusal, local::Placement, price::Rate, workload::Status};
 
 use super::{
     IntentState, PendingRelease, TargetState, Why,

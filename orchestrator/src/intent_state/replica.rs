@@ -1,9 +1,10 @@
 //! One replica of an intent: its pending request, its place, and its status.
 
 use kernel::{ClockCorrection, ContractId, Key, NodeId, Rebase, RequestId, Span, Time};
+use manager_messages::DataPlace;
 use rear_proto::{
     Action,
-    local::{DataPlace, Placement},
+    local::Placement,
     price::Rate,
     workload::{Status, Workload},
 };

@@ -1,9 +1,10 @@
 //! Handles messages from REAR and the Virtual Fabric about a request. Duplicate and late messages change nothing.
 
 use kernel::{AllocationId, RequestId};
+use manager_messages::{DataPlace, DataTerms, ToRear};
 use rear_proto::{
     Action, Refusal,
-    local::{DataPlace, DataTerms, Placement, ToRear},
+    local::Placement,
     message::EndReason,
     workload::{Cause, Status},
 };

@@ -1,11 +1,8 @@
 //! Replicas that stop and start again in their places: at their user's command, with other accounts, or for the next task.
 
 use kernel::RequestId;
-use rear_proto::{
-    Code, Refusal,
-    local::{Keep, ToVfabric},
-    workload::Restart,
-};
+use manager_messages::{Keep, ToVfabric};
+use rear_proto::{Code, Refusal, workload::Restart};
 
 use super::{
     IntentState, TargetState,

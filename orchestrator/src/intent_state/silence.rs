@@ -18,8 +18,9 @@ use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{
-    local::{Placement, ToRear, ToVfabric},
+    local::Placement,
     workload::{Restart, Workload},
 };
 

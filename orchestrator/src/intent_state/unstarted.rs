@@ -4,8 +4,9 @@
 //! something by a move stay: those with volumes or `restart: never`, the slots of jobs, and those on a given contract. The time is
 //! counted in checks, so that a night in which this node sleeps counts as one.
 
+use manager_messages::ToRear;
 use rear_proto::{
-    local::{Placement, ToRear},
+    local::Placement,
     workload::{Image, Restart},
 };
 

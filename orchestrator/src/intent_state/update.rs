@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use kernel::{Key, RequestId, Span, Time};
+use manager_messages::{Keep, ToRear, ToVfabric};
 use rear_proto::{
     Code, Refusal, Row, Table,
-    local::{Keep, Placement, ToRear, ToVfabric},
+    local::Placement,
     workload::{self as message, Restart, Status},
 };
 

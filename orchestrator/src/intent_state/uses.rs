@@ -11,8 +11,9 @@ use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::Keep;
 use rear_proto::{
-    local::{Keep, Placement},
+    local::Placement,
     workload::{Image, Restart, Status},
 };
 

@@ -25,9 +25,10 @@ mod volumes;
 mod waiting;
 
 use kernel::{AllocationId, Digest, Manager as _, RequestId, Span};
+use manager_messages::{ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Mode, Refusal, Row, Step,
-    local::{Placement, ToOrchestrator, ToRear, ToVfabric},
+    local::Placement,
     message::EndReason,
     price::Rate,
     story::{Action, StepNode},

@@ -1,59 +1,6 @@
-//! Orders that REAR requests, and the resulting contracts.
+//! The two sides of a contract.
 
-use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span};
 use serde::{Deserialize, Serialize};
-
-use crate::{
-    contract::Mode,
-    flavour::{Epoch, Party},
-    price::Rate,
-};
-
-/// An order to place.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OrderPlan {
-    /// The order's key.
-    pub key: Key,
-    /// The seller.
-    pub seller: Party,
-    /// The flavour.
-    pub flavour: FlavourId,
-    /// The flavour's epoch in the offer that REAR saw.
-    pub epoch: Epoch,
-    /// The part of the flavour.
-    pub partition: Resources,
-    /// Whether to hold first, or to agree at once.
-    pub mode: Mode,
-    /// The term of the contract.
-    pub term: Span,
-    /// The term of each renewal.
-    pub renewal: Span,
-    /// How long the contract should last without contact; a lease, if that is longer.
-    pub away: Span,
-    /// An earlier order whose channel key to use again: the seller then provides the data of that order.
-    pub channel: Option<Key>,
-    /// Whether to renew the contract before its term ends, as long as it is in use.
-    pub renew: bool,
-    /// Time within which the peering will open; `None` for the default.
-    pub activate_within: Option<Span>,
-    /// The highest acceptable price.
-    pub ceiling: Rate,
-}
-
-/// A bought contract.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BoughtContract {
-    /// The contract.
-    pub id: ContractId,
-    /// Its allocation of type VirtualNode, new or existing.
-    pub allocation: AllocationId,
-    /// The seller.
-    pub seller: NodeId,
-    /// The resources that were bought.
-    pub partition: Resources,
-    /// The price.
-    pub price: Rate,
-}
 
 /// A node's role in a contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -72,21 +19,4 @@ impl Side {
             Self::Provider => "provider",
         }
     }
-}
-
-/// The result of the Virtual Fabric's look-up of a signed contract.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FoundContract {
-    /// The contract.
-    pub id: ContractId,
-    /// Its allocation of type Node.
-    pub allocation: AllocationId,
-    /// The consumer.
-    pub customer: NodeId,
-    /// The resources that the consumer may use.
-    pub partition: Resources,
-    /// Whether the consumer is in another domain, which must not learn this node's identity.
-    pub abroad: bool,
-    /// Whether a later order of the consumer can lead to the same allocation, and to the data there.
-    pub returns: bool,
 }

@@ -1,9 +1,8 @@
 //! This node's identity in its domain, and its relations to other domains and their nodes.
 
-use kernel::{DomainKey, FlavourId, NodeId};
+use kernel::{DomainKey, FlavourId};
 
 use crate::{
-    flavour::Domain,
     membership::Role,
     signed::{Signer, hmac},
 };
@@ -49,19 +48,6 @@ pub enum Realm {
     Partner(DomainKey),
     /// Any domain: the endpoint is a catalogue that this node was configured to use.
     Catalogue,
-}
-
-/// A partner, with the data that other managers need.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Partner {
-    /// The domain.
-    pub domain: Domain,
-    /// The partner's local name.
-    pub name: String,
-    /// Whether it may use the flavours that are exposed to it.
-    pub on: bool,
-    /// Its supernodes, from its own description.
-    pub supernodes: Vec<NodeId>,
 }
 
 /// The secret that a domain's supernodes share. It is never printed.

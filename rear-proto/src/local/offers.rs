@@ -1,23 +1,8 @@
-//! Offers of other nodes: searches, the routing of orders, and ratings of peers.
+//! Offers of other nodes.
 
-use kernel::{FlavourId, NodeId, Time};
+use kernel::{NodeId, Time};
 
-use crate::{
-    flavour::{Flavour, Party},
-    price::Margin,
-    selector::Selector,
-};
-
-/// The offers that `Find` looks for.
-#[derive(Debug, Clone)]
-pub enum OfferQuery {
-    /// All offers that match a selector.
-    Matching(Selector),
-    /// This flavour, from any provider or from a given one.
-    Flavour(FlavourId, Option<NodeId>),
-    /// The offers with this origin that match a selector: all paths to one offer.
-    Origin(FlavourId, Selector),
-}
+use crate::flavour::Flavour;
 
 /// An offer of another node, from the index.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,39 +13,4 @@ pub struct Candidate {
     pub seen: Time,
     /// The node that sent it.
     pub via: NodeId,
-}
-
-/// Where an order for a flavour must go.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OrderRoute {
-    /// To this node, which offers the flavour under this id.
-    Here(FlavourId),
-    /// To the next hop.
-    Onward(Box<NextHop>),
-}
-
-/// The next hop of an order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NextHop {
-    /// The party to reserve with.
-    pub seller: Party,
-    /// The flavour's id at that party.
-    pub flavour: FlavourId,
-    /// The margin that this node adds to the price.
-    pub margin: Margin,
-    /// Whether the next hop is in another domain.
-    pub abroad: bool,
-}
-
-/// The behaviour of a peer, for its rating.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PeerOutcome {
-    /// A contract with it ran to its normal end.
-    Kept,
-    /// It broke a contract: it fell silent, forgot the contract, or refused a request that it had promised to accept.
-    Failed,
-    /// It sent a response of any kind.
-    Answered,
-    /// It did not respond in time.
-    Silent,
 }

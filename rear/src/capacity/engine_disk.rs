@@ -2,7 +2,7 @@
 //!
 //! Contracts go on, and kept data stays: the driver for containers frees the space.
 
-use rear_proto::local::ToDiscovery;
+use manager_messages::ToDiscovery;
 
 use super::{Capacity, OwnFlavour};
 use crate::messages::{Context, Effect};

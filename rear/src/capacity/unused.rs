@@ -1,7 +1,8 @@
 //! Allocations that nobody uses. Those over their share of an offer count as available, until an order displaces them.
 
 use kernel::{AllocationId, FlavourId, Resources};
-use rear_proto::{Code, Refusal, local::ToContract, unused::UnusedSale};
+use manager_messages::ToContract;
+use rear_proto::{Code, Refusal, unused::UnusedSale};
 
 use super::{Capacity, Consumer};
 use crate::{

@@ -6,11 +6,12 @@ use kernel::{
     AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resource, Resources, Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::{OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator};
 use rear_proto::{
     Code, Mode, Refusal, Selector, Trace,
     flavour::{Flavour, Partitionable, Party},
     limits::MAX_LIST,
-    local::{Candidate, OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator},
+    local::Candidate,
     partition,
     price::Rate,
     selector::{Filter, Match},

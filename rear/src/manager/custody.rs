@@ -10,10 +10,8 @@
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Ticket, Time};
-use rear_proto::{
-    Code, Refusal, Selector, Trace,
-    local::{Keep, ToContract},
-};
+use manager_messages::{Keep, ToContract};
+use rear_proto::{Code, Refusal, Selector, Trace};
 
 use super::Manager;
 use crate::{

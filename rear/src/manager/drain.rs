@@ -1,10 +1,8 @@
 //! Drains this node: it offers nothing, and the workloads here end, so that their owners place them elsewhere.
 
 use kernel::{AllocationId, Ticket};
-use rear_proto::{
-    local::{Keep, ToContract},
-    message::EndReason,
-};
+use manager_messages::{Keep, ToContract};
+use rear_proto::message::EndReason;
 
 use super::Manager;
 use crate::{

@@ -1,7 +1,8 @@
 //! Decides which failures are faults of a seller, for its setback and its rating.
 
 use kernel::RequestId;
-use rear_proto::{Code, Refusal, local::PeerOutcome, message::EndReason};
+use manager_messages::PeerOutcome;
+use rear_proto::{Code, Refusal, message::EndReason};
 
 use super::Manager;
 use crate::{

@@ -4,12 +4,8 @@
 //! contract: its virtual node is peered when an intent uses it.
 
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, RequestId, Resources, Span, Ticket};
-use rear_proto::{
-    Code, Flavour, Mode, Refusal, Trace,
-    local::{BoughtContract, Candidate, OfferQuery, OrderPlan, ToContract},
-    message::EndReason,
-    price::Rate,
-};
+use manager_messages::{BoughtContract, OfferQuery, OrderPlan, ToContract};
+use rear_proto::{Code, Flavour, Mode, Refusal, Trace, local::Candidate, message::EndReason, price::Rate};
 
 use super::Manager;
 use crate::{

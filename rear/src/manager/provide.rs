@@ -10,11 +10,8 @@ use kernel::{
     AllocationId, ContractId, FlavourId, Resources, Ticket,
     planted::{self, Bug},
 };
-use rear_proto::{
-    Code, Refusal, Trace,
-    local::{Keep, ToContract, ToVfabric},
-    story::Action,
-};
+use manager_messages::{Keep, ToContract, ToVfabric};
+use rear_proto::{Code, Refusal, Trace, story::Action};
 
 use super::Manager;
 use crate::{

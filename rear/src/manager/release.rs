@@ -1,11 +1,8 @@
 //! Gives capacity back: that of released requests, and after a restart that of unclaimed allocations.
 
 use kernel::{AllocationId, Key, RequestId};
-use rear_proto::{
-    Code, Refusal, Trace,
-    local::{Keep, ToContract, ToOrchestrator},
-    message::EndReason,
-};
+use manager_messages::{Keep, ToContract, ToOrchestrator};
+use rear_proto::{Code, Refusal, Trace, message::EndReason};
 
 use super::Manager;
 use crate::{

@@ -4,12 +4,8 @@ use kernel::{
     AllocationId, ContractId, Key, RequestId, Span,
     planted::{self, Bug},
 };
-use rear_proto::{
-    Code, Refusal, Trace,
-    local::{BoughtContract, DataPlace, DataTerms, RemoteData, ToContract, ToOrchestrator, ToVfabric},
-    message::EndReason,
-    story::Action,
-};
+use manager_messages::{BoughtContract, DataPlace, DataTerms, RemoteData, ToContract, ToOrchestrator, ToVfabric};
+use rear_proto::{Code, Refusal, Trace, message::EndReason, story::Action};
 
 use super::Manager;
 use crate::{

@@ -1,10 +1,8 @@
 //! Tests of the consumer's side: from a request to a virtual node, and back.
 
 use super::*;
-use rear_proto::{
-    Code,
-    local::{ToContract, ToDiscovery, ToOrchestrator, ToRear},
-};
+use manager_messages::{ToContract, ToDiscovery, ToOrchestrator, ToRear};
+use rear_proto::Code;
 
 const SELECTOR: &str = "cpu>=1, memory>=1Gi";
 
@@ -366,7 +364,7 @@ fn peers_are_rated_by_outcomes() {
     let rating = n.manager.ratings().next().unwrap();
     assert_eq!((rating.0, rating.1.contracts), (node(2), 1));
     let mut n = Node::offering();
-    let outcome = rear_proto::local::PeerOutcome::Failed;
+    let outcome = manager_messages::PeerOutcome::Failed;
     n.handle(Input::Manager(ToRear::PeerObserved { peer: node(4), outcome }));
     n.handle(Input::RoundTrip { peer: node(4), span: Span::millis(7) });
     n.advance(Span::secs(61));

@@ -1,6 +1,6 @@
 //! Data that stays after its contract.
 
-use rear_proto::local::{Keep, RemoteData};
+use manager_messages::{Keep, RemoteData};
 
 use super::*;
 
@@ -130,7 +130,7 @@ fn a_search_for_data_asks_only_for_the_offer_that_has_it() {
     }
     let out = n.handle(Input::Manager(message));
     let is_meant = |effect: &Effect| {
-        use rear_proto::local::OfferQuery::Origin;
+        use manager_messages::OfferQuery::Origin;
         matches!(effect, Effect::Discovery(ToDiscovery::Find { pick: Origin(of, _), .. }) if *of == origin)
     };
     assert!(out.iter().any(is_meant), "{out:?}");

@@ -1,10 +1,8 @@
 //! Tests of the operator's orders.
 
 use super::*;
-use rear_proto::{
-    Code,
-    local::{ToContract, ToDiscovery, ToRear},
-};
+use manager_messages::{ToContract, ToDiscovery, ToRear};
+use rear_proto::Code;
 
 const KEY: Key = Key([4; 16]);
 const T: Ticket = Ticket(1);

@@ -1,10 +1,8 @@
 //! Tests of several paths to the same capacity: they are tried in turn, but only as long as one may succeed.
 
 use super::*;
-use rear_proto::{
-    Code,
-    local::{PeerOutcome, ToContract, ToDiscovery, ToRear},
-};
+use manager_messages::{PeerOutcome, ToContract, ToDiscovery, ToRear};
+use rear_proto::Code;
 
 const SELECTOR: &str = "cpu>=1, memory>=1Gi";
 /// The origin that all paths to node 2's offer share.

@@ -1,10 +1,8 @@
 //! Tests of the provider's side: offers, grants, and the end of allocations.
 
 use super::*;
-use rear_proto::{
-    Code,
-    local::{ToContract, ToDiscovery, ToRear},
-};
+use manager_messages::{ToContract, ToDiscovery, ToRear};
+use rear_proto::Code;
 
 fn close(number: u8) -> Input {
     Input::Manager(ToRear::Close { allocation: allocation(number), reason: EndReason::Released })

@@ -1,11 +1,9 @@
 //! Property test: in any order of responses from sellers and peerings, a released request ends without leaving any
 //! state.
 
+use manager_messages::{ToContract, ToDiscovery, ToOrchestrator, ToRear};
 use proptest::prelude::*;
-use rear_proto::{
-    Code,
-    local::{ToContract, ToDiscovery, ToOrchestrator, ToRear},
-};
+use rear_proto::Code;
 
 use super::*;
 

@@ -1,7 +1,7 @@
 //! Tests of the order in which candidates are tried.
 
 use super::*;
-use rear_proto::local::{PeerOutcome, ToRear};
+use manager_messages::{PeerOutcome, ToRear};
 
 fn ranked(n: &Node, candidates: Vec<Candidate>) -> Vec<u8> {
     let ranked = n.manager.rank(&"cpu>=1, memory>=1Gi".parse().unwrap(), candidates);

@@ -1,10 +1,8 @@
 //! Tests of allocations after a restart: which are confirmed, claimed or given back.
 
 use super::*;
-use rear_proto::{
-    Code,
-    local::{Placement, ToDiscovery, ToRear},
-};
+use manager_messages::{ToDiscovery, ToRear};
+use rear_proto::{Code, local::Placement};
 
 fn restored(key: Key) -> Input {
     Input::Manager(ToRear::Restored { key, contract: bought(1, node(2)) })

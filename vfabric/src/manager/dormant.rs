@@ -10,9 +10,9 @@
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, Quantity, Resources};
+use manager_messages::{Keep, ToRear};
 use rear_proto::{
     Row, Table,
-    local::{Keep, ToRear},
     workload::{Image, Restart, Status, Workload},
 };
 

@@ -9,10 +9,11 @@
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, RequestId, Resources, Span};
+use manager_messages::ToOrchestrator;
 use rear_proto::{
     Code, Row, Table, Trace,
     fabric::{FabricRequest, FabricResponse},
-    local::{Placement, ToOrchestrator},
+    local::Placement,
     workload::{LogLine, Restart, Status, Workload},
 };
 

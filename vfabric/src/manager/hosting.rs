@@ -4,10 +4,11 @@ use kernel::{
     AllocationId, ContractId, Digest, RequestId, Span,
     planted::{self, Bug},
 };
+use manager_messages::{Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
     fabric::FabricResponse,
-    local::{Keep, Placement, ToRear},
+    local::Placement,
     workload::{CONTAINERS, Cause, Image, Reason, Status, Workload},
 };
 

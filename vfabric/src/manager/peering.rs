@@ -14,10 +14,11 @@
 //! deploys its workloads there again.
 
 use kernel::{AllocationId, ContractId, NodeId, Span, Time};
+use manager_messages::{DataTerms, ToRear};
 use rear_proto::{
     Code, Extensions, Refusal, Trace,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse},
-    local::{DataTerms, Placement, ToRear},
+    local::Placement,
     story::Action,
 };
 

@@ -9,10 +9,11 @@
 //! ```
 
 use kernel::{AllocationId, ContractId, Digest, RequestId, Span, Time};
+use manager_messages::{Keep, ToOrchestrator};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
     fabric::{FabricRequest, FabricResponse},
-    local::{Keep, Placement, ToOrchestrator},
+    local::Placement,
     pod::Pod,
     workload::{Cause, Image, Reason, Restart, Status, Workload},
 };

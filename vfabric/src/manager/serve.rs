@@ -3,12 +3,13 @@
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
 use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
+use manager_messages::{FoundContract, Keep, ToContract};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
     account::GIVES_ACCOUNTS,
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     limits::MAX_LABEL,
-    local::{FoundContract, Keep, Placement, ToContract},
+    local::Placement,
     story::Action,
     workload::{Status, Workload},
 };

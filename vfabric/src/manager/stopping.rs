@@ -2,11 +2,8 @@
 //! but the orchestrator waits only until the replica counts as unreachable.
 
 use kernel::{ContractId, RequestId, Span, Time};
-use rear_proto::{
-    Code, Epoch, Trace,
-    fabric::FabricRequest,
-    local::{Keep, Placement, ToOrchestrator},
-};
+use manager_messages::{Keep, ToOrchestrator};
+use rear_proto::{Code, Epoch, Trace, fabric::FabricRequest, local::Placement};
 
 use super::{Manager, replica::is_temporary};
 use crate::{

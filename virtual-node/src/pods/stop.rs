@@ -57,8 +57,8 @@ fn intent(id: PodId, claim: IntentId) -> Intent {
 #[cfg(test)]
 mod tests {
     use kernel::{ContractId, Manager as _, NodeId, RequestId, Ticket, Time};
+    use manager_messages::{ToOrchestrator, ToRear, ToVfabric};
     use orchestrator::{Config, Effect, Input, Manager};
-    use rear_proto::local::{ToOrchestrator, ToRear, ToVfabric};
 
     use super::*;
 

@@ -1,13 +1,8 @@
 //! Forwards an order to the next hop, or tells the requester why not.
 
 use kernel::AllocationId;
-use rear_proto::{
-    Code, Refusal, Signed,
-    contract::LATEST_START,
-    local::{Caller, NextHop, OrderRoute},
-    message::EndReason,
-    story::Action,
-};
+use manager_messages::{NextHop, OrderRoute};
+use rear_proto::{Code, Refusal, Signed, contract::LATEST_START, local::Caller, message::EndReason, story::Action};
 
 use crate::{
     allocation::forwarding,

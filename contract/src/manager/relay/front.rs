@@ -4,13 +4,10 @@ use kernel::{
     Span, Time,
     planted::{self, Bug},
 };
+use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{
-    Code, Contract, Extensions, Order, Party, Refusal, Reserved, Response, Signed, away,
-    contract::PurchasedHold,
-    local::{PeerOutcome, Side, ToRear},
-    price::Rate,
-    story::Action,
-    unused::with_firm_time,
+    Code, Contract, Extensions, Order, Party, Refusal, Reserved, Response, Signed, away, contract::PurchasedHold,
+    local::Side, price::Rate, story::Action, unused::with_firm_time,
 };
 
 use crate::{

@@ -1,10 +1,9 @@
 //! RENEW at a relay: the next hop signs first, then this node, and both renewals are stored in one batch.
 
 use kernel::{ContractId, OutgoingRequestId, Span, Ticket};
+use manager_messages::{PeerOutcome, ToRear};
 use rear_proto::{
-    Code, Extensions, Refusal, Renewal, RenewalRequest, Request, Response, Signed, Trace,
-    local::{PeerOutcome, Side, ToRear},
-    message::Renew,
+    Code, Extensions, Refusal, Renewal, RenewalRequest, Request, Response, Signed, Trace, local::Side, message::Renew,
     price::Rate,
 };
 

@@ -1,11 +1,8 @@
 //! Restart of a relay: joins front and back contracts and holds again, and ends those whose counterpart is gone.
 
 use kernel::{ContractId, Time};
-use rear_proto::{
-    Trace,
-    local::{Side, ToRear},
-    message::EndReason,
-};
+use manager_messages::ToRear;
+use rear_proto::{Trace, local::Side, message::EndReason};
 
 use crate::{
     allocation::forwarding,

@@ -4,10 +4,8 @@
 //!  placed ── gets a task ──► deployed ── its end is counted ──► restarting ── the provider has removed it ──► placed
 //! ```
 
-use rear_proto::{
-    local::{Keep, ToVfabric},
-    workload::{Cause, LogLine, Status},
-};
+use manager_messages::{Keep, ToVfabric};
+use rear_proto::workload::{Cause, LogLine, Status};
 
 use crate::{
     context::Context,

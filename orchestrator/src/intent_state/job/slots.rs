@@ -7,9 +7,9 @@ use kernel::{
     NodeId, Quantity, Resources, Span,
     planted::{self, Bug},
 };
+use manager_messages::ToRear;
 use rear_proto::{
     Refusal,
-    local::ToRear,
     tasks::TaskEnd,
     workload::{Cause, LogLine, Reason, Status},
 };

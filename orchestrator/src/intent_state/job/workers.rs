@@ -4,8 +4,8 @@
 //! which this node is away.
 
 use kernel::{RequestId, Span};
+use manager_messages::Keep;
 use rear_proto::{
-    local::Keep,
     tasks::{Plan, Progress, Share},
     workload::{Cause, Status},
 };

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use manager_messages::{ToOrchestrator, ToRear, ToVfabric};
 use proptest::prelude::*;
-use rear_proto::local::{ToOrchestrator, ToRear, ToVfabric};
 
 use super::{waiting::later, *};
 

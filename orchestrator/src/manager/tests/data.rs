@@ -1,8 +1,8 @@
 //! Replicas with data or a result: they wait for their provider, and find it again.
 
 use kernel::{FlavourId, Key};
+use manager_messages::{DataPlace, DataTerms, Keep, RemoteData};
 use rear_proto::{
-    local::{DataPlace, DataTerms, Keep, RemoteData},
     pod::{Container, Pod, Volume, VolumeSource},
     workload::Restart,
 };

@@ -1,7 +1,7 @@
 //! Jobs: a replica that ended never runs again; the orchestrator releases its capacity, and keeps its last log lines.
 
+use manager_messages::ToOrchestrator;
 use rear_proto::{
-    local::ToOrchestrator,
     pod::{Container, Pod},
     workload::{Cause, LogLine, Reason, Restart},
 };

@@ -1,6 +1,7 @@
 //! Stories recorded step by step: the views show them, and ignore false claims of other nodes.
 
-use rear_proto::{StepManager, local::ToOrchestrator};
+use manager_messages::ToOrchestrator;
+use rear_proto::StepManager;
 
 use super::*;
 use crate::{story::tests::OrderPath, view::Phase};

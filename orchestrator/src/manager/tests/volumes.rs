@@ -1,8 +1,8 @@
 //! Changes of workloads with persistent volumes.
 
 use kernel::Quantity;
+use manager_messages::Keep;
 use rear_proto::{
-    local::Keep,
     pod::{Mount, Pod, Volume, VolumeSource},
     workload::Restart,
 };

@@ -1,13 +1,25 @@
-//! Zones that partners may use, and the orders that count against their quotas.
+//! Partners, the zones that they may use, and the orders that count against their quotas.
 
 use std::collections::BTreeMap;
 
-use kernel::{DomainKey, Resources};
-
-use crate::{
-    flavour::Party,
+use kernel::{DomainKey, NodeId, Resources};
+use rear_proto::{
+    flavour::{Domain, Party},
     operator::{Nodes, ZoneId},
 };
+
+/// A partner, with the data that other managers need.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Partner {
+    /// The domain.
+    pub domain: Domain,
+    /// The partner's local name.
+    pub name: String,
+    /// Whether it may use the flavours that are exposed to it.
+    pub on: bool,
+    /// Its supernodes, from its own description.
+    pub supernodes: Vec<NodeId>,
+}
 
 /// A zone whose flavours partners may see, because it is shared with them and they have registered it.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,18 +1,15 @@
 //! Messages to the Virtual Fabric Manager from the other managers of its node.
 
 use kernel::{AllocationId, ContractId, NodeId, RequestId, Span, Ticket};
-
-use super::{
-    buying::FoundContract,
-    running::{Keep, Placement},
-};
-use crate::{
-    cause::Reason,
+use rear_proto::{
     fabric::{FabricRequestMessage, FabricResponseMessage},
+    local::Placement,
     refusal::Refusal,
     story::Trace,
-    workload::Workload,
+    workload::{Reason, Workload},
 };
+
+use crate::{buying::FoundContract, data::Keep};
 
 /// All messages to the Virtual Fabric Manager from other managers.
 #[derive(Debug, Clone)]

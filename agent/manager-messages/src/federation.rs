@@ -1,9 +1,9 @@
 //! Messages to the Federation Manager from the other managers of its node.
 
 use kernel::{AllocationId, ContractId};
+use rear_proto::refusal::Refusal;
 
-use super::{offers::OrderRoute, zones::QuotaOrder};
-use crate::refusal::Refusal;
+use crate::{offers::OrderRoute, partners::QuotaOrder};
 
 /// All messages to the Federation Manager from other managers.
 #[derive(Debug, Clone)]

@@ -1,9 +1,7 @@
 //! Messages to the Network Manager from the other managers of its node.
 
 use kernel::{ContractId, Digest, Key, Span};
-
-use super::buying::Side;
-use crate::{fabric::FabricRequestMessage, flavour::Party, story::Trace};
+use rear_proto::{fabric::FabricRequestMessage, flavour::Party, local::Side, story::Trace};
 
 /// All messages to the Network Manager from other managers.
 #[derive(Debug, Clone)]

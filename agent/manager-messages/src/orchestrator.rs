@@ -1,15 +1,14 @@
 //! Messages to the orchestrator from the other managers of its node.
 
 use kernel::{AllocationId, ContractId, NodeId, RequestId, Span};
-
-use super::running::{DataPlace, DataTerms};
-
-use crate::{
+use rear_proto::{
     message::EndReason,
     price::Rate,
     refusal::Refusal,
     workload::{LogLine, Status},
 };
+
+use crate::data::{DataPlace, DataTerms};
 
 /// All messages to the orchestrator from other managers.
 #[derive(Debug, Clone)]

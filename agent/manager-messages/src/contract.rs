@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use kernel::{AllocationId, ContractId, Key, NodeId, RequestId};
+use rear_proto::{
+    flavour::Epoch, membership::Credentials, message::EndReason, price::Rate, refusal::Refusal, story::Trace,
+};
 
-use super::{buying::OrderPlan, domains::Partner, offers::OrderRoute};
-use crate::{flavour::Epoch, membership::Credentials, message::EndReason, price::Rate, refusal::Refusal, story::Trace};
+use crate::{buying::OrderPlan, offers::OrderRoute, partners::Partner};
 
 /// All messages to the Contract Manager from other managers.
 #[derive(Debug, Clone)]

@@ -1,13 +1,21 @@
 //! Messages to the REAR Manager from the other managers of its node.
 
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, RequestId, Resources, Span};
-
-use super::{
-    buying::BoughtContract,
-    offers::{Candidate, PeerOutcome},
-    running::{DataTerms, Placement, RemoteData},
+use rear_proto::{
+    contract::Mode,
+    local::{Candidate, Placement},
+    message::EndReason,
+    price::Rate,
+    refusal::Refusal,
+    selector::Selector,
+    story::Trace,
 };
-use crate::{contract::Mode, message::EndReason, price::Rate, refusal::Refusal, selector::Selector, story::Trace};
+
+use crate::{
+    buying::BoughtContract,
+    data::{DataTerms, RemoteData},
+    offers::PeerOutcome,
+};
 
 /// All messages to the REAR Manager from other managers.
 #[derive(Debug, Clone)]

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use kernel::{AllocationId, FlavourId, NodeId, RequestId, Resources, Span};
-
-use super::{
-    domains::{Caller, DomainSecret, Partner, Realm},
-    offers::OfferQuery,
-    zones::OpenZone,
-};
-use crate::{
+use rear_proto::{
     flavour::{Flavour, Party},
+    local::{Caller, DomainSecret, PathNews, Realm},
     membership::Role,
     price::Rate,
     selector::Selector,
     story::Trace,
+};
+
+use crate::{
+    offers::OfferQuery,
+    partners::{OpenZone, Partner},
 };
 
 /// All messages to the Discovery Manager from other managers.
@@ -97,25 +97,4 @@ pub enum ToDiscovery {
     Zones(Arc<[OpenZone]>),
     /// At a supernode: the domain's secret.
     Secret(DomainSecret),
-}
-
-/// News about the path between this node and another.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PathNews {
-    /// The first connection with it has opened.
-    Connected {
-        /// The address of its end, as this node sees it.
-        from: String,
-    },
-    /// That connection is a hole through routers, which a supernode can help to open again.
-    Punched,
-    /// The last connection has closed.
-    Disconnected,
-    /// A dial has failed, or an order got no response.
-    Unreachable,
-    /// A test of its addresses has ended.
-    Tested {
-        /// The addresses at which this node could not connect.
-        failed: Vec<String>,
-    },
 }
