@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use kernel::{ClockCorrection, ContractId, Key, NodeId, OutgoingRequestId, Rebase, RequestId, Span, Time, rebase};
 use rear_proto::{
-    Endorsement, Mode, Order, Party, Purchase, Request, Signed, Trace,
+    Endorsement, Extensions, Mode, Order, Party, Purchase, Request, Signed, Trace,
+    extensions::{Extended, Extension, purchase, reserve},
     message::{PurchaseRequest, Reserve},
 };
-
-use crate::relay::age_extension;
 
 /// The orders that a node placed, by their keys.
 #[derive(Debug, Default)]
@@ -130,13 +129,16 @@ impl OwnOrder {
     ) -> Option<(Request, Span)> {
         let (Stage::Reserving(tries) | Stage::Purchasing(_, tries)) = &self.stage else { return None };
         let deadline = now.until(tries.until).min(at_most);
-        let extensions = age_extension(now.since(tries.since));
+        let age = now.since(tries.since);
+        let extensions = Extensions::new();
         let request = match &self.stage {
             Stage::Reserving(_) => {
-                Request::Reserve(Reserve { now, deadline, endorsement, order: self.order.clone(), extensions })
+                let message = Reserve { now, deadline, endorsement, order: self.order.clone(), extensions };
+                Request::Reserve(with_age(message, reserve::AGE, age))
             }
             Stage::Purchasing(purchase, _) => {
-                Request::Purchase(PurchaseRequest { now, deadline, purchase: (**purchase).clone(), extensions })
+                let message = PurchaseRequest { now, deadline, purchase: (**purchase).clone(), extensions };
+                Request::Purchase(with_age(message, purchase::AGE, age))
             }
             Stage::Held | Stage::Live(_) => return None,
         };
@@ -205,4 +207,12 @@ impl Tries {
     pub(crate) const fn give_up(&mut self) {
         self.count = u32::MAX;
     }
+}
+
+/// Adds the time since the first try to a message, if it is a repeat.
+fn with_age<M: Extended>(mut message: M, extension: Extension<M, Span>, age: Span) -> M {
+    if age > Span::ZERO {
+        message.set(extension, &age);
+    }
+    message
 }

@@ -22,7 +22,6 @@ use manager_messages::{NextHop, ToNetwork};
 use rear_proto::{
     Code, Endorsement, Order, Purchase, Refusal, RenewalRequest, Signed, Signer, Trace, away,
     membership::Credentials,
-    message::Extensions,
     price::{Margin, Rate},
 };
 
@@ -168,25 +167,6 @@ impl NestedTime {
         }
         Ok(left)
     }
-}
-
-/// Extension of repeated RESERVE and PURCHASE messages: the time since the first try, in milliseconds. A relay that
-/// has restarted since then counts from the first try, because the next hop does so too.
-const AGE: u16 = 1;
-
-/// Encodes the time since the first try.
-pub(crate) fn age_extension(age: Span) -> Extensions {
-    let mut extensions = Extensions::new();
-    if age > Span::ZERO {
-        extensions.insert(AGE, age.0.to_le_bytes().to_vec());
-    }
-    extensions
-}
-
-/// Decodes the time since the requester's first try.
-pub(crate) fn age(extensions: &Extensions) -> Span {
-    let bytes = extensions.get(&AGE).and_then(|bytes| <[u8; 8]>::try_from(&bytes[..]).ok());
-    bytes.map_or(Span::ZERO, |bytes| Span::millis(u64::from_le_bytes(bytes)))
 }
 
 /// Returns the refusal that a requester gets when the next hop refused: the reason, but nothing that identifies the

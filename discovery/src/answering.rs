@@ -15,9 +15,6 @@ use rear_proto::{
 
 use crate::visibility::{Viewer, VisibilityState, ZONE};
 
-/// Extension of LIST_FLAVOURS: the id of the only offer to return. Earlier versions ignore it and return all.
-pub(crate) const ONLY: u16 = 1;
-
 /// Maximum bytes of offers in one response; the rest of the frame is for steps and future extensions.
 pub(crate) const MAX_RESPONSE_BYTES: usize = frame::MAX_ANSWER as usize * 3 / 4;
 

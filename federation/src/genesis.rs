@@ -8,6 +8,7 @@
 use kernel::{NodeId, Time};
 use rear_proto::{
     Extensions, Request, Row, Signed, Signer,
+    extensions::{Extended as _, joined::SECRET},
     flavour::{Domain, Party},
     local::DomainSecret,
     membership::{Certificate, Credentials, CredentialsError, Descriptor, IssuerList, Role, Token},
@@ -18,9 +19,6 @@ use crate::{config::Config, domain_trust::DomainTrust, record};
 
 /// The name of a domain whose founder chooses none.
 pub const DEFAULT_DOMAIN: &str = "home";
-
-/// The extension of the JOIN response that contains the domain's secret.
-pub(crate) const SECRET: u16 = 1;
 
 /// Why a new node can't join.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -138,8 +136,7 @@ pub fn joined(token: &Token, node: NodeId, joined: &Joined, now: Time) -> Result
 
 /// Returns the domain's secret from an issuer's response; only supernodes receive it.
 pub(crate) fn secret_from(role: Role, joined: &Joined) -> Option<DomainSecret> {
-    let secret = joined.extensions.get(&SECRET).filter(|_| role == Role::Supernode)?;
-    secret.as_slice().try_into().ok().map(DomainSecret)
+    joined.get(SECRET).filter(|_| role == Role::Supernode).map(DomainSecret)
 }
 
 /// Signs a certificate.

@@ -91,7 +91,7 @@ pub struct Manager {
     me: NodeId,
     rng: Rng,
     /// The number of this node's run: higher after each restart.
-    run: [u8; 4],
+    run: u32,
     /// The number of the last HELLO sent.
     hello_number: u64,
     /// The domain, its issuers and removals; `None` for a node without a domain.
@@ -169,7 +169,7 @@ impl Manager {
             me: signer.id(),
             signer,
             rng,
-            run: [0; 4],
+            run: 0,
             hello_number: 0,
             trust: None,
             own: None,

@@ -9,10 +9,10 @@ use kernel::Key;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::Extensions,
-    limits::{self, MAX_EXTENSION, MAX_PORTS},
+    extensions::{fabric_request::ACCOUNTS, resource_offer},
+    limits::{self, MAX_PORTS},
     refusal::{Code, Refusal},
-    wire::codec,
+    wire::{codec, extensions::Extensions},
 };
 
 /// The port on which a seller sends the account. No program can listen on it.
@@ -23,10 +23,7 @@ pub const MAX_ACCOUNT: usize = 16 << 10;
 const MAX_VALUES: usize = 64;
 
 /// The extension of a ResourceOffer with which a provider announces that it gives accounts to workloads. It carries no bytes.
-pub const GIVES_ACCOUNTS: u16 = 4;
-/// The extensions of a Deploy with the accounts of the workload: the first one, and the one after the last. Several are needed
-/// because of their size limit.
-const PARTS: std::ops::Range<u16> = 16..28;
+pub const GIVES_ACCOUNTS: u16 = resource_offer::GIVES_ACCOUNTS.number();
 
 /// An account at an offered service.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,12 +148,12 @@ fn capitals(name: &str) -> String {
 /// `TooLarge` if they don't fit.
 pub fn attach(accounts: &[NamedAccount], extensions: &mut Extensions) -> Result<(), Refusal> {
     let bytes = codec::encode(&accounts);
-    let most = PARTS.len() * MAX_EXTENSION;
+    let most = ACCOUNTS.capacity();
     if bytes.len() > most {
         let text = format!("the accounts of a workload have {} bytes, the limit is {most}", bytes.len());
         return Err(Refusal::new(Code::TooLarge, text));
     }
-    extensions.extend(PARTS.zip(bytes.chunks(MAX_EXTENSION).map(<[u8]>::to_vec)));
+    ACCOUNTS.write(extensions, &bytes);
     Ok(())
 }
 
@@ -165,12 +162,10 @@ pub fn attach(accounts: &[NamedAccount], extensions: &mut Extensions) -> Result<
 /// # Errors
 /// `Malformed` or `TooLarge`.
 pub fn detach(extensions: &mut Extensions) -> Result<Option<Vec<NamedAccount>>, Refusal> {
-    let parts: Vec<_> = PARTS.filter_map(|part| extensions.remove(&part)).collect();
-    if parts.is_empty() {
-        return Ok(None);
-    }
+    let Some(bytes) = ACCOUNTS.read(extensions) else { return Ok(None) };
+    ACCOUNTS.remove(extensions);
     let unreadable = |_| Refusal::new(Code::Malformed, "the accounts of the workload can't be read");
-    let accounts: Vec<NamedAccount> = codec::decode(&parts.concat()).map_err(unreadable)?;
+    let accounts: Vec<NamedAccount> = codec::decode(&bytes).map_err(unreadable)?;
     for NamedAccount { name, account } in &accounts {
         limits::port_name(name)?;
         account.validate()?;

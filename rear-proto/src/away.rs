@@ -1,76 +1,75 @@
 //! How long a contract lasts without contact, and how a later order finds the data of an earlier one: extensions of orders
 //! and contracts.
 //!
-//! | value | number | content |
-//! |---|---|---|
-//! | [`Order`] | 1 | the time without contact that the buyer wants, in milliseconds |
-//! | [`Order`] | 2 | for the buyer itself: the order whose channel key this one uses again |
-//! | [`Order`] | 3 | for the buyer itself: the term of each renewal, in milliseconds, if it is not that of the order |
-//! | [`Contract`], [`Reserved`] | 1 | the time without contact that the seller grants, in milliseconds |
-//!
-//! Earlier versions ignore these extensions: their contracts end after one lease without contact. [`unused`](crate::unused) has
-//! the next numbers.
+//! Earlier versions ignore these extensions: their contracts end after one lease without contact.
 
 use kernel::{Key, Span};
 
 use crate::{
     contract::{Contract, Order, Reserved},
-    extensions::Extensions,
+    extensions::{Extended as _, contract, hold, order},
+    wire::extensions::Extensions,
 };
 
-const AWAY: u16 = 1;
-const CHANNEL: u16 = 2;
-const RENEWAL: u16 = 3;
+// `granted` serves all three messages.
+const _: () =
+    assert!(contract::AWAY.number() == order::AWAY.number() && contract::AWAY.number() == hold::AWAY.number());
 
 /// Returns the extensions of an order: the time without contact that the buyer wants, the order whose channel key it uses
 /// again, and the term of each renewal, if it is not that of the order.
 pub fn of_order(away: Span, channel: Option<Key>, renewal: Option<Span>) -> Extensions {
     let mut extensions = granted(away);
-    extensions.extend(channel.map(|key| (CHANNEL, key.as_bytes().to_vec())));
-    extensions.extend(renewal.map(|term| (RENEWAL, term.0.to_le_bytes().to_vec())));
+    if let Some(key) = channel {
+        order::CHANNEL.write(&mut extensions, &key);
+    }
+    if let Some(term) = renewal {
+        order::RENEWAL.write(&mut extensions, &term);
+    }
     extensions
 }
 
 /// Returns the extensions of a contract, or of a relay's own order: a time without contact, if there is any.
 pub fn granted(away: Span) -> Extensions {
-    let away = Some(away).filter(|away| *away > Span::ZERO);
-    away.map(|away| (AWAY, away.0.to_le_bytes().to_vec())).into_iter().collect()
+    let mut extensions = Extensions::new();
+    if is_set(&away) {
+        contract::AWAY.write(&mut extensions, &away);
+    }
+    extensions
 }
 
-fn span(extensions: &Extensions, number: u16) -> Option<Span> {
-    let bytes = <[u8; 8]>::try_from(extensions.get(&number)?.as_slice()).ok()?;
-    Some(Span(u64::from_le_bytes(bytes))).filter(|span| *span > Span::ZERO)
+/// A time of zero counts as absent.
+fn is_set(span: &Span) -> bool {
+    *span > Span::ZERO
 }
 
 impl Order {
     /// Returns the time without contact that the buyer wants; `None` from an earlier version.
     pub fn away(&self) -> Option<Span> {
-        span(&self.extensions, AWAY)
+        self.get(order::AWAY).filter(is_set)
     }
 
     /// Returns the key from which the buyer's end of the channel is derived: that of an earlier order, if this one leads to
     /// its data.
     pub fn channel(&self) -> Key {
-        let earlier = self.extensions.get(&CHANNEL).and_then(|bytes| <[u8; 16]>::try_from(bytes.as_slice()).ok());
-        earlier.map_or(self.key, Key)
+        self.get(order::CHANNEL).unwrap_or(self.key)
     }
 
     /// Returns the term of each renewal.
     pub fn renewal(&self) -> Span {
-        span(&self.extensions, RENEWAL).unwrap_or(self.term)
+        self.get(order::RENEWAL).filter(is_set).unwrap_or(self.term)
     }
 }
 
 impl Reserved {
     /// Returns the time without contact that the seller will grant for its own capacity; `None` if it is one lease.
     pub fn away(&self) -> Option<Span> {
-        span(&self.extensions, AWAY)
+        self.get(hold::AWAY).filter(is_set)
     }
 }
 
 impl Contract {
     /// Returns the time without contact that the seller grants; `None` if it is one lease.
     pub fn away(&self) -> Option<Span> {
-        span(&self.extensions, AWAY)
+        self.get(contract::AWAY).filter(is_set)
     }
 }

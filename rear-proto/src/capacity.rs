@@ -23,9 +23,9 @@ pub use words::Words;
 
 pub use crate::renamed::capacity::*;
 use crate::{
-    extensions::Extensions,
     flavour::{Domain, Epoch},
     selector::{Field, Filter, Selector},
+    wire::extensions::Extensions,
 };
 
 /// CAPACITY_DIGEST: a summary of all offers that the sender's domain may show the receiver's. It replaces any earlier

@@ -4,10 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{extensions::Extensions, wire::codec, workload::Status};
-
-/// Extension of Status and `Deployed`: the cause of a failure or a restart.
-const CAUSE: u16 = 2;
+use crate::workload::Status;
 
 /// The cause of a failure or a restart. Later versions may add causes, at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,18 +129,6 @@ impl Status {
         }
         self
     }
-
-    /// Adds the cause to the extensions of a message with this status.
-    pub fn write_cause(&self, extensions: &mut Extensions) {
-        extensions.extend(self.cause().map(|cause| (CAUSE, codec::encode(&cause))));
-    }
-
-    /// Returns the status of a message with the cause in its extensions. An unknown cause of a later version is left out.
-    #[must_use]
-    pub fn read_cause(self, extensions: &Extensions) -> Self {
-        let cause = extensions.get(&CAUSE).and_then(|bytes| codec::decode(bytes).ok());
-        self.with_cause(cause)
-    }
 }
 
 /// Parts of the sentences with which nodes of earlier versions refuse to start a workload.
@@ -174,21 +159,7 @@ fn earlier_cause(text: &str) -> Option<Cause> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
-
-    #[test]
-    fn a_cause_travels_beside_its_sentence() {
-        let status = Status::Failed { reason: Reason::new(Cause::Exited(3), "exited with code 3") };
-        let mut extensions = Extensions::new();
-        status.write_cause(&mut extensions);
-        let earlier = Status::Failed { reason: "exited with code 3".into() };
-        assert_eq!(codec::encode(&status), codec::encode(&earlier), "earlier versions read the same bytes");
-        let received: Status = codec::decode(&codec::encode(&status)).unwrap();
-        assert_eq!(received.clone().read_cause(&extensions), status);
-        extensions.insert(CAUSE, vec![99]);
-        assert_eq!(received.read_cause(&extensions), earlier);
-    }
 
     #[test]
     fn sentences_of_earlier_versions_have_a_cause() {

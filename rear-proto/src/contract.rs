@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::renamed::contract::*;
 use crate::{
-    extensions::Extensions,
     flavour::Epoch,
     membership::{Credentials, CredentialsError, Role},
     price::Rate,
     refusal::Refusal,
     signed::{Signable, SignatureError, Signed, Signer},
+    wire::extensions::Extensions,
 };
 
 /// How the parties agree.

@@ -1,6 +1,18 @@
-//! Extension fields: how later versions add to messages and signed values.
+//! Extensions: the optional, numbered fields through which messages and signed values grow.
+//!
+//! Each message has a module with its extensions. The message reads and writes them through [`Extended`]:
+//! `hello.set(hello::RUN, &7)` adds one, and `hello.get(hello::RUN)` returns `Some(7)`. Using an extension with another type of
+//! message or value doesn't compile.
 
-use std::collections::BTreeMap;
+mod declaration;
+mod extended;
+mod extension;
+mod format;
+mod list;
+mod status;
+#[cfg(test)]
+mod tests;
 
-/// Fields at the end of every message that later versions add, by number. Readers ignore unknown ones.
-pub type Extensions = BTreeMap<u16, Vec<u8>>;
+pub use extended::Extended;
+pub use extension::Extension;
+pub use list::*;

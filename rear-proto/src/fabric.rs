@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::renamed::fabric::*;
 use crate::{
-    extensions::Extensions,
     refusal::Refusal,
     story::Step,
+    wire::extensions::Extensions,
     workload::{LogLine, Status, Workload},
 };
 

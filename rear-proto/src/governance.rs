@@ -15,11 +15,11 @@ use kernel::{Digest, DomainKey, FederationId, NodeId, Span, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::Extensions,
     flavour::Domain,
     membership::IssuerList,
     refusal::Refusal,
     signed::{Signable, Signed},
+    wire::extensions::Extensions,
 };
 
 pub use crate::renamed::governance::*;

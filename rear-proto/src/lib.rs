@@ -15,7 +15,7 @@ pub mod contract;
 pub mod door {
     pub use crate::limits::*;
 }
-mod extensions;
+pub mod extensions;
 pub mod fabric;
 pub mod flavour;
 pub mod governance;
@@ -47,7 +47,6 @@ pub mod workload;
 
 pub use capacity::CapacityDigest;
 pub use contract::{Contract, Endorsement, Mode, Order, Purchase, Renewal, RenewalRequest, Reserved};
-pub use extensions::Extensions;
 pub use flavour::{Epoch, Flavour, Kind, Location, Party, Policies, Properties};
 pub use message::{Request, RequestMessage, Response, ResponseMessage};
 pub use price::{Currency, Money, Period, Price, Rate};
@@ -57,3 +56,4 @@ pub use renamed::root::*;
 pub use selector::{Mismatch, Selector};
 pub use signed::{Signable, SignatureError, Signed, Signer};
 pub use story::{Action, Step, StepManager, Trace};
+pub use wire::extensions::Extensions;

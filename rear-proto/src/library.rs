@@ -9,11 +9,11 @@ use kernel::{Digest, DomainKey, FederationId, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::Extensions,
     limits::{MAX_TEXT, MAX_WORD},
     membership::{Credentials, CredentialsError, Member},
     refusal::{Code, Refusal},
     signed::{Signable, Signed},
+    wire::extensions::Extensions,
 };
 
 /// The most blobs of a revision, with its manifests.

@@ -17,10 +17,10 @@ use kernel::{Resources, Span};
 
 pub use crate::renamed::limits::*;
 use crate::{
-    extensions::Extensions,
     flavour::Party,
     refusal::{Code, Refusal},
     story::{MAX_STEPS, Step, StepNode},
+    wire::extensions::Extensions,
 };
 
 /// The most flavours that a LIST may request, and that a response may have.

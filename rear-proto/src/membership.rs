@@ -10,11 +10,10 @@ use kernel::{DomainKey, NodeId, Time};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
-    extensions::Extensions,
     flavour::{Domain, Party},
     refusal::Refusal,
     signed::{Signable, SignatureError, Signed},
-    wire::codec,
+    wire::{codec, extensions::Extensions},
 };
 
 /// A node's role in its domain.

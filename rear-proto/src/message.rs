@@ -18,8 +18,8 @@ use crate::{
     story::Step,
 };
 
-pub use crate::extensions::Extensions;
 pub use crate::renamed::message::*;
+pub use crate::wire::extensions::Extensions;
 
 /// A request to another node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

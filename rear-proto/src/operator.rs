@@ -12,8 +12,8 @@ use kernel::{DomainKey, NodeId, Quantity, Resource, Resources};
 use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::{
-    extensions::Extensions,
     flavour::{Epoch, Flavour},
+    wire::extensions::Extensions,
 };
 
 pub use crate::renamed::operator::*;

@@ -6,7 +6,7 @@
 use kernel::{DomainKey, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::{extensions::Extensions, flavour::Flavour, refusal::Refusal, signed::Signable};
+use crate::{flavour::Flavour, refusal::Refusal, signed::Signable, wire::extensions::Extensions};
 
 /// An offer for one domain, signed by the party to reserve with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

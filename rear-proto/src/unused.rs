@@ -9,13 +9,12 @@ use kernel::{AllocationId, NodeId, Quantity, Resource, Resources, Span};
 
 use crate::{
     contract::{Contract, Order, Reserved},
-    extensions::Extensions,
+    extensions::{Extended as _, contract, hold, order},
+    wire::extensions::Extensions,
 };
 
-/// Extension of contracts and holds: the time from the signing for which they are firm, in milliseconds.
-const FIRM: u16 = 2;
-/// Extension of orders: the buyer orders for itself, not as a relay. It carries no bytes.
-const OWN: u16 = 4;
+// `with_firm_time` serves both messages.
+const _: () = assert!(contract::FIRM.number() == hold::FIRM.number());
 
 /// A sale that is still unused after its firm time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,39 +107,37 @@ impl<Pool: PartialEq> UnusedSales<Pool> {
 
 /// Adds the firm time, if there is one, to the extensions of a contract or a hold.
 pub fn with_firm_time(mut extensions: Extensions, firm_for: Option<Span>) -> Extensions {
-    extensions.extend(firm_for.map(|span| (FIRM, span.0.to_le_bytes().to_vec())));
+    if let Some(span) = firm_for {
+        contract::FIRM.write(&mut extensions, &span);
+    }
     extensions
 }
 
 /// Marks the extensions of an order that its buyer places for itself.
 pub fn for_itself(mut extensions: Extensions) -> Extensions {
-    extensions.insert(OWN, Vec::new());
+    order::OWN.write(&mut extensions, &());
     extensions
 }
 
 impl Order {
     /// Returns whether its buyer states that it orders for itself; earlier versions never do.
     pub fn is_for_itself(&self) -> bool {
-        self.extensions.contains_key(&OWN)
+        self.has(order::OWN)
     }
 }
 
 impl Contract {
     /// Returns the time from the signing after which it may yield, unless it was active; `None` if it never yields.
     pub fn firm_for(&self) -> Option<Span> {
-        firm_time(&self.extensions)
+        self.get(contract::FIRM)
     }
 }
 
 impl Reserved {
     /// Returns the time from the signing after which it may yield; `None` if it never yields.
     pub fn firm_for(&self) -> Option<Span> {
-        firm_time(&self.extensions)
+        self.get(hold::FIRM)
     }
-}
-
-fn firm_time(extensions: &Extensions) -> Option<Span> {
-    Some(Span(u64::from_le_bytes(extensions.get(&FIRM)?.as_slice().try_into().ok()?)))
 }
 
 /// Returns the share of an amount, in hundredths of its smallest unit.

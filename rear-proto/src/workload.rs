@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::cause::{Cause, Reason};
 use crate::{
-    extensions::Extensions,
     library::{self, Reference},
     pod::{Pod, VolumeSource},
+    wire::extensions::Extensions,
 };
 
 /// Name of the runtime for containers, in offers and selectors.

@@ -11,18 +11,17 @@ mod purchase;
 mod renew;
 mod restore;
 
-use kernel::Time;
-use rear_proto::{contract::LATEST_START, message::Extensions};
+use kernel::{Span, Time};
+use rear_proto::contract::LATEST_START;
 
 use super::Manager;
-use crate::relay;
 
 impl Manager {
     /// Returns the time from which the next hop's promises may count. That is now, unless this node restarted within
     /// the lifetime of an order: then it may have forwarded the same order before and forgotten it, so they count
-    /// from the requester's first try.
-    pub(crate) fn promises_count_from(&self, now: Time, extensions: &Extensions) -> Time {
+    /// from the requester's first try, `age` ago.
+    pub(crate) fn promises_count_from(&self, now: Time, age: Option<Span>) -> Time {
         let remembers = self.started + LATEST_START + self.config.clock_skew <= now;
-        if remembers { now } else { now - relay::age(extensions) }
+        if remembers { now } else { now - age.unwrap_or(Span::ZERO) }
     }
 }

@@ -7,6 +7,7 @@ use kernel::{
 use manager_messages::{ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
+    extensions::{Extended as _, reserve::AGE},
     local::{Caller, Side},
     membership::Role,
     message::{EndReason, Reserve},
@@ -73,7 +74,7 @@ impl Manager {
             trace,
             deadline,
             until: now + deadline,
-            since: self.promises_count_from(now, &reserve.extensions),
+            since: self.promises_count_from(now, reserve.get(AGE)),
             resolving,
             early_release: None,
         };

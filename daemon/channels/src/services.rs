@@ -97,7 +97,7 @@ impl ServiceNetwork {
                         parts.tunnels.services_of(Placement::Local(allocation), &workload, seen).await
                     {
                         let (list, here) = (parts.tunnels.list(&services, None), BTreeMap::new());
-                        let more = MoreList::from_extensions(&list.extensions);
+                        let more = MoreList::of(&list);
                         known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
                         (seen, pause) = (Some(services), PAUSES.0);
                     }
@@ -127,7 +127,7 @@ impl ServiceNetwork {
         };
         let store = |list: ServiceList| {
             let storing = async move {
-                let more = MoreList::from_extensions(&list.extensions);
+                let more = MoreList::of(&list);
                 let here = parts.find_here(contract, &list, &more).await;
                 known.send_replace(Some(Arc::new(KnownServices { list, more, here })));
             };

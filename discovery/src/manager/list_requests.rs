@@ -8,6 +8,7 @@ use kernel::{
 };
 use rear_proto::{
     Action, Code, Flavour, Refusal, Response, Selector, Trace,
+    extensions::{Extended as _, list_flavours::ONLY},
     limits::{MAX_DEADLINE, MAX_HOPS},
     local::Caller,
     membership::Role,
@@ -204,8 +205,9 @@ impl Manager {
         scopes: &[OfferScope],
     ) -> (Vec<Arc<Flavour>>, bool) {
         let excluded: BTreeSet<_> = list.exclude.iter().collect();
-        let only = list.extensions.get(&answering::ONLY);
-        let is_other = |id: &FlavourId| only.is_some_and(|only| only.as_slice() != id.as_bytes());
+        // A malformed id matches no flavour.
+        let only = list.has(ONLY).then(|| list.get(ONLY));
+        let is_other = |id: &FlavourId| only.is_some_and(|only| only != Some(*id));
         let search =
             Search { viewer, scopes, selector: &list.selector, sender: Some(from), most: self.max_offers(list) };
         let (hits, more) = self.search_for(now, &search, |id| excluded.contains(id) || is_other(id));

@@ -3,7 +3,8 @@
 
 use kernel::{NodeId, OutgoingRequestId, QueryId, Ticket, Time};
 use rear_proto::{
-    Code, RecordError, Refusal, Request, Response, Table, Trace,
+    Code, Extensions, RecordError, Refusal, Request, Response, Table, Trace,
+    extensions::{Extended as _, list_flavours::ONLY},
     flavour::Flavour,
     limits::MAX_LIST,
     message::{Flavours, List, Scope},
@@ -95,9 +96,8 @@ impl Manager {
             };
             let selector = answering::filters_for_partners(&pull.selector, Viewer::Me, &self.visibility);
             let query = QueryId(self.rng.bytes());
-            let only = pull.flavour.map(|flavour| (answering::ONLY, flavour.as_bytes().to_vec()));
             let deadline = self.config.list_deadline;
-            let list = List {
+            let mut list = List {
                 query,
                 selector,
                 limit: MAX_LIST,
@@ -106,8 +106,11 @@ impl Manager {
                 hops_left: 0,
                 trail: vec![answering::trail_mark(&query, &self.me)],
                 deadline,
-                extensions: only.into_iter().collect(),
+                extensions: Extensions::new(),
             };
+            if let Some(flavour) = &pull.flavour {
+                list.set(ONLY, flavour);
+            }
             let request_id = self.next_request_id();
             self.pull_runs.open.insert(request_id, OpenRun { run, pull, to: to.node, asked_at: cx.now });
             cx.emit(Effect::SendRequest { request_id, to, request: Request::List(list), deadline, trace: Trace::None });

@@ -6,15 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::DomainKey;
 use rear_proto::{
+    extensions::{Extended as _, statement::FOLLOWS},
     limits::MAX_ZONES,
     operator::{ZoneId, ZoneRequestNumber},
-    wire::codec,
 };
 
 use super::{CommandError, Interconnect, PartnerLink, Phase, Role, federation_zones::Origin};
 
-/// Extension of a statement: the sender registers all zones that the receiver shares, and has registered these once.
-pub(super) const FOLLOWS: u16 = 7;
 /// The most zones that a borrower follows: their names fit into one extension.
 const MAX_FOLLOWED: usize = 100;
 
@@ -36,14 +34,16 @@ impl PartnerLink {
 
     /// Returns whether the partner registers the zones of this domain by itself.
     pub(crate) fn is_followed(&self) -> bool {
-        self.partner_extensions().is_some_and(|extensions| extensions.contains_key(&FOLLOWS))
+        self.partner_statement().is_some_and(|theirs| theirs.has(FOLLOWS))
     }
 
     /// Registers the partner's newly shared zones and gives up its withdrawn ones, if this domain follows them. A zone that the
     /// operator has deregistered stays so.
     pub(crate) fn follow_zones(&mut self, new_request: impl FnMut() -> ZoneRequestNumber) {
-        let Some(bytes) = self.ours.extensions.get(&FOLLOWS) else { return };
-        let mut followed = codec::decode(bytes).unwrap_or_default();
+        if !self.ours.has(FOLLOWS) {
+            return;
+        }
+        let mut followed = self.ours.get(FOLLOWS).unwrap_or_default();
         let wants = self.register_once(&mut followed, |_| true, MAX_FOLLOWED, new_request);
         self.update_statement(|ours| ours.wants = wants);
         self.set_followed(&followed);
@@ -76,6 +76,6 @@ impl PartnerLink {
     }
 
     fn set_followed(&mut self, zones: &BTreeSet<ZoneId>) {
-        self.update_statement(|ours| drop(ours.extensions.insert(FOLLOWS, codec::encode(zones))));
+        self.update_statement(|ours| ours.set(FOLLOWS, zones));
     }
 }

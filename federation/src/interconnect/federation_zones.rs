@@ -3,22 +3,22 @@
 //! The provider shares such a zone and marks it. The consumer registers each marked zone once, and gives it up when the
 //! provider withdraws it. A consumer with an earlier version ignores the mark, and its operator registers the zone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kernel::{DomainKey, FederationId, Resources};
 use rear_proto::{
-    Extensions,
-    operator::{Quota, ZoneId, ZoneRequestNumber},
-    wire::codec,
+    extensions::{
+        Extended as _, Extension,
+        statement::{self, REGISTERED_FOR_FEDERATIONS},
+    },
+    operator::{Quota, Statement, ZoneId, ZoneRequestNumber},
 };
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 
 use super::{Interconnect, PartnerLink};
 
-/// Extension of a statement: the zones that the receiver has as a member of a federation, each with its [`Origin`].
-pub(super) const FOR_FEDERATIONS: u16 = 5;
-/// Extension of a statement: those of the receiver's marked zones that the sender has registered once.
-pub(super) const REGISTERED_FOR_FEDERATIONS: u16 = 6;
+/// The zones that the receiver has as a member of a federation, each with its [`Origin`].
+const FOR_FEDERATIONS: Extension<Statement, BTreeMap<ZoneId, Origin>> = statement::FOR_FEDERATIONS.typed();
 
 /// The zones that a supernode shares with federations, each with the limit of a member.
 pub(crate) type FederationShares = BTreeMap<(ZoneId, FederationId), Resources>;
@@ -53,7 +53,7 @@ impl Interconnect {
         link.update_statement(|ours| {
             // Without the share, nothing new can start there, even while the grant lasts.
             ours.shares.retain(|zone, _| before.get(zone) != Some(&Origin::Federation));
-            write(&mut ours.extensions, FOR_FEDERATIONS, &marked);
+            write(ours, FOR_FEDERATIONS, &marked);
         });
     }
 }
@@ -61,7 +61,7 @@ impl Interconnect {
 impl PartnerLink {
     /// Returns the zones that the partner has as a member of federations.
     pub(super) fn federation_zones(&self) -> BTreeMap<ZoneId, Origin> {
-        read(Some(&self.ours.extensions), FOR_FEDERATIONS)
+        self.ours.get(FOR_FEDERATIONS).unwrap_or_default()
     }
 
     /// Changes the origin of a zone that the partner has as a member; ignores other zones.
@@ -69,7 +69,7 @@ impl PartnerLink {
         let mut marked = self.federation_zones();
         if let Some(known) = marked.get_mut(zone) {
             *known = origin;
-            self.update_statement(|ours| write(&mut ours.extensions, FOR_FEDERATIONS, &marked));
+            self.update_statement(|ours| write(ours, FOR_FEDERATIONS, &marked));
         }
     }
 
@@ -80,8 +80,8 @@ impl PartnerLink {
         is_fellow_member: bool,
         new_request: impl FnMut() -> ZoneRequestNumber,
     ) {
-        let marked: BTreeMap<ZoneId, Origin> = read(self.partner_extensions(), FOR_FEDERATIONS);
-        let mut registered: BTreeSet<ZoneId> = read(Some(&self.ours.extensions), REGISTERED_FOR_FEDERATIONS);
+        let marked = self.partner_statement().and_then(|theirs| theirs.get(FOR_FEDERATIONS)).unwrap_or_default();
+        let mut registered = self.ours.get(REGISTERED_FOR_FEDERATIONS).unwrap_or_default();
         if marked.is_empty() && registered.is_empty() {
             return;
         }
@@ -90,20 +90,30 @@ impl PartnerLink {
         registered.retain(|zone| marked.contains_key(zone));
         self.update_statement(|ours| {
             ours.wants = wants;
-            write(&mut ours.extensions, REGISTERED_FOR_FEDERATIONS, &registered);
+            write(ours, REGISTERED_FOR_FEDERATIONS, &registered);
         });
     }
 }
 
-fn read<T: DeserializeOwned + Default>(extensions: Option<&Extensions>, id: u16) -> T {
-    extensions.and_then(|all| codec::decode(all.get(&id)?).ok()).unwrap_or_default()
+/// Writes an extension, or removes it if the value is empty.
+fn write<T: Default + PartialEq>(ours: &mut Statement, extension: Extension<Statement, T>, value: &T) {
+    if *value == T::default() {
+        ours.unset(extension);
+    } else {
+        ours.set(extension, value);
+    }
 }
 
-/// Writes an extension, or removes it if the value is empty.
-fn write<T: Serialize + Default + PartialEq>(extensions: &mut Extensions, id: u16, value: &T) {
-    if *value == T::default() {
-        extensions.remove(&id);
-    } else {
-        extensions.insert(id, codec::encode(value));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marked_zones_keep_their_bytes() {
+        let marked =
+            [("zone0001".parse().unwrap(), Origin::Federation), ("zone0002".parse().unwrap(), Origin::Operator)];
+        let mut extensions = BTreeMap::new();
+        FOR_FEDERATIONS.write(&mut extensions, &marked.into());
+        assert_eq!(extensions, [(5, b"\x02\x08zone0001\x00\x08zone0002\x01".to_vec())].into());
     }
 }

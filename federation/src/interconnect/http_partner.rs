@@ -4,21 +4,20 @@ use std::collections::BTreeSet;
 
 use kernel::DomainKey;
 use rear_proto::{
-    Code, Epoch, Extensions,
-    limits::{MAX_EXTENSION, MAX_ZONES},
+    Code, Epoch,
+    extensions::{
+        Extended as _, Extension,
+        statement::{DESCRIPTION, HTTP_PARTNER},
+    },
+    limits::MAX_ZONES,
     operator::{Description, Federator, Statement, ZoneId, ZoneInfo, ZoneRequestNumber, ZoneResponse},
-    wire::codec,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{Certificates, CommandError, PresentedCertificate, RenewalProof};
 
-/// Extension of a stored statement: the description of a partner that leaves out its country. It is added here, and
-/// never sent.
-const DESCRIPTION: u16 = 3;
-/// Extensions of the copy of a statement that the domain's other supernodes get: the [`HttpPartner`] without its API key, in
-/// pieces. No partner gets them.
-const REPLICATED: std::ops::Range<u16> = 100..104;
+/// The address, fingerprint, id and certificates of an [`HttpPartner`], for the domain's other supernodes. They don't get its API key.
+const REPLICATED: Extension<Statement, (String, [u8; 32], String, Certificates)> = HTTP_PARTNER.typed();
 
 /// A partner that speaks HTTP instead of the protocol between nodes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,24 +49,20 @@ impl HttpPartner {
     }
 
     /// Adds it to the copy of a statement for another supernode, if it fits.
-    pub(super) fn replicate(&self, extensions: &mut Extensions) {
-        let bytes = codec::encode(&(&self.address, self.fingerprint, &self.id, &self.certificates));
-        if bytes.len() <= REPLICATED.len() * MAX_EXTENSION {
-            extensions.extend(REPLICATED.zip(bytes.chunks(MAX_EXTENSION).map(<[u8]>::to_vec)));
-        }
+    pub(super) fn replicate(&self, copy: &mut Statement) {
+        copy.set(REPLICATED, &(self.address.clone(), self.fingerprint, self.id.clone(), self.certificates.clone()));
     }
 
     /// Reads it from the copy of another supernode's statement.
-    pub(crate) fn replicated(extensions: &Extensions) -> Option<Self> {
-        let bytes: Vec<u8> = extensions.range(REPLICATED).flat_map(|(_, piece)| piece).copied().collect();
-        let (address, fingerprint, id, certificates) = codec::decode(&bytes).ok()?;
+    pub(crate) fn replicated(copy: &Statement) -> Option<Self> {
+        let (address, fingerprint, id, certificates) = copy.get(REPLICATED)?;
         Some(Self { certificates, ..Self::new(address, fingerprint, id, String::new()) })
     }
 
     /// Removes it from the copy of another supernode's statement.
-    pub(super) fn take_replicated(extensions: &mut Extensions) -> Option<Self> {
-        let web = Self::replicated(extensions);
-        extensions.retain(|id, _| !REPLICATED.contains(id));
+    pub(super) fn take_replicated(copy: &mut Statement) -> Option<Self> {
+        let web = Self::replicated(copy);
+        copy.unset(REPLICATED);
         web
     }
 }
@@ -182,8 +177,8 @@ impl HttpMessage {
                 let description = description.or(described(theirs).unwrap_or_default());
                 theirs.federator = description.whole();
                 match theirs.federator {
-                    Some(_) => drop(theirs.extensions.remove(&DESCRIPTION)),
-                    None => drop(theirs.extensions.insert(DESCRIPTION, codec::encode(&description))),
+                    Some(_) => theirs.unset(DESCRIPTION),
+                    None => theirs.set(DESCRIPTION, &description),
                 }
             }
             Self::AccessRequest(request) => {
@@ -208,6 +203,17 @@ impl HttpMessage {
 
 /// Returns a partner's description, which may be incomplete.
 pub(super) fn described(theirs: &Statement) -> Option<Description> {
-    let partly = || codec::decode(theirs.extensions.get(&DESCRIPTION)?).ok();
-    theirs.federator.as_ref().map(Description::from).or_else(partly)
+    theirs.federator.as_ref().map(Description::from).or_else(|| theirs.get(DESCRIPTION))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replicated_partner_keeps_its_bytes() {
+        let mut extensions = rear_proto::Extensions::new();
+        REPLICATED.write(&mut extensions, &("a".to_owned(), [9; 32], "i".to_owned(), Certificates::default()));
+        assert_eq!(extensions, [(100, [&b"\x01a"[..], &[9; 32], b"\x01i", &[0; 7]].concat())].into());
+    }
 }

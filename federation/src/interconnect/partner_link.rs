@@ -5,19 +5,20 @@ use std::collections::BTreeMap;
 use kernel::{DomainKey, NodeId};
 use rear_proto::{
     Epoch, Extensions,
+    extensions::{
+        Extended as _,
+        statement::{FOLLOWS, FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS, SHARES_ALL},
+    },
     flavour::Party,
     operator::{
         Description, Federator, PartnerLinkState, Quota, Statement, ZoneGrant, ZoneId, ZoneInfo, ZoneRequestNumber,
         ZoneResponse,
     },
-    wire::codec,
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
     CommandError,
-    borrowing::FOLLOWS,
-    federation_zones::{FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS},
     http_partner::{HttpMessage, HttpPartner, described},
 };
 
@@ -112,10 +113,9 @@ pub struct PartnerLink {
     pub(crate) planned_description: Option<Box<Description>>,
 }
 
-/// Extension of this domain's statement: it shares all of its zones, also later ones, each with this quota.
-const SHARES_ALL: u16 = 4;
 /// The extensions of this domain's statement that concern zones. All others are introductions.
-const ABOUT_ZONES: [u16; 4] = [SHARES_ALL, FOR_FEDERATIONS, REGISTERED_FOR_FEDERATIONS, FOLLOWS];
+const ABOUT_ZONES: [u16; 4] =
+    [SHARES_ALL.number(), FOR_FEDERATIONS.number(), REGISTERED_FOR_FEDERATIONS.number(), FOLLOWS.number()];
 
 impl PartnerLink {
     /// Creates an empty link. `run` must be higher each time another supernode takes over the link.
@@ -159,7 +159,7 @@ impl PartnerLink {
     pub fn replica(&self, partner: DomainKey) -> PartnerLinkState {
         let Self { name, mut ours, theirs, quotas, web, .. } = self.clone();
         if let Some(web) = web {
-            web.replicate(&mut ours.extensions);
+            web.replicate(&mut ours);
         }
         PartnerLinkState { partner, name, ours, theirs, quotas }
     }
@@ -174,7 +174,7 @@ impl PartnerLink {
                 (grant.supernode, grant.epoch) = (supernode, u64::from(run));
             }
         }
-        let web = HttpPartner::take_replicated(&mut ours.extensions);
+        let web = HttpPartner::take_replicated(&mut ours);
         Self { ours, theirs, quotas, web, ..Self::new(name, run, None) }
     }
 
@@ -288,9 +288,9 @@ impl PartnerLink {
         }
     }
 
-    /// Returns the extensions of the partner's statement.
-    pub fn partner_extensions(&self) -> Option<&Extensions> {
-        self.theirs.as_ref().filter(|it| !it.is_gone).map(|it| &it.extensions)
+    /// Returns the partner's statement, unless the partner has left.
+    pub fn partner_statement(&self) -> Option<&Statement> {
+        self.theirs.as_ref().filter(|it| !it.is_gone)
     }
 
     /// Returns whether this domain's statement names exactly these introductions.
@@ -308,16 +308,14 @@ impl PartnerLink {
 
     /// Returns the quota for each zone, if this domain shares all of its zones with the partner, also later ones.
     pub fn shares_all(&self) -> Option<Quota> {
-        codec::decode(self.ours.extensions.get(&SHARES_ALL)?).ok()
+        self.ours.get(SHARES_ALL)
     }
 
     /// Sets or ends the sharing of all zones, also later ones. The zones that are shared now stay shared.
     pub fn set_shares_all(&mut self, quota: Option<&Quota>) {
-        self.update_statement(|ours| {
-            match quota {
-                Some(quota) => ours.extensions.insert(SHARES_ALL, codec::encode(quota)),
-                None => ours.extensions.remove(&SHARES_ALL),
-            };
+        self.update_statement(|ours| match quota {
+            Some(quota) => ours.set(SHARES_ALL, quota),
+            None => ours.unset(SHARES_ALL),
         });
     }
 

@@ -14,7 +14,11 @@ use kernel::planted::{self, Bug};
 use kernel::{Digest, DomainKey, FederationId, NodeId, Span, Ticket, Time};
 use manager_messages::ToContract;
 use rear_proto::{
-    Refusal, Request, Response, Table,
+    Extensions, Refusal, Request, Response, Table,
+    extensions::{
+        Extended as _,
+        minutes::{DELETED, KNOWS_NETWORKS},
+    },
     governance::{Change, GovernanceMessage, Outcome},
     limits::MAX_GOVERNANCE_IDS,
     membership::Role,
@@ -37,12 +41,6 @@ use crate::{
 /// Maximum size of the governance messages in one request, in bytes: a quarter of the limit for requests. Their ids may
 /// take up as much.
 const MAX_BYTES: usize = rear_proto::wire::frame::MAX_REQUEST as usize / 4;
-
-/// Extension of MINUTES, without content: the domain that initiated the federation has deleted it.
-const DELETED: u16 = 1;
-/// Extension of MINUTES, without content: the sender can read messages about networks. Earlier versions refuse all of a
-/// MINUTES that contains one.
-const KNOWS_NETWORKS: u16 = 2;
 
 /// The governance of federations, at this node.
 #[derive(Debug, Default)]
@@ -276,7 +274,7 @@ impl Manager {
 
     fn record_version(&mut self, node: &NodeId, sync: &GovernanceSync) {
         if let Some(peer) = self.peers.get_mut(node) {
-            peer.knows_networks = Some(sync.extensions.contains_key(&KNOWS_NETWORKS));
+            peer.knows_networks = Some(sync.has(KNOWS_NETWORKS));
         }
     }
 
@@ -360,7 +358,7 @@ impl Manager {
             }
         };
         self.record_version(&node, &answer);
-        if answer.extensions.contains_key(&DELETED) {
+        if answer.has(DELETED) {
             return self.handle_deletion(cx, &domain, &federation);
         }
         let is_news = self.apply_messages(cx, answer.minutes);
@@ -415,10 +413,10 @@ impl Manager {
             return;
         }
         self.record_version(&from, &sync);
-        let GovernanceSync { federation, summary: theirs, have, minutes: messages, extensions } = sync;
-        if extensions.contains_key(&DELETED) {
-            self.handle_deletion(cx, &domain, &federation);
+        if sync.has(DELETED) {
+            self.handle_deletion(cx, &domain, &sync.federation);
         }
+        let GovernanceSync { federation, summary: theirs, have, minutes: messages, extensions: _ } = sync;
         self.apply_messages(cx, messages);
         let Some(governance) = &self.federations.governance else { return };
         let (known, withheld) = self.ids_for(governance, &from, &domain, &federation);
@@ -487,7 +485,11 @@ fn sync_message(
     messages: Vec<GovernanceMessage>,
 ) -> GovernanceSync {
     let have = known.iter().take(if names_all { MAX_GOVERNANCE_IDS } else { 0 }).copied().collect();
-    let flags = governance.is_deleted(&federation).then_some(DELETED).into_iter().chain([KNOWS_NETWORKS]);
-    let extensions = flags.map(|flag| (flag, Vec::new())).collect();
-    GovernanceSync { federation, summary: summary(known), have, minutes: messages, extensions }
+    let extensions = Extensions::new();
+    let mut sync = GovernanceSync { federation, summary: summary(known), have, minutes: messages, extensions };
+    sync.mark(KNOWS_NETWORKS);
+    if governance.is_deleted(&federation) {
+        sync.mark(DELETED);
+    }
+    sync
 }

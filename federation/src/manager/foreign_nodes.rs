@@ -5,14 +5,17 @@ use std::sync::Arc;
 
 use kernel::{DomainKey, NodeId, Time};
 use rear_proto::{
-    Extensions, Signed,
+    Signed,
+    extensions::{
+        Extended as _,
+        hello::{GRANTS_ACCESS, LAST_RECEIVED, RUN},
+    },
     flavour::Party,
     limits::{MAX_ADDRESSES, MAX_SUPERNODES},
     local::{Caller, Realm},
     membership::{self, Certificate, Role},
     message::Hello,
     signed::alike,
-    wire::codec,
 };
 
 use super::{Manager, peer::limit_addresses};
@@ -24,13 +27,8 @@ use crate::{
     timers::Timer,
 };
 
-/// HELLO extension for partners: whether the partner may use this domain's shared capacity. One byte, 1 or 0.
-const GRANTS_ACCESS: u16 = 4;
-/// Value of that extension for a domain that is no longer a partner.
+/// Value of [`GRANTS_ACCESS`] for a domain that is no longer a partner.
 const HAS_ENDED: u8 = 2;
-
-/// HELLO extension for partners, from the supernode that manages the partner link: the last statement received from it.
-const LAST_RECEIVED: u16 = 6;
 
 /// Maximum number of changes to a partner's issuer list or description within `rate_window`. A domain that signs a new
 /// description each second needs as many. Each takes up to 200 KiB in the ledger and in a message to every member.
@@ -106,24 +104,22 @@ impl Manager {
         self.role == Role::Supernode && (self.is_configured(node) || self.partner_of(node).is_some())
     }
 
-    /// Returns the HELLO extensions for another domain's node.
-    pub(super) fn foreign_extensions(&self, to: &NodeId) -> Extensions {
-        let mut extensions = Extensions::new();
+    /// Adds the extensions for another domain's node to a HELLO.
+    pub(super) fn add_foreign_extensions(&self, to: &NodeId, hello: &mut Hello) {
         if self.may_know_addresses(to) || self.visitors.get(to).is_some() {
-            extensions.insert(super::hello::RUN, self.run.to_vec());
+            hello.set(RUN, &self.run);
         }
         if let Some(partner) = self.partner_of(to) {
             let domain = partner.trust.domain().key;
-            extensions.insert(GRANTS_ACCESS, vec![u8::from(partner.is_on() && self.business_ban(&domain).is_none())]);
+            hello.set(GRANTS_ACCESS, &u8::from(partner.is_on() && self.business_ban(&domain).is_none()));
             if let Some(link) = self.interconnect().link(&domain) {
-                extensions.insert(LAST_RECEIVED, codec::encode(&link.partner_epoch()));
+                hello.set(LAST_RECEIVED, &link.partner_epoch());
             }
         } else if self.role == Role::Supernode
             && self.partners.iter().any(|(_, partner)| !partner.is_live() && partner.lists(to))
         {
-            extensions.insert(GRANTS_ACCESS, vec![HAS_ENDED]);
+            hello.set(GRANTS_ACCESS, &HAS_ENDED);
         }
-        extensions
     }
 
     /// Handles the HELLO of a node that is not a member.
@@ -154,7 +150,7 @@ impl Manager {
                 if let Some(proven) = proven {
                     let addresses = limit_addresses(hello.addresses.clone());
                     self.admit_foreign(cx, from, &credentials.certificate, &proven, addresses);
-                    self.apply_partner_report(cx, &from, &hello.extensions);
+                    self.apply_partner_report(cx, &from, hello);
                 }
             }
         }
@@ -190,19 +186,19 @@ impl Manager {
     }
 
     /// Applies the report of a partner's supernode on the partnership.
-    fn apply_partner_report(&mut self, cx: &mut Context<'_>, from: &NodeId, extensions: &Extensions) {
+    fn apply_partner_report(&mut self, cx: &mut Context<'_>, from: &NodeId, hello: &Hello) {
         let Some(foreign) = self.foreign.get(from).filter(|foreign| foreign.role == Role::Supernode) else { return };
         let Some(partner) = self.partners.get_mut(&foreign.domain) else { return };
         partner.last_heard = Some(cx.now);
-        match extensions.get(&GRANTS_ACCESS).map(Vec::as_slice) {
-            Some([1]) => partner.grants_access = Some(true),
-            Some([0 | HAS_ENDED]) => partner.grants_access = Some(false),
+        match hello.get(GRANTS_ACCESS) {
+            Some(1) => partner.grants_access = Some(true),
+            Some(0 | HAS_ENDED) => partner.grants_access = Some(false),
             Some(_) | None => {}
         }
         let domain = foreign.domain;
-        if extensions.get(&GRANTS_ACCESS).map(Vec::as_slice) == Some(&[HAS_ENDED]) {
+        if hello.get(GRANTS_ACCESS) == Some(HAS_ENDED) {
             self.partner_left(cx, domain);
-        } else if let Some(number) = extensions.get(&LAST_RECEIVED).and_then(|bytes| codec::decode(bytes).ok()) {
+        } else if let Some(number) = hello.get(LAST_RECEIVED) {
             self.statement_received(cx, domain, number);
         }
         self.sync_with(cx, *from);

@@ -4,9 +4,18 @@ use std::sync::Arc;
 
 use kernel::{DomainKey, NodeId, OutgoingRequestId, Ticket, Time};
 use manager_messages::ToDiscovery;
-use rear_proto::{Code, Extensions, Refusal, Request, Response, flavour::Party, message::Hello, signed::alike};
+use rear_proto::{
+    Code, Extensions, Refusal, Request, Response,
+    extensions::{
+        Extended as _,
+        hello::{KNOWN_MEMBERS, NUMBER, RUN, UNANSWERED},
+    },
+    flavour::Party,
+    message::Hello,
+    signed::alike,
+};
 
-use super::{Manager, peer::limit_addresses, peer_exchange::KNOWN_MEMBERS, requests::PendingRequest};
+use super::{Manager, peer::limit_addresses, requests::PendingRequest};
 use crate::{
     authorise::not_a_member,
     commands::CommandResult,
@@ -14,16 +23,6 @@ use crate::{
     record,
     timers::Timer,
 };
-
-/// HELLO extension: the number of the sender's run, 4 bytes, big-endian. A new number means that it has restarted.
-pub(super) const RUN: u16 = 2;
-
-/// HELLO extension beside `RUN`: the number of this HELLO in the sender's run, 8 bytes, big-endian.
-const NUMBER: u16 = 7;
-
-/// HELLO extension without content: the previous HELLO got no response, so the members named in that response are
-/// unknown here.
-const UNANSWERED: u16 = 5;
 
 impl Manager {
     pub(super) fn peer_up(&mut self, cx: &mut Context<'_>, party: Party) {
@@ -80,21 +79,6 @@ impl Manager {
     /// members that it knows.
     pub(super) fn hello(&mut self, now: Time, to: &NodeId) -> Hello {
         let is_member = self.is_live(now, to);
-        let mut extensions = self.known_members(now, to);
-        if is_member {
-            extensions.insert(RUN, self.run.to_vec());
-            self.add_name(&mut extensions);
-            self.add_outer_addresses(&mut extensions);
-        } else {
-            extensions.extend(self.foreign_extensions(to));
-        }
-        if extensions.contains_key(&RUN) {
-            self.hello_number += 1;
-            extensions.insert(NUMBER, self.hello_number.to_be_bytes().to_vec());
-        }
-        if self.peers.get(to).is_some_and(|peer| peer.unanswered > 0) {
-            extensions.insert(UNANSWERED, Vec::new());
-        }
         let addresses = if is_member {
             self.addresses.clone()
         } else if self.may_know_addresses(to) {
@@ -102,13 +86,29 @@ impl Manager {
         } else {
             Vec::new()
         };
-        Hello {
+        let mut hello = Hello {
             credentials: self.credentials(),
             descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
             addresses,
             now,
-            extensions,
+            extensions: Extensions::new(),
+        };
+        self.add_known_members(now, to, &mut hello);
+        if is_member {
+            hello.set(RUN, &self.run);
+            self.add_name(&mut hello);
+            self.add_outer_addresses(&mut hello);
+        } else {
+            self.add_foreign_extensions(to, &mut hello);
         }
+        if hello.has(RUN) {
+            self.hello_number += 1;
+            hello.set(NUMBER, &self.hello_number);
+        }
+        if self.peers.get(to).is_some_and(|peer| peer.unanswered > 0) {
+            hello.mark(UNANSWERED);
+        }
+        hello
     }
 
     /// Responds to a HELLO with this node's own; strangers get one too.
@@ -199,13 +199,13 @@ impl Manager {
     fn apply_hello(&mut self, cx: &mut Context<'_>, from: NodeId, hello: &Hello) -> Vec<NodeId> {
         let now = cx.now;
         let lasting;
-        let hello = if self.is_outdated(&from, &hello.extensions) {
+        let hello = if self.is_outdated(&from, hello) {
             lasting = without_state(hello);
             &lasting
         } else {
             hello
         };
-        let Hello { credentials, descriptor, addresses, extensions, now: theirs } = hello;
+        let Hello { credentials, descriptor, addresses, extensions: _, now: theirs } = hello;
         let mut is_news = false;
         if let (Some(trust), Some(credentials)) = (&mut self.trust, credentials)
             && trust.learn_list(&credentials.list, now)
@@ -227,7 +227,7 @@ impl Manager {
             outer_changed = role.is_some_and(|role| self.learn_outer_addresses(from, role, hello));
             self.admit(cx, from, &credentials.certificate, limit_addresses(addresses.clone()));
             // A node tells its addresses only to those that it knows as members, and then tells its run, too.
-            if is_certified && addresses.is_empty() && extensions.contains_key(&RUN) {
+            if is_certified && addresses.is_empty() && hello.has(RUN) {
                 self.forget_addresses(cx, from);
             }
         }
@@ -262,11 +262,11 @@ impl Manager {
         }
         self.compare_clock(now, &from, *theirs);
         if self.is_live(now, &from) {
-            self.learn_name(from, extensions);
+            self.learn_name(from, hello);
         }
-        let elsewhere = self.apply_known_members(cx, &from, extensions);
-        self.detect_restart(cx, from, extensions);
-        if extensions.contains_key(&UNANSWERED)
+        let elsewhere = self.apply_known_members(cx, &from, hello);
+        self.detect_restart(cx, from, hello);
+        if hello.has(UNANSWERED)
             && let Some(peer) = self.peers.get_mut(&from)
         {
             peer.sent_members = false;
@@ -289,8 +289,10 @@ impl Manager {
     }
 
     /// Returns whether a later HELLO of the node has already arrived: messages can overtake each other.
-    fn is_outdated(&mut self, node: &NodeId, extensions: &Extensions) -> bool {
-        let order = extensions.get(&RUN).cloned().zip(extensions.get(&NUMBER).cloned());
+    fn is_outdated(&mut self, node: &NodeId, hello: &Hello) -> bool {
+        // Both numbers are big-endian, so their bytes have the same order as their values.
+        let bytes = |number| hello.extensions.get(&number).cloned();
+        let order = bytes(RUN.number()).zip(bytes(NUMBER.number()));
         let (Some(order), Some(peer)) = (order, self.peers.get_mut(node)) else { return false };
         if order < peer.last_hello {
             return true;
@@ -301,9 +303,9 @@ impl Manager {
 
     /// Announces a restarted node to the other managers again, even if its old connections have not timed out yet: it
     /// may have forgotten their messages.
-    fn detect_restart(&mut self, cx: &mut Context<'_>, node: NodeId, extensions: &Extensions) {
-        let run = extensions.get(&RUN).and_then(|run| <[u8; 4]>::try_from(run.as_slice()).ok());
-        let (Some(run), Some(peer)) = (run, self.peers.get_mut(&node)) else { return };
+    fn detect_restart(&mut self, cx: &mut Context<'_>, node: NodeId, hello: &Hello) {
+        let Some(run) = hello.get(RUN) else { return };
+        let Some(peer) = self.peers.get_mut(&node) else { return };
         if peer.run.replace(run).is_some_and(|before| before != run) {
             peer.announced = None;
             peer.sent_members = false;
@@ -336,6 +338,7 @@ impl Manager {
 /// Returns a HELLO without the facts that a later HELLO may have changed: the sender's addresses and its reports.
 fn without_state(hello: &Hello) -> Hello {
     let Hello { credentials, descriptor, now, extensions, .. } = hello.clone();
-    let extensions = extensions.into_iter().filter(|(id, _)| [KNOWN_MEMBERS, UNANSWERED].contains(id)).collect();
+    let lasting = [KNOWN_MEMBERS.number(), UNANSWERED.number()];
+    let extensions = extensions.into_iter().filter(|(number, _)| lasting.contains(number)).collect();
     Hello { credentials, descriptor, addresses: Vec::new(), now, extensions }
 }

@@ -6,6 +6,10 @@
 use kernel::DomainKey;
 use rear_proto::{
     Extensions,
+    extensions::{
+        Extended as _,
+        statement::{MAY_BE_NAMED, NAMED},
+    },
     flavour::{Domain, Party},
     limits::{MAX_ADDRESSES, MAX_EXTENSION},
     wire::codec,
@@ -13,11 +17,6 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{interconnect::PartnerLink, messages::Context};
-
-/// Extension of a statement, without content: the sender may be named to other partners.
-const MAY_BE_NAMED: u16 = 1;
-/// Extension of a statement: the partners that it names.
-const NAMED: u16 = 2;
 
 /// A domain that a partner has named.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,8 +33,7 @@ impl Manager {
     pub fn introduced_domains(&self) -> Vec<IntroducedDomain> {
         let own = self.own_domain();
         let named = self.interconnect().links().flat_map(|(_, link)| {
-            let bytes = link.partner_extensions().and_then(|extensions| extensions.get(&NAMED));
-            let named: Vec<(Domain, Party)> = bytes.and_then(|bytes| codec::decode(bytes).ok()).unwrap_or_default();
+            let named = link.partner_statement().and_then(|theirs| theirs.get(NAMED)).unwrap_or_default();
             named.into_iter().map(|(domain, at)| IntroducedDomain { domain, at, via: link.name().to_owned() })
         });
         let is_new = |it: &IntroducedDomain| {
@@ -72,9 +70,10 @@ impl Manager {
             }
             named.push(one);
         }
-        let mut extensions = Extensions::from([(MAY_BE_NAMED, Vec::new())]);
+        let mut extensions = Extensions::new();
+        MAY_BE_NAMED.write(&mut extensions, &());
         if !named.is_empty() {
-            extensions.insert(NAMED, codec::encode(&named));
+            NAMED.write(&mut extensions, &named);
         }
         extensions
     }
@@ -96,5 +95,5 @@ impl Manager {
 
 /// Returns whether a partner may be named to others.
 pub(super) fn may_be_named(link: &PartnerLink) -> bool {
-    link.partner_extensions().is_some_and(|extensions| extensions.contains_key(&MAY_BE_NAMED))
+    link.partner_statement().is_some_and(|theirs| theirs.has(MAY_BE_NAMED))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kernel::{NodeId, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Response, Row, Signed,
+    extensions::{Extended as _, joined::SECRET},
     flavour::Party,
     limits::MAX_SUPERNODES,
     membership::{Certificate, Credentials, Role},
@@ -124,16 +125,18 @@ impl Manager {
             .map(|(node, member)| Party { node: *node, addresses: member.addresses.to_vec() })
             .take(self.config.peers.min(rear_proto::limits::MAX_PEERS))
             .collect();
-        // Only supernodes receive the secret that they share.
         let is_supernode = certificate.claimed().is_some_and(|certificate| certificate.role == Role::Supernode);
-        let secret = self.secret.as_ref().filter(|_| is_supernode);
-        let extensions: Extensions = secret.map(|secret| (genesis::SECRET, secret.0.to_vec())).into_iter().collect();
-        Response::Joined(Joined {
+        let mut joined = Joined {
             credentials: Credentials { list: trust.list().clone(), certificate },
             descriptor: trust.descriptor().cloned(),
             peers,
-            extensions,
-        })
+            extensions: Extensions::new(),
+        };
+        // Only supernodes receive the secret that they share.
+        if is_supernode && let Some(secret) = &self.secret {
+            joined.set(SECRET, &secret.0);
+        }
+        Response::Joined(joined)
     }
 
     /// Signs a new description of the domain, if this node is an issuer and the current one is outdated.

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 
 use kernel::NodeId;
-use rear_proto::{Extensions, wire::codec};
+use rear_proto::{
+    extensions::{
+        Extended as _,
+        hello::{KNOWN_NAMES, NAME},
+    },
+    message::Hello,
+};
 
 use super::Manager;
 use crate::messages::Context;
 
-/// HELLO extension: the sender's name.
-const NAME: u16 = 8;
-/// HELLO extension beside the known members: their names in the same order, empty for those without one.
-const KNOWN_NAMES: u16 = 9;
 /// The most bytes of a name: those of a part of a host's name.
 const MAX_NAME: usize = 63;
 
@@ -43,33 +45,30 @@ impl Manager {
     }
 
     /// Adds this node's name to a HELLO for a member.
-    pub(super) fn add_name(&self, extensions: &mut Extensions) {
+    pub(super) fn add_name(&self, hello: &mut Hello) {
         if !self.name.is_empty() {
-            extensions.insert(NAME, self.name.clone().into_bytes());
+            hello.set(NAME, &self.name);
         }
     }
 
     /// Learns the name of a member from its HELLO.
-    pub(super) fn learn_name(&mut self, node: NodeId, extensions: &Extensions) {
-        let name = extensions.get(&NAME).and_then(|bytes| String::from_utf8(bytes.clone()).ok());
-        if let Some(name) = name.filter(|name| is_node_name(name)) {
+    pub(super) fn learn_name(&mut self, node: NodeId, hello: &Hello) {
+        if let Some(name) = hello.get(NAME).filter(|name| is_node_name(name)) {
             self.names.insert(node, name);
         }
     }
 
     /// Adds the names of known members to a HELLO that contains these members.
-    pub(super) fn add_known_names(&self, members: &[NodeId], extensions: &mut Extensions) {
-        let names: Vec<_> = members.iter().map(|node| self.names.get(node).map_or("", String::as_str)).collect();
+    pub(super) fn add_known_names(&self, members: &[NodeId], hello: &mut Hello) {
+        let names: Vec<_> = members.iter().map(|node| self.names.get(node).cloned().unwrap_or_default()).collect();
         if names.iter().any(|name| !name.is_empty()) {
-            extensions.insert(KNOWN_NAMES, codec::encode(&names));
+            hello.set(KNOWN_NAMES, &names);
         }
     }
 
     /// Learns the names of members that another one knows. A connected member has told its name itself.
-    pub(super) fn learn_known_names(&mut self, members: &[NodeId], extensions: &Extensions) {
-        let Some(Ok(names)) = extensions.get(&KNOWN_NAMES).map(|bytes| codec::decode::<Vec<String>>(bytes)) else {
-            return;
-        };
+    pub(super) fn learn_known_names(&mut self, members: &[NodeId], hello: &Hello) {
+        let Some(names) = hello.get(KNOWN_NAMES) else { return };
         for (node, name) in members.iter().zip(names) {
             if is_node_name(&name) && self.members.contains(node) && !self.peers.contains_key(node) {
                 self.names.insert(*node, name);

@@ -4,14 +4,17 @@
 //! HELLOs. Each supernode tells members its outer addresses, since any issuer may sign the description.
 
 use kernel::NodeId;
-use rear_proto::{Extensions, flavour::Party, membership::Role, message::Hello, wire::codec};
+use rear_proto::{
+    extensions::{Extended as _, hello::OUTER_ADDRESSES},
+    flavour::Party,
+    membership::Role,
+    message::Hello,
+};
 
 use super::{Manager, peer::limit_addresses};
 use crate::messages::Context;
 
-/// HELLO extension for members: the sender's outer addresses.
-const OUTER_ADDRESSES: u16 = 10;
-/// As many addresses as fit into that extension, even at the greatest length. All issuers must list the same ones.
+/// As many addresses as fit into [`OUTER_ADDRESSES`], even at the greatest length. All issuers must list the same ones.
 const MAX_OUTER: usize = 15;
 
 impl Manager {
@@ -26,9 +29,9 @@ impl Manager {
     }
 
     /// Adds the outer addresses to a HELLO for a member.
-    pub(super) fn add_outer_addresses(&self, extensions: &mut Extensions) {
+    pub(super) fn add_outer_addresses(&self, hello: &mut Hello) {
         if !self.config.outer_addresses.is_empty() {
-            extensions.insert(OUTER_ADDRESSES, codec::encode(&self.outer_addresses()));
+            hello.set(OUTER_ADDRESSES, &self.outer_addresses());
         }
     }
 
@@ -38,8 +41,7 @@ impl Manager {
         if role != Role::Supernode || hello.addresses.is_empty() {
             return false;
         }
-        let outer = hello.extensions.get(&OUTER_ADDRESSES).and_then(|bytes| codec::decode(bytes).ok());
-        let outer = limit_addresses(outer.unwrap_or_default());
+        let outer = limit_addresses(hello.get(OUTER_ADDRESSES).unwrap_or_default());
         self.outer.retain(|node, _| *node == from || self.members.contains(node));
         self.outer.insert(from, outer.clone()) != Some(outer)
     }

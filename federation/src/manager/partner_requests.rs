@@ -12,7 +12,13 @@ use std::collections::BTreeMap;
 
 use kernel::{DomainKey, NodeId, Span, Ticket, Time};
 use rear_proto::{
-    Code, Refusal, flavour::Domain, limits::MAX_TEXT, membership::Credentials, message::Accept, partner::PartnerToken,
+    Code, Refusal,
+    extensions::{Extended as _, accept::MESSAGE},
+    flavour::Domain,
+    limits::MAX_TEXT,
+    membership::Credentials,
+    message::Accept,
+    partner::PartnerToken,
 };
 
 use super::{
@@ -32,8 +38,6 @@ use crate::{
     tokens::NO_SECRET,
 };
 
-/// Extension of ACCEPT: a message for the other domain's operator.
-const MESSAGE: u16 = 1;
 /// How often a pending request is repeated.
 const REPEAT_INTERVAL: Span = Span::secs(15);
 
@@ -117,10 +121,10 @@ impl Manager {
         self.timers.set(Timer::Apply(domain), cx.now + REPEAT_INTERVAL);
         let (domain, expires) = (Domain { key: domain, name: name.clone() }, cx.now + REPEAT_INTERVAL);
         let is_planned = secret != NO_SECRET;
-        let message = (!is_planned).then(|| (MESSAGE, message.into_bytes()));
+        let message = (!is_planned).then_some(message);
         let token = Box::new(PartnerToken { domain, inviter: at, secret, expires });
         let accepting = PendingAcceptance { ticket, token, name, is_planned };
-        self.send_accept(cx, accepting, message.into_iter().collect())
+        self.send_accept(cx, accepting, message)
     }
 
     /// Returns whether this domain still waits for a planned one, to which it presents this secret.
@@ -209,8 +213,7 @@ impl Manager {
             waiting.remove(&displaced);
         }
         let known = waiting.get(&domain);
-        let message = accept.extensions.get(&MESSAGE).map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-        let message = message.unwrap_or_default().chars().take(MAX_TEXT / 8).collect();
+        let message = accept.get(MESSAGE).unwrap_or_default().chars().take(MAX_TEXT / 8).collect();
         let (credentials, addresses) = (accept.credentials.clone(), limit_addresses(accept.addresses.clone()));
         let since = known.map_or(now, |known| known.since);
         let is_rejected = false;

@@ -4,6 +4,7 @@
 use kernel::{Digest, DomainKey, NodeId, OutgoingRequestId, Span, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Request, Response, Signed,
+    extensions::{Extended as _, accept::MESSAGE},
     flavour::{Domain, Party},
     limits::MAX_LABEL,
     membership::{Credentials, Descriptor, Role},
@@ -100,14 +101,14 @@ impl Manager {
         name: String,
     ) -> Result<(), Refusal> {
         let accepting = PendingAcceptance { ticket: Some(ticket), token, name, is_planned: false };
-        self.send_accept(cx, accepting, Extensions::new())
+        self.send_accept(cx, accepting, None)
     }
 
     pub(super) fn send_accept(
         &mut self,
         cx: &mut Context<'_>,
         accepting: PendingAcceptance,
-        extensions: Extensions,
+        message: Option<String>,
     ) -> Result<(), Refusal> {
         let PendingAcceptance { token, name, .. } = &accepting;
         let own = self.acting_domain()?;
@@ -129,13 +130,16 @@ impl Manager {
             let text = format!("{MAX_ACCEPTANCES} invitations are being accepted already: wait for the responses");
             return Err(Refusal::new(Code::Overloaded, text));
         }
-        let accept = Accept {
+        let mut accept = Accept {
             secret: token.secret,
             credentials,
             descriptor: self.trust.as_ref().and_then(|trust| trust.descriptor().cloned()),
             addresses: self.addresses_for_others(),
-            extensions,
+            extensions: Extensions::new(),
         };
+        if let Some(message) = &message {
+            accept.set(MESSAGE, message);
+        }
         let Party { node, addresses } = token.inviter.clone();
         let to = Party { node, addresses: limit_addresses(addresses) };
         let deadline = self.config.accept_deadline;

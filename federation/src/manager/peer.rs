@@ -21,7 +21,7 @@ pub(super) struct Peer {
     /// Unanswered HELLOs in a row.
     pub(super) unanswered: u32,
     /// The number of its run, by its HELLO.
-    pub(super) run: Option<[u8; 4]>,
+    pub(super) run: Option<u32>,
     /// Run and number of its latest HELLO, as sent.
     pub(super) last_hello: (Vec<u8>, Vec<u8>),
     /// Whether it has received the members that this node knows.

@@ -7,7 +7,8 @@
 
 use kernel::{NodeId, Time};
 use rear_proto::{
-    Extensions, Request, Signed,
+    Request, Signed,
+    extensions::{Extended as _, hello::KNOWN_MEMBERS},
     flavour::Party,
     limits::{MAX_ADDRESSES, MAX_EXTENSION},
     membership::Certificate,
@@ -26,8 +27,6 @@ use crate::{
     messages::{Context, Effect},
 };
 
-/// Number of the HELLO extension.
-pub(super) const KNOWN_MEMBERS: u16 = 1;
 /// Maximum number of members to read from one extension; more do not fit.
 const MAX_MEMBERS: usize = 32;
 /// Maximum number of members to look for at other addresses because of one HELLO. Usually its sender has not heard yet
@@ -40,27 +39,27 @@ const MAX_MOVE_NOTICES: usize = 8;
 type KnownMember = (Signed<Certificate>, Vec<String>);
 
 impl Manager {
-    /// Returns the extension with as many known members as fit: connected ones first, in varying order.
+    /// Adds the extension with as many known members as fit: connected ones first, in varying order.
     ///
     /// Only members receive it, once per connection: nodes that connect later hear about this peer, and dial it. A peer
     /// without known addresses can't be dialled, so it receives the extension each time and dials the others itself.
-    pub(super) fn known_members(&mut self, now: Time, to: &NodeId) -> Extensions {
+    pub(super) fn add_known_members(&mut self, now: Time, to: &NodeId, hello: &mut Hello) {
         if !self.is_live(now, to) {
-            return Extensions::new();
+            return;
         }
         let can_be_found = self.members.get(to).is_some_and(|member| !member.addresses.is_empty());
         if can_be_found
             && let Some(peer) = self.peers.get_mut(to)
             && std::mem::replace(&mut peer.sent_members, true)
         {
-            return Extensions::new();
+            return;
         }
         let mut others: Vec<NodeId> = self.reachable_members(now, to).map(|(node, _)| *node).collect();
         let turn = usize::try_from(self.rng.below(others.len() as u64)).unwrap_or(0);
         others.rotate_left(turn);
         let peers = &self.peers;
         let those = |are_connected| others.iter().filter(move |node| peers.contains_key(node) == are_connected);
-        self.members_extension(&those(true).chain(those(false)).take(MAX_MEMBERS).copied().collect::<Vec<_>>())
+        self.add_members(hello, &those(true).chain(those(false)).take(MAX_MEMBERS).copied().collect::<Vec<_>>());
     }
 
     /// Returns the valid members with known addresses, except for one.
@@ -73,9 +72,13 @@ impl Manager {
         all.filter(move |(node, _)| *node != except && !self.is_revoked(node))
     }
 
-    /// Returns the extension with these members, as many as fit.
-    fn members_extension(&self, members: &[NodeId]) -> Extensions {
-        let (mut known, mut nodes): (Vec<KnownMember>, Vec<NodeId>) = Default::default();
+    /// Adds as many of these members as fit to a HELLO, unless it names others already.
+    pub(super) fn add_members(&self, hello: &mut Hello, members: &[NodeId]) {
+        if hello.has(KNOWN_MEMBERS) {
+            return;
+        }
+        let mut known: Vec<KnownMember> = Vec::new();
+        let mut nodes = Vec::new();
         // The length prefix of the list takes up to three bytes.
         let mut bytes = 3;
         for member in members.iter().filter_map(|node| self.members.get(node)) {
@@ -88,12 +91,10 @@ impl Manager {
             known.push(entry);
             nodes.push(*member.node());
         }
-        if known.is_empty() {
-            return Extensions::new();
+        if !known.is_empty() {
+            hello.set(KNOWN_MEMBERS, &known);
+            self.add_known_names(&nodes, hello);
         }
-        let mut extensions = Extensions::from([(KNOWN_MEMBERS, codec::encode(&known))]);
-        self.add_known_names(&nodes, &mut extensions);
-        extensions
     }
 
     /// Looks for a member at reported addresses that differ from the known ones. Returns whether the member is
@@ -120,13 +121,6 @@ impl Manager {
         }
     }
 
-    /// Adds the addresses of these members to a HELLO, unless it names others already.
-    pub(super) fn add_members(&self, hello: &mut Hello, members: &[NodeId]) {
-        if !hello.extensions.contains_key(&KNOWN_MEMBERS) {
-            hello.extensions.extend(self.members_extension(members));
-        }
-    }
-
     /// Sends a moved member's new addresses to a few peers: not all of them may have heard from it, and a peer that
     /// can't be dialled itself keeps waiting for it at the old addresses.
     pub(super) fn announce_move(&mut self, cx: &mut Context<'_>, moved: NodeId) {
@@ -146,18 +140,12 @@ impl Manager {
 
     /// Accepts the members that a peer knows, and connects to new ones. Returns the members that are connected here and
     /// that the peer reports at other addresses.
-    pub(super) fn apply_known_members(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: &NodeId,
-        extensions: &Extensions,
-    ) -> Vec<NodeId> {
+    pub(super) fn apply_known_members(&mut self, cx: &mut Context<'_>, from: &NodeId, hello: &Hello) -> Vec<NodeId> {
         let mut elsewhere = Vec::new();
         if !self.is_live(cx.now, from) {
             return elsewhere;
         }
-        let Some(bytes) = extensions.get(&KNOWN_MEMBERS) else { return elsewhere };
-        let Ok(known_members) = codec::decode::<Vec<KnownMember>>(bytes) else { return elsewhere };
+        let Some(known_members) = hello.get(KNOWN_MEMBERS) else { return elsewhere };
         let claimed = known_members.iter().map(|(certificate, _)| certificate.claimed().map(|it| it.node));
         let nodes: Option<Vec<NodeId>> = claimed.collect();
         for (certificate, addresses) in known_members.into_iter().take(MAX_MEMBERS) {
@@ -185,7 +173,7 @@ impl Manager {
                 self.keep_connected(cx, Party { node, addresses });
             }
         }
-        self.learn_known_names(&nodes.unwrap_or_default(), extensions);
+        self.learn_known_names(&nodes.unwrap_or_default(), hello);
         elsewhere
     }
 }

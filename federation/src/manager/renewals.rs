@@ -63,7 +63,7 @@ impl Manager {
         let here = self.interconnect().links().filter(|(_, link)| link.web().and_then(names_of) == Some(names));
         let here: Vec<DomainKey> = here.map(|(key, _)| *key).collect();
         let elsewhere = self.links_elsewhere().filter(|link| link.partner != partner);
-        let mut elsewhere = elsewhere.filter_map(|link| names_of(&HttpPartner::replicated(&link.ours.extensions)?));
+        let mut elsewhere = elsewhere.filter_map(|link| names_of(&HttpPartner::replicated(&link.ours)?));
         let is_shared = here.len() > 1 || elsewhere.any(|other| other == names);
         drop(elsewhere);
         for namesake in here.into_iter().filter(|_| is_shared) {

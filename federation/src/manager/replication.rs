@@ -13,6 +13,10 @@ use kernel::{DomainKey, NodeId, Resources, Ticket, Time};
 use manager_messages::{OpenZone, ZoneTerms};
 use rear_proto::{
     Code, Epoch, Extensions, Refusal, Request, Response, Signed,
+    extensions::{
+        Extended as _,
+        keeping::{FEDERATION_SHARES, WRITTEN_NAMES},
+    },
     flavour::Party,
     limits::MAX_EXTENSION,
     membership::{Descriptor, Role},
@@ -33,11 +37,6 @@ use crate::{
     timers::Timer,
     warning::{Warning, WarningKind},
 };
-
-/// Extension of a report: the names of partners as they were written, where these differ from the local names.
-const WRITTEN_NAMES: u16 = 1;
-/// Extension of a report: the zones that are shared with federations.
-const FEDERATION_SHARES: u16 = 2;
 
 /// Replicated state of the domain's other supernodes, and the progress of replicating this node's.
 #[derive(Debug, Default)]
@@ -102,15 +101,19 @@ impl Manager {
         unsent.extend(&self.replication.oversized);
         let interconnect = &self.links.interconnect;
         let mut state = ManagedState {
-            number: Epoch { starts: u32::from_be_bytes(self.run), changes: self.replication.changes },
+            number: Epoch { starts: self.run, changes: self.replication.changes },
             federator: interconnect.federator().cloned(),
             zones: interconnect.zones().map(|(_, zone)| zone.clone()).collect(),
             partners: interconnect.links().map(|(partner, _)| *partner).collect(),
             dealings: Vec::new(),
-            extensions: written_names(interconnect),
+            extensions: Extensions::new(),
         };
+        let names = written_names(interconnect);
+        if !names.is_empty() {
+            state.set(WRITTEN_NAMES, &names);
+        }
         if !self.links.federation_shares.is_empty() {
-            state.extensions.insert(FEDERATION_SHARES, codec::encode(&self.links.federation_shares));
+            state.set(FEDERATION_SHARES, &self.links.federation_shares);
         }
         let free = MAX_CONTENT.saturating_sub(codec::size(&state));
         let (mut bytes, mut left, mut fit_again) = (0, BTreeSet::new(), Vec::new());
@@ -184,7 +187,7 @@ impl Manager {
         let is_later = known.is_none_or(|known| known.state.number <= state.number);
         for link in &state.dealings {
             let numbers = |it: &PartnerLinkState| {
-                let certificates = HttpPartner::replicated(&it.ours.extensions).map(|web| web.certificates.changes());
+                let certificates = HttpPartner::replicated(&it.ours).map(|web| web.certificates.changes());
                 (it.ours.number, it.theirs.as_ref().map(|theirs| theirs.number), certificates)
             };
             if links.get(&link.partner).is_none_or(|known| numbers(known) <= numbers(link)) {
@@ -310,6 +313,8 @@ impl Manager {
         cx.emit_all(links.keys().map(|partner| Effect::Keep(record::replicated_link(&supernode, partner, None))));
         cx.emit(Effect::Keep(record::fence(&supernode, Some(&FenceRecord {}))));
         self.replication.fences.insert(supernode, BTreeSet::new());
+        let shares = state.get(FEDERATION_SHARES).unwrap_or_default();
+        let mut names = state.get(WRITTEN_NAMES).unwrap_or_default();
         // Another supernode may have taken its place before.
         let free = |zone: &Zone| self.supernode_of_zone(&zone.info.id).is_none();
         let earlier: Vec<ZoneId> = self.interconnect().zones().map(|(zone, _)| zone.clone()).collect();
@@ -327,11 +332,7 @@ impl Manager {
             self.plan_notifications(cx.now);
         }
         self.share_new_zones(cx, &later);
-        let shares = state.extensions.get(&FEDERATION_SHARES).and_then(|bytes| codec::decode(bytes).ok());
-        self.adopt_federation_shares(cx, shares.unwrap_or_default());
-        let names = state.extensions.get(&WRITTEN_NAMES);
-        let mut names: BTreeMap<DomainKey, String> =
-            names.and_then(|bytes| codec::decode(bytes).ok()).unwrap_or_default();
+        self.adopt_federation_shares(cx, shares);
         for (partner, link) in links {
             if self.interconnect().link(&partner).is_none() && self.supernode_of(&partner).is_none() {
                 let mut link = PartnerLink::from_replica(link, run_number(cx.now), self.me);
@@ -396,8 +397,8 @@ impl Manager {
     }
 }
 
-/// Returns the extension with the partners' written names, as many as fit.
-fn written_names(interconnect: &Interconnect) -> Extensions {
+/// Returns the partners' written names, as many as fit into an extension.
+fn written_names(interconnect: &Interconnect) -> BTreeMap<DomainKey, String> {
     let written = interconnect.links().filter_map(|(partner, link)| Some((*partner, link.written_name.clone()?)));
     let mut names = BTreeMap::new();
     for (partner, name) in written {
@@ -407,5 +408,5 @@ fn written_names(interconnect: &Interconnect) -> Extensions {
             break;
         }
     }
-    if names.is_empty() { Extensions::new() } else { [(WRITTEN_NAMES, codec::encode(&names))].into() }
+    names
 }

@@ -105,7 +105,7 @@ impl Manager {
     /// known members. `run` is the number of this run, higher than those of earlier ones.
     pub fn start(&mut self, now: Time, run: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
-        self.run = run.to_be_bytes();
+        self.run = run;
         let Restored { descriptor, revoked } = std::mem::take(&mut self.restored);
         if let Some(trust) = &mut self.trust {
             for (node, until) in revoked {

@@ -31,10 +31,6 @@ use crate::{
     timers::Timer,
 };
 
-/// Extension of a ResourceOffer: the provider remembers ended workloads across restarts. A workload that may run only
-/// once can then be deployed there again without running again. It carries no bytes.
-pub(crate) const REMEMBERS_ENDS: u16 = 2;
-
 /// How many requests for the last lines may fail before this node gives up: the provider is gone or has lost them,
 /// and the contract should not cost anything any longer.
 const TRIES: u32 = 3;

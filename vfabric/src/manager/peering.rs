@@ -16,19 +16,19 @@
 use kernel::{AllocationId, ContractId, NodeId, Span, Time};
 use manager_messages::{DataTerms, ToRear};
 use rear_proto::{
-    Code, Extensions, Refusal, Trace,
+    Code, Refusal, Trace,
+    extensions::resource_offer::{DATA, KNOWS_STDIN, REMEMBERS_ENDS, VERSION},
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse},
     local::Placement,
     story::Action,
 };
 
-use super::{Manager, ended::REMEMBERS_ENDS, replica::KNOWS_STDIN, stopping::DATA};
+use super::Manager;
 use crate::{
     messages::{Context, Effect},
     peerings::{OfferEffect, Peering, Phase},
     pending_requests::{Purpose, RequestResult, lost_at},
     timers::Timer,
-    version_clock,
 };
 
 impl Manager {
@@ -111,11 +111,11 @@ impl Manager {
     ) {
         match result {
             RequestResult::Answer(FabricResponse::ResourceOffer { .. }, extensions) => {
-                let start_count = version_clock::read(&extensions).map(|version| version.starts);
+                let start_count = VERSION.read(&extensions).map(|version| version.starts);
                 if let Some(peering) = self.peerings.get_mut(&contract) {
-                    peering.remembers_ends = extensions.contains_key(&REMEMBERS_ENDS);
-                    peering.knows_stdin = extensions.contains_key(&KNOWS_STDIN);
-                    peering.data = data_terms(&extensions);
+                    peering.remembers_ends = REMEMBERS_ENDS.read(&extensions).is_some();
+                    peering.knows_stdin = KNOWS_STDIN.read(&extensions).is_some();
+                    peering.data = DATA.read(&extensions).map(|(kept_for, is_there)| DataTerms { kept_for, is_there });
                 }
                 self.opened(cx, contract, start_count);
             }
@@ -236,10 +236,4 @@ impl Manager {
         self.timers.cancel(&Timer::Peering(contract));
         self.forget_replicas(cx, contract);
     }
-}
-
-/// Returns how the provider treats data, from the extensions of its offer.
-fn data_terms(extensions: &Extensions) -> Option<DataTerms> {
-    let (kept_for, is_there) = extensions.get(&DATA)?.split_first_chunk::<8>()?;
-    Some(DataTerms { kept_for: Span(u64::from_le_bytes(*kept_for)), is_there: is_there.first() == Some(&1) })
 }

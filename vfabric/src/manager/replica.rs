@@ -12,6 +12,7 @@ use kernel::{AllocationId, ContractId, Digest, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
+    extensions::{Extended as _, deployed, fabric_request},
     fabric::{FabricRequest, FabricResponse},
     local::Placement,
     pod::Pod,
@@ -27,15 +28,11 @@ use crate::{
     record::RESTARTED,
     replicas::Replica,
     timers::Timer,
-    version_clock,
 };
 
 /// How many times a component may be sent to a provider for one Deploy: more than once, because the provider may have
 /// dropped it again for lack of room.
 const MAX_SHIPMENTS: u32 = 3;
-
-/// Extension of a ResourceOffer: the provider knows the field `stdin` of containers. It carries no bytes.
-pub(crate) const KNOWS_STDIN: u16 = 3;
 
 impl Manager {
     /// Deploys a replica for the orchestrator.
@@ -125,7 +122,7 @@ impl Manager {
         let mut numbers = std::collections::BTreeSet::new();
         workload.ports.retain(|port| numbers.insert(port.port));
         let mut message = request_message(FabricRequest::Deploy(workload));
-        message.extensions = version_clock::write(deploy_version);
+        message.set(fabric_request::VERSION, &deploy_version);
         let deadline = self.config.answer_within;
         let id = self.pending_requests.send(cx, contract, Purpose::Deploying(request), message, deadline, Trace::None);
         self.set_pending(request, id, lost_at(cx.now, deadline));
@@ -175,7 +172,7 @@ impl Manager {
             RequestResult::Answer(FabricResponse::Deployed(status), extensions) => {
                 self.mark_accepted(request);
                 let status = status.read_cause(&extensions);
-                self.handle_status(cx, request, status, version_clock::read(&extensions));
+                self.handle_status(cx, request, status, deployed::VERSION.read(&extensions));
             }
             RequestResult::Answer(FabricResponse::Missing(digest), _) => {
                 self.send_component(cx, request, contract, digest)

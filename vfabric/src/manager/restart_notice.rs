@@ -11,6 +11,7 @@
 use kernel::{ContractId, NodeId, Time};
 use rear_proto::{
     Trace,
+    extensions::{Extended as _, fabric_request::VERSION},
     fabric::{FabricRequest, FabricResponse},
 };
 
@@ -21,7 +22,6 @@ use crate::{
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     responses::{plain, refuse, response},
     timers::{Timer, Tries},
-    version_clock,
 };
 
 /// A customer that has yet to learn that this node restarted.
@@ -52,7 +52,7 @@ impl Manager {
             return self.notice_failed(cx.now, contract);
         }
         let mut message = request_message(FabricRequest::Returned);
-        message.extensions = version_clock::write(self.versions.next());
+        message.set(VERSION, &self.versions.next());
         let deadline = self.config.answer_within;
         let id =
             self.pending_requests.send(cx, contract, Purpose::RestartNotice(contract), message, deadline, Trace::None);

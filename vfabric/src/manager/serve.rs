@@ -6,7 +6,7 @@ use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
 use manager_messages::{FoundContract, Keep, ToContract};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
-    account::GIVES_ACCOUNTS,
+    extensions::{Extended as _, deployed, fabric_request, resource_offer},
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     limits::MAX_LABEL,
     local::Placement,
@@ -14,18 +14,12 @@ use rear_proto::{
     workload::{Status, Workload},
 };
 
-use super::{
-    Manager,
-    ended::{self, REMEMBERS_ENDS},
-    replica::{KNOWS_STDIN, without_stdin},
-    stopping::DATA,
-};
+use super::{Manager, ended, replica::without_stdin};
 use crate::{
     check,
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload, Tenant, push_waiting},
     messages::{Context, Effect, Instance},
     responses::{plain, refuse, response},
-    version_clock,
 };
 
 /// A customer's peering request that waits until Contract has looked up the contract.
@@ -48,7 +42,8 @@ impl Manager {
         trace: Trace,
     ) {
         self.heard(cx, contract);
-        let version = version_clock::read(&message.extensions);
+        let version = message.get(fabric_request::VERSION);
+        let keep = if message.has(fabric_request::KEEP_DATA) { Keep::Data } else { Keep::Nothing };
         match message.request {
             // The consumer's id for the contract is informational; the channel determines the contract.
             FabricRequest::ResourceRequest { contract: _ } => {
@@ -58,7 +53,6 @@ impl Manager {
             }
             FabricRequest::Deploy(workload) => self.serve_deploy(cx, ticket, contract, workload, version),
             FabricRequest::Undeploy { workload } => {
-                let keep = if message.extensions.contains_key(&DATA) { Keep::Data } else { Keep::Nothing };
                 self.serve_undeploy(cx, ticket, contract, &workload, keep, version);
             }
             FabricRequest::Status { workload, status } => {
@@ -150,10 +144,13 @@ impl Manager {
     /// versions lack.
     fn offer(&mut self, allocation: AllocationId, resources: Resources, kept_for: Span) -> FabricResponseMessage {
         let mut offer = plain(FabricResponse::ResourceOffer { resources, runtimes: self.config.runtimes.clone() });
-        offer.extensions = version_clock::write(self.versions.next());
-        let data = [&kept_for.0.to_le_bytes()[..], &[u8::from(self.has_data(allocation))]].concat();
-        offer.extensions.extend((kept_for > Span::ZERO).then_some((DATA, data)));
-        offer.extensions.extend([REMEMBERS_ENDS, KNOWS_STDIN, GIVES_ACCOUNTS].map(|extension| (extension, Vec::new())));
+        offer.set(resource_offer::VERSION, &self.versions.next());
+        if kept_for > Span::ZERO {
+            offer.set(resource_offer::DATA, &(kept_for, self.has_data(allocation)));
+        }
+        offer.mark(resource_offer::REMEMBERS_ENDS);
+        offer.mark(resource_offer::KNOWS_STDIN);
+        offer.mark(resource_offer::GIVES_ACCOUNTS);
         offer
     }
 
@@ -253,9 +250,12 @@ impl Manager {
 
     /// Responds to a Deploy with the instance's current status and a new version.
     pub(crate) fn reply_deployed(&mut self, cx: &mut Context<'_>, ticket: Ticket, status: Status) {
-        let mut extensions = version_clock::write(self.versions.next());
-        status.write_cause(&mut extensions);
-        let answer = FabricResponseMessage { extensions, ..plain(FabricResponse::Deployed(status)) };
+        let cause = status.cause();
+        let mut answer = plain(FabricResponse::Deployed(status));
+        answer.set(deployed::VERSION, &self.versions.next());
+        if let Some(cause) = &cause {
+            answer.set(deployed::CAUSE, cause);
+        }
         cx.emit(response(ticket, answer));
     }
 

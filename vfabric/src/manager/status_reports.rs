@@ -4,14 +4,20 @@
 //! of two messages that cross is the later one.
 
 use kernel::{AllocationId, Time};
-use rear_proto::{Code, Trace, fabric::FabricRequest};
+use rear_proto::{
+    Code, Trace,
+    extensions::{
+        Extended as _,
+        fabric_request::{CAUSE, VERSION},
+    },
+    fabric::FabricRequest,
+};
 
 use super::Manager;
 use crate::{
     messages::{Context, Instance},
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     timers::Timer,
-    version_clock,
 };
 
 impl Manager {
@@ -39,10 +45,12 @@ impl Manager {
         let (true, None, Some(status)) = (hosted.unconfirmed, &hosted.stopping, hosted.status.clone()) else { return };
         let before = hosted.push.pending.take();
         self.pending_requests.forget(before);
-        let mut extensions = version_clock::write(self.versions.next());
-        status.write_cause(&mut extensions);
+        let cause = status.cause();
         let mut message = request_message(FabricRequest::Status { workload: instance.workload.clone(), status });
-        message.extensions = extensions;
+        message.set(VERSION, &self.versions.next());
+        if let Some(cause) = &cause {
+            message.set(CAUSE, cause);
+        }
         let deadline = self.config.answer_within;
         let id =
             self.pending_requests.send(cx, contract, Purpose::Push(instance.clone()), message, deadline, Trace::None);

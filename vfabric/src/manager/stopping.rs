@@ -3,7 +3,15 @@
 
 use kernel::{ContractId, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
-use rear_proto::{Code, Epoch, Trace, fabric::FabricRequest, local::Placement};
+use rear_proto::{
+    Code, Epoch, Trace,
+    extensions::{
+        Extended as _,
+        fabric_request::{KEEP_DATA, VERSION},
+    },
+    fabric::FabricRequest,
+    local::Placement,
+};
 
 use super::{Manager, replica::is_temporary};
 use crate::{
@@ -11,14 +19,8 @@ use crate::{
     peerings::Phase,
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     timers::{Timer, Tries},
-    version_clock,
 };
 
-/// Extension of Undeploy: the data of the replica stays, for a later order with the same channel key. It carries no bytes.
-///
-/// In a ResourceOffer, it carries how long data stays after the contract, in milliseconds (8 bytes, little-endian), and 1 if data
-/// from before is there (1 byte).
-pub(crate) const DATA: u16 = 5;
 /// How much longer than its grace period a workload may take to stop, before it counts as unreachable.
 const BEYOND_GRACE: Span = Span::secs(5);
 
@@ -107,9 +109,9 @@ impl Manager {
             }
             Placement::Remote(contract) if self.peerings.contains_key(&contract) => {
                 let mut message = request_message(FabricRequest::Undeploy { workload });
-                message.extensions = version_clock::write(undeploy_version);
+                message.set(VERSION, &undeploy_version);
                 if keep != Keep::Nothing {
-                    message.extensions.insert(DATA, Vec::new());
+                    message.mark(KEEP_DATA);
                 }
                 let deadline = self.config.answer_within;
                 let id = self.pending_requests.send(

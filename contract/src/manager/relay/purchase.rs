@@ -1,7 +1,11 @@
 //! PURCHASE at a relay: purchases the next hop's hold first.
 
 use kernel::{Ticket, Time};
-use rear_proto::{Code, Extensions, Purchase, Refusal, Signed, Trace, message::PurchaseRequest};
+use rear_proto::{
+    Code, Extensions, Purchase, Refusal, Signed, Trace,
+    extensions::{Extended as _, purchase::AGE},
+    message::PurchaseRequest,
+};
 
 use crate::{
     config::MAX_DEADLINE,
@@ -28,7 +32,7 @@ impl Manager {
         let now = cx.now;
         let not_held = || Refusal::new(Code::NotFound, format!("no reservation {} is held for the sender", name.key));
         let deadline = request.deadline.min(MAX_DEADLINE);
-        let since = self.promises_count_from(now, &request.extensions);
+        let since = self.promises_count_from(now, request.get(AGE));
         let key = self.sales.get(&name).and_then(|sale| sale.relay).ok_or_else(not_held)?.back;
         let hold = self.holds.get(&OrderName { buyer: self.me, key }).ok_or_else(not_held)?;
         let (reserved, lapses) = (hold.reserved.digest(), hold.lapses.max(self.no_expiry_before));

@@ -2,6 +2,7 @@
 
 use rear_proto::{
     Code, Extensions, Refusal, account,
+    extensions::{Extended as _, resource_offer::GIVES_ACCOUNTS},
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
 };
 
@@ -36,6 +37,6 @@ pub(super) async fn attach(
 /// Notes the abilities that a provider announces.
 pub(super) fn note(router: &Router, response: &FabricResponseMessage) {
     if let FabricResponse::ResourceOffer { .. } = &response.answer {
-        router.note_gives_accounts(response.extensions.contains_key(&account::GIVES_ACCOUNTS));
+        router.note_gives_accounts(response.has(GIVES_ACCOUNTS));
     }
 }

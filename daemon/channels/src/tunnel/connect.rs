@@ -8,7 +8,7 @@ use super::{
     TunnelState, direct,
     failure::Failure,
     limits::TRANSFER_TIMEOUT,
-    messages::{self, MAX_MESSAGE, Opening, Purpose, RunNumber, Verdict},
+    messages::{self, MAX_MESSAGE, Opening, Purpose, Verdict},
     metered::MeteredStream,
     router::Router,
     secure::{self, Secure},
@@ -51,7 +51,7 @@ pub(super) async fn read_verdict(
 ) -> Result<Secure<MeteredStream>, Failure> {
     stream.flush().await?;
     let answer = timeout(TRANSFER_TIMEOUT, messages::read_answer(&mut stream)).await??;
-    stream.get_mut().cut_at(router.remote.record_run(RunNumber::from_extensions(&answer.extensions)));
+    stream.get_mut().cut_at(router.remote.record_run(answer.run_number()));
     if answer.is_direct() {
         stream.accept_plain();
         stream.send_plain();

@@ -4,7 +4,11 @@
 //! is allocated, and the buffer grows only with the data that arrives.
 
 use kernel::{Digest, Key};
-use rear_proto::{Extensions, Refusal, wire::codec};
+use rear_proto::{
+    Extensions, Refusal,
+    extensions::{Extended, TunnelAnswer, TunnelOpening, answer, opening},
+    wire::codec,
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
@@ -18,33 +22,10 @@ pub(super) const MAX_MESSAGE: u32 = 16 << 10;
 /// Maximum buffer to allocate before the data arrives, even if a message claims to be longer.
 const MAX_PREALLOCATION: usize = 64 << 10;
 
-/// The extension of [`Opening`] and [`Answer`] with the sender's run number (4 bytes, little-endian).
-const RUN_NUMBER: u16 = 1;
-
-/// The extension of [`Opening`] with which an initiator offers to keep the stream of a request for the next one; empty.
-const KEEPS: u16 = 2;
-
-/// The extension of [`Opening`] with the name of the initiator's hop, and the empty one of [`Answer`] that says that it is the
-/// responder's, too.
-const HOP: u16 = 3;
-
 /// The number of a node's run. No two runs of a node share one, even if an older copy of its data was restored. Streams
 /// to an earlier run are dead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct RunNumber(pub(super) u32);
-
-impl RunNumber {
-    /// Returns it as an extension.
-    fn to_extensions(self) -> Extensions {
-        Extensions::from([(RUN_NUMBER, self.0.to_le_bytes().to_vec())])
-    }
-
-    /// Reads it from the extensions. Older programs don't send it.
-    pub(super) fn from_extensions(extensions: &Extensions) -> Option<Self> {
-        let bytes = extensions.get(&RUN_NUMBER)?.as_slice().try_into().ok()?;
-        Some(Self(u32::from_le_bytes(bytes)))
-    }
-}
 
 /// The initiator's first message: the purpose of the stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -139,32 +120,50 @@ impl From<Purpose> for Opening {
     }
 }
 
+impl Extended<TunnelOpening> for Opening {
+    fn extensions(&self) -> &Extensions {
+        &self.extensions
+    }
+
+    fn extensions_mut(&mut self) -> &mut Extensions {
+        &mut self.extensions
+    }
+}
+
 impl Opening {
     /// Adds the sender's run number.
-    pub(super) fn by(self, run_number: RunNumber) -> Self {
-        Self { extensions: run_number.to_extensions(), ..self }
+    pub(super) fn by(mut self, run_number: RunNumber) -> Self {
+        self.set(opening::RUN, &run_number.0);
+        self
+    }
+
+    /// Returns the sender's run number. Older programs don't send it.
+    pub(super) fn run_number(&self) -> Option<RunNumber> {
+        self.get(opening::RUN).map(RunNumber)
     }
 
     /// Adds the name of the sender's hop.
     pub(super) fn at(mut self, hop: Option<Key>) -> Self {
-        self.extensions.extend(hop.map(|hop| (HOP, hop.as_bytes().to_vec())));
+        if let Some(hop) = &hop {
+            self.set(opening::HOP, hop);
+        }
         self
     }
 
     /// Returns whether the initiator has named this hop.
     pub(super) fn is_from(&self, hop: Key) -> bool {
-        self.extensions.get(&HOP).is_some_and(|named| named == hop.as_bytes())
+        self.get(opening::HOP) == Some(hop)
     }
 
     /// Offers to keep the stream after the response.
     pub(super) fn offer_to_keep(mut self) -> Self {
-        self.extensions.insert(KEEPS, Vec::new());
+        self.mark(opening::KEEPS);
         self
     }
 
     /// Returns whether the initiator offers to keep the stream after the response.
     pub(super) fn keeps(&self) -> bool {
-        self.extensions.contains_key(&KEEPS)
+        self.has(opening::KEEPS)
     }
 }
 
@@ -194,20 +193,36 @@ impl From<Verdict> for Answer {
     }
 }
 
+impl Extended<TunnelAnswer> for Answer {
+    fn extensions(&self) -> &Extensions {
+        &self.extensions
+    }
+
+    fn extensions_mut(&mut self) -> &mut Extensions {
+        &mut self.extensions
+    }
+}
+
 impl Answer {
     /// Adds the sender's run number.
-    pub(super) fn by(self, run_number: RunNumber) -> Self {
-        Self { extensions: run_number.to_extensions(), ..self }
+    pub(super) fn by(mut self, run_number: RunNumber) -> Self {
+        self.set(answer::RUN, &run_number.0);
+        self
+    }
+
+    /// Returns the sender's run number. Older programs don't send it.
+    pub(super) fn run_number(&self) -> Option<RunNumber> {
+        self.get(answer::RUN).map(RunNumber)
     }
 
     /// Says that no relay is between the ends.
     pub(super) fn direct(mut self) -> Self {
-        self.extensions.insert(HOP, Vec::new());
+        self.mark(answer::SAME_HOP);
         self
     }
 
     pub(super) fn is_direct(&self) -> bool {
-        self.extensions.contains_key(&HOP)
+        self.has(answer::SAME_HOP)
     }
 }
 

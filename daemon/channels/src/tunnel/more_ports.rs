@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use orchestrator::intent::Protocol;
-use rear_proto::{Extensions, wire::codec};
+use rear_proto::extensions::{Extended as _, Extension, TunnelServices, services};
 use serde::{Deserialize, Serialize};
 
-use super::service_list::{ListedBackend, ListedPort};
+use super::service_list::{ListedBackend, ListedPort, ServiceList};
 
-/// The number of the extension.
-const MORE_PORTS: u16 = 3;
+const MORE_PORTS: Extension<TunnelServices, MoreList> = services::MORE_PORTS.typed();
 
 /// The further ports of the services that have any, by name.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -32,12 +31,14 @@ pub(crate) struct ListedAll {
 }
 
 impl MoreList {
-    pub(crate) fn from_extensions(extensions: &Extensions) -> Self {
-        extensions.get(&MORE_PORTS).and_then(|bytes| codec::decode(bytes).ok()).unwrap_or_default()
+    pub(crate) fn of(list: &ServiceList) -> Self {
+        list.get(MORE_PORTS).unwrap_or_default()
     }
 
-    pub(crate) fn to_extensions(&self) -> Extensions {
-        (!self.0.is_empty()).then(|| (MORE_PORTS, codec::encode(self))).into_iter().collect()
+    pub(crate) fn add_to(&self, list: &mut ServiceList) {
+        if !self.0.is_empty() {
+            list.set(MORE_PORTS, self);
+        }
     }
 
     /// Returns the replicas behind a port of a service; `None` if it is none of the further ports.
@@ -54,5 +55,19 @@ impl MoreList {
         self.0.values().flat_map(|ListedMore { udp, all }| {
             udp.iter().flat_map(|port| &port.backends).chain(all.iter().flat_map(|all| &all.backends))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn further_ports_keep_their_bytes() {
+        let udp = vec![ListedPort { port: 53, backends: Vec::new() }];
+        let all = Some(ListedAll { address: [10, 0, 0, 9], backends: Vec::new() });
+        let mut extensions = BTreeMap::new();
+        MORE_PORTS.write(&mut extensions, &MoreList([("a".to_owned(), ListedMore { udp, all })].into()));
+        assert_eq!(extensions, [(3, vec![1, 1, b'a', 1, 53, 0, 1, 10, 0, 0, 9, 0])].into());
     }
 }

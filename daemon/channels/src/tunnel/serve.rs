@@ -28,7 +28,7 @@ use super::{
     library,
     limits::TRANSFER_TIMEOUT,
     liqo,
-    messages::{self, MAX_MESSAGE, Opening, Purpose, RunNumber, Verdict},
+    messages::{self, MAX_MESSAGE, Opening, Purpose, Verdict},
     metered::MeteredStream,
     networks::NO_CONTRACT,
     pods,
@@ -113,7 +113,7 @@ async fn admit(state: &Arc<TunnelState>, router: Arc<Router>, stream: Box<dyn St
     let opening: Opening = standby::watch_first(state, &router, opening).await?;
     direct::compare(state, &router, &opening, &mut stream);
     let keeps = opening.keeps();
-    stream.get_mut().cut_at(router.remote.record_run(RunNumber::from_extensions(&opening.extensions)));
+    stream.get_mut().cut_at(router.remote.record_run(opening.run_number()));
     Ok(Admitted { router, permit, stream, purpose: opening.purpose, keeps })
 }
 

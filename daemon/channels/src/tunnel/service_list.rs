@@ -2,7 +2,10 @@
 
 use kernel::Key;
 use orchestrator::services::NetworkName;
-use rear_proto::Extensions;
+use rear_proto::{
+    Extensions,
+    extensions::{Extended, TunnelServices},
+};
 use serde::{Deserialize, Serialize};
 
 /// The services that a workload can open.
@@ -13,6 +16,16 @@ pub(crate) struct ServiceList {
     pub(crate) services: Vec<ListedService>,
     /// Has the [`MoreList`](super::more_ports::MoreList).
     pub(crate) extensions: Extensions,
+}
+
+impl Extended<TunnelServices> for ServiceList {
+    fn extensions(&self) -> &Extensions {
+        &self.extensions
+    }
+
+    fn extensions_mut(&mut self) -> &mut Extensions {
+        &mut self.extensions
+    }
 }
 
 /// A service in a list.

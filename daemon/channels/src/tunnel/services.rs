@@ -87,7 +87,7 @@ impl Tunnels {
             let more = ListedMore { udp: it.udp_ports.iter().map(port).collect(), all: it.all_ports.as_ref().map(all) };
             (it.name.clone(), more)
         });
-        ServiceList {
+        let mut list = ServiceList {
             namespace: services.namespace.clone(),
             services: services
                 .services
@@ -95,8 +95,10 @@ impl Tunnels {
                 .map(service)
                 .chain(services.network_names.iter().map(listed_name))
                 .collect(),
-            extensions: MoreList(more.collect()).to_extensions(),
-        }
+            extensions: Extensions::new(),
+        };
+        MoreList(more.collect()).add_to(&mut list);
+        list
     }
 
     /// Returns the token of a replica in the lists for workloads under the `recipient`'s contract. Both contracts end at this

@@ -3,11 +3,12 @@
 
 use std::fmt;
 
-use rear_proto::Extensions;
+use rear_proto::{
+    Extensions,
+    extensions::{fabric_request, resource_offer},
+};
 use serde::{Deserialize, Serialize};
 
-/// The number of the extension in both messages.
-const LIQO: u16 = 6;
 /// Liqo uses ids as values of labels.
 const MAX_ID: usize = 63;
 
@@ -63,12 +64,14 @@ impl ClusterId {
 
     /// Returns the extensions of a ResourceRequest with which this cluster asks for Liqo.
     pub fn ask(&self) -> Extensions {
-        Extensions::from([(LIQO, self.0.clone().into_bytes())])
+        let mut request = Extensions::new();
+        fabric_request::LIQO.write(&mut request, &self.0);
+        request
     }
 
     /// Returns the cluster that asks for Liqo in a ResourceRequest.
     pub fn asking(request: &Extensions) -> Option<Self> {
-        Self::read(request.get(&LIQO)?)
+        fabric_request::LIQO.read(request)?.try_into().ok()
     }
 
     /// Adds an answer to the extensions of a ResourceOffer.
@@ -81,7 +84,7 @@ impl ClusterId {
             Err(Obstacle::OtherCluster) => vec![3],
             Err(Obstacle::Unusable) => vec![4],
         };
-        offer.insert(LIQO, bytes);
+        resource_offer::LIQO.write(offer, &bytes);
     }
 
     /// Reads the answer in a ResourceOffer.
@@ -89,7 +92,7 @@ impl ClusterId {
     /// # Errors
     /// If the provider declines.
     pub fn answered(offer: &Extensions) -> Answer {
-        match offer.get(&LIQO).and_then(|bytes| bytes.split_first()) {
+        match resource_offer::LIQO.read(offer).unwrap_or_default().split_first() {
             None => Err(Obstacle::Off),
             Some((0, id)) => Self::read(id).ok_or(Obstacle::Unusable),
             Some((1, _)) => Err(Obstacle::NotPeered),
@@ -124,10 +127,18 @@ mod tests {
     }
 
     #[test]
+    fn answers_keep_their_bytes() {
+        let answered = |bytes: &[u8]| ClusterId::answered(&[(6, bytes.to_vec())].into());
+        assert_eq!(answered(b"\0ab").unwrap().as_str(), "ab");
+        let obstacles = [Obstacle::NotPeered, Obstacle::Relay, Obstacle::OtherCluster, Obstacle::Unusable];
+        assert_eq!([1, 2, 3, 4].map(|code| answered(&[code])), obstacles.map(Err));
+    }
+
+    #[test]
     fn id_that_no_label_can_hold_is_refused() {
         for id in [&b""[..], b"a,b=c", b"../x", b"\xff", &[b'a'; 64]] {
-            assert_eq!(ClusterId::asking(&Extensions::from([(LIQO, id.to_vec())])), None);
-            let offer = Extensions::from([(LIQO, [&[0], id].concat())]);
+            assert_eq!(ClusterId::asking(&Extensions::from([(fabric_request::LIQO.number(), id.to_vec())])), None);
+            let offer = Extensions::from([(resource_offer::LIQO.number(), [&[0], id].concat())]);
             assert_eq!(ClusterId::answered(&offer), Err(Obstacle::Unusable));
         }
     }

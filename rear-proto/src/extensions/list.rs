@@ -1,0 +1,200 @@
+//! The list of all extensions. An entry reads `NAME: type = number, format;`, and its comment is its row in the manual.
+//!
+//! Never change the number or the format of a released entry, and never use its number again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::{DomainKey, FederationId, FlavourId, Key, Resources, Span};
+
+use super::{
+    declaration::{extended, extensions},
+    extended::Extended,
+    extension::Extension,
+    format::{
+        BYTES, EPOCH, FLAG, LOSSY_TEXT, MILLIS, MILLIS_AND_BOOL, TEXT, U32_BIG_ENDIAN, U32_LITTLE_ENDIAN,
+        U64_BIG_ENDIAN, encoded,
+    },
+};
+use crate::{
+    cause::Cause,
+    contract::{Contract, Order, Reserved},
+    fabric::{FabricRequestMessage, FabricResponseMessage},
+    flavour::{Domain, Epoch, Party},
+    membership::Certificate,
+    message::{Accept, GovernanceSync, Hello, Joined, List, PurchaseRequest, Reserve},
+    operator::{Description, ManagedState, Quota, Statement, ZoneId},
+    signed::Signed,
+    wire::extensions::Extensions,
+};
+
+/// Stands for the first message of a stream in a tunnel, which the daemon defines.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct TunnelOpening;
+
+/// Stands for the response to a [`TunnelOpening`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct TunnelAnswer;
+
+/// Stands for the list of services that a provider gets through a tunnel.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct TunnelServices;
+
+extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List);
+extended!(Reserve, PurchaseRequest, Order, Reserved, Contract, FabricRequestMessage, FabricResponseMessage);
+
+extensions! {
+    hello: Hello, "HELLO" {
+        /// Between members, once per connection: up to 32 known members, each with its certificate and addresses.
+        KNOWN_MEMBERS: Vec<(Signed<Certificate>, Vec<String>)> = 1, encoded();
+        /// The sender's run number, 4 bytes, big-endian. If it has changed, the sender may have forgotten earlier messages.
+        RUN: u32 = 2, U32_BIG_ENDIAN;
+        /// Between supernodes of partners, one byte: whether the receiver's domain may use the flavours exposed to it (1 or
+        /// 0), or 2 if it is no longer a partner.
+        GRANTS_ACCESS: u8 = 4, encoded();
+        /// Empty: the previous HELLO got no response, so the sender lacks the members named there.
+        UNANSWERED: () = 5, FLAG;
+        /// From the supernode that manages the partner: the number of the last STATEMENT received (an option).
+        LAST_RECEIVED: Option<Epoch> = 6, encoded();
+        /// Beside extension 2: the number of this HELLO in the sender's run, 8 bytes, big-endian. If a HELLO arrives after a
+        /// later one, the receiver ignores its addresses, and all its extensions except 1 and 5.
+        NUMBER: u64 = 7, U64_BIG_ENDIAN;
+        /// Between members: the sender's name, as plain UTF-8.
+        NAME: String = 8, TEXT;
+        /// Beside extension 1: the names of those members in the same order, empty for a member without one.
+        KNOWN_NAMES: Vec<String> = 9, encoded();
+        /// Between members: the only addresses of the sender that other domains may get.
+        OUTER_ADDRESSES: Vec<String> = 10, encoded();
+    }
+    joined: Joined, "`Joined`" {
+        /// For supernodes: the domain's secret, 32 bytes.
+        SECRET: [u8; 32] = 1, encoded();
+    }
+    accept: Accept, "ACCEPT" {
+        /// Without a secret: a text for the other operator, as plain UTF-8, at most 512 bytes.
+        MESSAGE: String = 1, LOSSY_TEXT;
+    }
+    statement: Statement, "STATEMENT" {
+        /// Empty: the receiver may name the sender to its other partners.
+        MAY_BE_NAMED: () = 1, FLAG;
+        /// The sender's partners that allow this: (domain, one of its supernodes with addresses), as many as fit.
+        NAMED: Vec<(Domain, Party)> = 2, encoded();
+        /// Only in the stored statement of a partner over HTTP: its description, while that is incomplete.
+        DESCRIPTION: Description = 3, encoded();
+        /// The sender shares all of its zones, including later ones: the quota of each.
+        SHARES_ALL: Quota = 4, encoded();
+        /// The zones that the receiver has as a member of a federation, and should register (zone → 0, or 1 if it is also
+        /// shared by name).
+        FOR_FEDERATIONS: Vec<u8> = 5, BYTES;
+        /// The zones in the receiver's extension 5 that the sender has registered once.
+        REGISTERED_FOR_FEDERATIONS: BTreeSet<ZoneId> = 6, encoded();
+        /// The sender registers all zones that the receiver shares: those that it has registered once.
+        FOLLOWS: BTreeSet<ZoneId> = 7, encoded();
+        /// Only in a link's own statement inside KEEPING: the address, fingerprint, id and certificates of a partner over HTTP.
+        HTTP_PARTNER: Vec<u8> = 100..=103, BYTES;
+    }
+    keeping: ManagedState, "KEEPING" {
+        /// The partners' names as their operators have written them (domain → name), where these differ from the local names,
+        /// as many as fit.
+        WRITTEN_NAMES: BTreeMap<DomainKey, String> = 1, encoded();
+        /// The zones that are shared with federations ((zone, federation) → limit).
+        FEDERATION_SHARES: BTreeMap<(ZoneId, FederationId), Resources> = 2, encoded();
+    }
+    minutes: GovernanceSync, "MINUTES" {
+        /// Empty: the domain that proposed the federation has deleted it.
+        DELETED: () = 1, FLAG;
+        /// Empty: the sender can read messages about networks. Other nodes would refuse the whole MINUTES, so they get no such
+        /// message, and no other proposal builds on one.
+        KNOWS_NETWORKS: () = 2, FLAG;
+    }
+    list_flavours: List, "LIST_FLAVOURS" {
+        /// A flavour's id, 16 bytes: return only that one. A malformed id matches no flavour.
+        ONLY: FlavourId = 1, encoded();
+    }
+    reserve: Reserve, "RESERVE" {
+        /// In a repeat: milliseconds since the first try, 8 bytes. A relay that has restarted counts from the first try, as the
+        /// next hop does.
+        AGE: Span = 1, MILLIS;
+    }
+    purchase: PurchaseRequest, "PURCHASE" {
+        /// In a repeat: milliseconds since the first try, 8 bytes.
+        AGE: Span = 1, MILLIS;
+    }
+    order: Order, "an order" {
+        /// The time without contact (*away*) that the buyer wants, in milliseconds, 8 bytes.
+        AWAY: Span = 1, MILLIS;
+        /// For the buyer itself: the key of the order whose channel key this one uses again, 16 bytes.
+        CHANNEL: Key = 2, encoded();
+        /// For the buyer itself: the term of each renewal, if it differs from the order's, in milliseconds, 8 bytes.
+        RENEWAL: Span = 3, MILLIS;
+        /// Empty: the buyer orders for itself, not as a relay.
+        OWN: () = 4, FLAG;
+    }
+    hold: Reserved, "a hold" {
+        /// The time without contact that the seller will grant, in milliseconds, 8 bytes.
+        AWAY: Span = 1, MILLIS;
+        /// How long it is firm after the signing, in milliseconds, 8 bytes.
+        FIRM: Span = 2, MILLIS;
+    }
+    contract: Contract, "a contract" {
+        /// The time without contact that the seller grants, in milliseconds, 8 bytes.
+        AWAY: Span = 1, MILLIS;
+        /// How long it is firm after the signing, in milliseconds, 8 bytes.
+        FIRM: Span = 2, MILLIS;
+    }
+    fabric_request: FabricRequestMessage, "a request in a channel" {
+        /// In Deploy, Undeploy, Status and Returned: the message's version, which exposes outdated messages. A run number of 4
+        /// bytes, and a counter of 8.
+        VERSION: Epoch = 1, EPOCH;
+        /// In Status: the cause of a failure or a restart, for programs. Its number in `rear-proto/src/cause.rs`, and an exit code.
+        CAUSE: Cause = 2, encoded();
+        /// In Undeploy, empty: the workload's data stays, for a later order with the same channel key.
+        KEEP_DATA: () = 5, FLAG;
+        /// In ResourceRequest: the id of the consumer's cluster, as plain UTF-8. It asks to use Liqo for the contract.
+        LIQO: String = 6, TEXT;
+        /// In Deploy: the accounts of the workload. A seller sends the account of a contract on port 0 of the service.
+        ACCOUNTS: Vec<u8> = 16..=27, BYTES;
+    }
+    deployed: FabricResponseMessage, "`Deployed`" {
+        /// The message's version, as in a request.
+        VERSION: Epoch = 1, EPOCH;
+        /// The cause of a failure or a restart, as in Status.
+        CAUSE: Cause = 2, encoded();
+    }
+    resource_offer: FabricResponseMessage, "`ResourceOffer`" {
+        /// The message's version, as in a request.
+        VERSION: Epoch = 1, EPOCH;
+        /// Empty: the provider remembers ended workloads across restarts, so it never starts one with `restart: never` twice.
+        REMEMBERS_ENDS: () = 2, FLAG;
+        /// Empty: the provider knows the field `stdin` of containers. Consumers leave it out for others.
+        KNOWS_STDIN: () = 3, FLAG;
+        /// Empty: the provider gives workloads their accounts at offered services. Consumers deploy such workloads on no others.
+        GIVES_ACCOUNTS: () = 4, FLAG;
+        /// How long the provider keeps data after the contract, in milliseconds (8 bytes), and 1 if it has data from before (1 byte).
+        DATA: (Span, bool) = 5, MILLIS_AND_BOOL;
+        /// The answer about Liqo: 0 and the id of the provider's cluster; or 1 (not peered), 2 (a relay lies between), 3 (the
+        /// contract has another cluster), 4 (another failure). Without it, the provider doesn't use Liqo.
+        LIQO: Vec<u8> = 6, BYTES;
+    }
+    opening: TunnelOpening, "a tunnel's `Opening`" {
+        /// The sender's run number, 4 bytes. When it changes, the other end closes its streams to the earlier run.
+        RUN: u32 = 1, U32_LITTLE_ENDIAN;
+        /// Empty: the initiator keeps the stream after the response to a request.
+        KEEPS: () = 2, FLAG;
+        /// The initiator's hop, 16 bytes, derived from `hop of a stream 1`, the contract's id, and both parties' ids in
+        /// ascending order.
+        HOP: Key = 3, encoded();
+    }
+    answer: TunnelAnswer, "a tunnel's `Answer`" {
+        /// The sender's run number, as in `Opening`.
+        RUN: u32 = 1, U32_LITTLE_ENDIAN;
+        /// Empty: the responder is at the initiator's hop.
+        SAME_HOP: () = 3, FLAG;
+    }
+    services: TunnelServices, "a list of services" {
+        /// By name: the UDP ports and, for a name with all TCP ports, its address and replicas.
+        MORE_PORTS: Vec<u8> = 3, BYTES;
+    }
+}
