@@ -1,7 +1,7 @@
 //! Pods: containers that run together on one machine, with those fields of Kubernetes that Tombolo supports.
 //!
-//! A pod is JSON also in messages and rows ([`Image::Pod`](crate::workload::Image::Pod)): its fields are optional, and
-//! there will be more. A node refuses a pod with a field that it doesn't know, and names the field.
+//! A pod is JSON also in messages and rows ([`Image::Pod`](crate::workload::Image::Pod)): its fields are optional.
+//! A node refuses a pod with a field that it doesn't know, and names the field.
 
 mod bundle;
 mod call;

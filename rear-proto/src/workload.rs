@@ -19,13 +19,9 @@ pub const CONTAINERS: &str = "oci";
 /// [`Deploy`](crate::fabric::FabricRequest::Deploy).
 ///
 /// Messages have no field names, so this struct must never get another field; nodes of all versions can then read it.
-/// There are two ways to add something:
-/// - Data for one kind of program goes into a new variant at the end of [`Image`], which ends in
-///   [`Extensions`]. A node that doesn't know the variant can't read the message and runs nothing.
-///   Consumers don't ask such a node anyway, because it offers no runtime for these programs.
-/// - Data for any workload goes into the `extensions` of the [`FabricRequestMessage`](crate::fabric::FabricAsk). A node that
-///   doesn't know the extension runs the workload without it. If that must not happen, nodes that support the extension
-///   announce it in an extension of their ResourceOffer, and the consumer deploys on no others.
+/// New data goes into an [extension](crate::extensions::fabric_request) of the request. A node that doesn't know the
+/// extension runs the workload without it. If that must not happen, nodes that support the extension announce it in an
+/// extension of their ResourceOffer, and the consumer deploys on no others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Workload {
     /// The name from the intent, with the replica's number if there are several (`web`, `web-1`).
@@ -48,7 +44,7 @@ pub struct Workload {
     pub reach: Vec<String>,
 }
 
-/// The program to run. New variants go at the end.
+/// The program to run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Image {
     /// A WebAssembly component, by digest and size.
