@@ -18,7 +18,9 @@ run_stages "$@"
 
 
 def table(output):
-    return dict(re.findall(r"^(\S+)(?: \(background\))? +(passed|FAILED|excluded|UNFINISHED) +[\d-]+$", output, re.M))
+    return dict(
+        re.findall(r"^(\S+)(?: \(background\))? +(passed|FAILED|excluded|UNFINISHED) +[\d-]+$", output, re.MULTILINE)
+    )
 
 
 class Runner(unittest.TestCase):
@@ -92,5 +94,5 @@ class Runner(unittest.TestCase):
 
 class Project(unittest.TestCase):
     def test_the_full_set_has_every_stage(self):
-        listed = re.findall(r"^  (\S+)", subprocess.check_output([CI / "full", "--help"], text=True), re.M)
+        listed = re.findall(r"^  (\S+)", subprocess.check_output([CI / "full", "--help"], text=True), re.MULTILINE)
         self.assertCountEqual(listed, os.listdir(CI / "stages"))

@@ -39,7 +39,7 @@ pub fn lasting(settings: &str, span: &str) -> String {
 pub fn skip(reason: &str) {
     assert!(std::env::var_os("TOMBOLO_NO_SKIP").is_none(), "TOMBOLO_NO_SKIP forbids skipping this test: {reason}");
     // Unlike `eprintln!`, this is shown for a test that passes.
-    writeln!(std::io::stderr(), "skipped: {reason}").unwrap();
+    std::io::stderr().write_all(format!("skipped: {reason}\n").as_bytes()).unwrap();
 }
 
 pub fn sandbox() -> Sandbox {
