@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::workload::Status;
 
-/// The cause of a failure or a restart. Later versions may add causes, at the end.
+/// The cause of a failure or a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cause {
     /// Its provider can't start it, or refuses to, such as an image that it can't get. Nothing of it has run.
