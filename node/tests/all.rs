@@ -46,8 +46,6 @@ mod partners;
 mod ports;
 mod registry;
 mod relay_failover;
-#[allow(deprecated, unused_imports, reason = "it only names them")]
-mod released_names;
 mod replicas;
 mod rights;
 mod secrets;

@@ -9,6 +9,10 @@
 //! `TOMBOLO_BUGS=drop-tasks,jump-line` searches only for these.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "../../compatibility/src/v0_3/planted.rs"]
+#[rustfmt::skip]
+mod v0_3;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
