@@ -1,7 +1,7 @@
 //! The encoding of message bodies: bincode 2 in its standard configuration. No other file names bincode.
 //!
-//! A decoder can't skip unknown data. Types may therefore grow only through their `extensions`, and enums only by new
-//! variants at the end.
+//! A decoder can't skip unknown data. Types may therefore grow only through their `extensions`. Variants are encoded
+//! by position, so their order must never change.
 
 use bincode::{
     config::{Configuration, Limit, LittleEndian, Varint},
