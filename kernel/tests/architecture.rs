@@ -473,7 +473,7 @@ fn contains_word(line: &str, word: &str) -> bool {
 fn deciders_use_no_clock_disk_or_randomness() {
     for (path, text) in crate::sources::all(".rs") {
         let pure = PURE.iter().any(|name| path.starts_with(&format!("{name}/src/")))
-            || path.starts_with("agent/manager-messages/");
+            || path.starts_with("rear-proto/manager-messages/");
         if !pure || path.ends_with("/tests.rs") || path.contains("/tests/") {
             continue;
         }
