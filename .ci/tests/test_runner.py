@@ -91,6 +91,18 @@ class Runner(unittest.TestCase):
         self.assertEqual(self.finish(process), (130, {"first": "UNFINISHED", "last": "UNFINISHED"}))
         self.assertTrue((self.root / "tidied").exists())
 
+    def test_closing_the_output_stops_the_background_stages(self):
+        self.stage("beside", "tidy() { touch tidied; }\non_exit tidy\nsh -c 'echo >fifo; exec tail -f /dev/null'")
+        self.stage("first", "cat gate")
+        os.mkfifo(self.root / "gate")
+        (self.root / ".ci/run").write_text(RUN.replace("stages first\n", "").replace("last", "first last"))
+        process = self.start()
+        (self.root / "fifo").read_text()
+        with (self.root / "gate").open("w"):
+            process.stdout.close()
+        self.assertEqual(process.wait(), 130)
+        self.assertTrue((self.root / "tidied").exists())
+
 
 class Project(unittest.TestCase):
     def test_the_full_set_has_every_stage(self):

@@ -96,7 +96,11 @@ async fn main() -> anyhow::Result<()> {
         Some(program) => program,
         None => std::env::current_exe()?.with_file_name("tombolo"),
     };
-    anyhow::ensure!(program.exists(), "{} is missing: run `cargo build --release` first", program.display());
+    anyhow::ensure!(
+        program.exists(),
+        "{} is missing: run `cargo build --release -p tombolo -p tombolo-sim` first",
+        program.display()
+    );
     let program = program.canonicalize().context("cannot find the program")?;
     let usual = Part::value_variants().iter().copied().filter(|part| !part.is_large());
     let parts = if parts.is_empty() { usual.collect() } else { parts };

@@ -1,6 +1,6 @@
 //! Checks that no test can be left out without anybody noticing.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::collections::BTreeMap;
 
 use crate::sources;
 
@@ -22,6 +22,10 @@ const IGNORED: &[(&str, usize)] = &[
 
 fn has_tests(text: &str) -> bool {
     text.lines().map(str::trim).any(|line| line.starts_with("#[test]") || line.starts_with("#[tokio::test"))
+}
+
+fn declares_test_modules(path: &str, text: &str) -> bool {
+    path.contains("/tests") && text.lines().any(|line| line.starts_with("mod ") && line.ends_with(';'))
 }
 
 fn has_doctests(text: &str) -> bool {
@@ -69,23 +73,30 @@ fn tests_skip_themselves_only_in_the_way_that_fails_in_ci() {
         if !is_test || path == THIS_FILE {
             continue;
         }
-        let skips = text.lines().find(|line| line.contains("println!") && line.to_lowercase().contains("skipp"));
+        let mut messages = text.split("println!(").skip(1).filter_map(|call| call.trim_start().lines().next());
+        let skips = messages.find(|message| message.to_lowercase().contains("skipp"));
         assert_eq!(skips, None, "{path} must use `skip` of node/tests/support/mod.rs");
     }
 }
 
 #[test]
 fn every_file_of_tests_belongs_to_a_program_that_is_run() {
-    let sources: BTreeMap<_, _> = sources::all(".rs").into_iter().collect();
-    for (path, all) in sources.iter().filter(|(path, _)| path.ends_with("/tests/all.rs")) {
-        let folder = path.trim_end_matches("all.rs");
-        let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().join(folder).join("../Cargo.toml");
-        let manifest = fs::read_to_string(manifest).unwrap();
-        let files = sources.keys().filter_map(|other| other.strip_prefix(folder)).filter(|file| !file.contains('/'));
-        for file in files {
-            let module = format!("mod {};", file.trim_end_matches(".rs"));
-            let is_run = all.contains(&module) || manifest.contains(&format!("path = \"tests/{file}\""));
-            assert!(is_run, "{folder}{file} is neither in all.rs nor in the manifest");
-        }
+    let files: BTreeMap<_, _> = sources::all(".rs").into_iter().chain(sources::all("Cargo.toml")).collect();
+    let has_line = |file: &str, wanted: &str| {
+        let mut lines = files.get(file).into_iter().flat_map(|text| text.lines());
+        lines.any(|line| line == wanted || line.starts_with("pub") && line.ends_with(wanted))
+    };
+    for (path, _) in files.iter().filter(|(path, text)| has_tests(text) || declares_test_modules(path, text)) {
+        let module = path.trim_end_matches("/mod.rs").trim_end_matches("/main.rs").trim_end_matches(".rs");
+        let (folder, name) = module.rsplit_once('/').unwrap();
+        let parents = [".rs", "/mod.rs", "/lib.rs", "/main.rs", "/all.rs"].map(|end| format!("{folder}{end}"));
+        let is_module = parents.iter().any(|parent| has_line(parent, &format!("mod {name};")));
+        let is_program = folder.strip_suffix("tests").is_some_and(|package| {
+            let manifest = format!("{package}Cargo.toml");
+            let is_found = files.contains_key(&manifest) && !has_line(&manifest, "autotests = false");
+            is_found || has_line(&manifest, &format!("path = \"{}\"", &path[package.len()..]))
+        });
+        let is_root = path.ends_with("/src/lib.rs") || path.ends_with("/src/main.rs");
+        assert!(is_module || is_program || is_root, "tests in {path} never run: declare it with `mod {name};`");
     }
 }
