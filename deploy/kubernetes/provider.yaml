@@ -310,7 +310,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: f411f5158bd9df9852307b9b150be4b279eb76082d80660e79f4d43252c8d915
+        tombolo.io/config: ef10b2ce521612d83d9ae4ac62179a19ffef83a2681fb761cd4a63e5e2d93e7f
     spec:
       serviceAccountName: tombolo
       securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }

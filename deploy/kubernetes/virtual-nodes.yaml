@@ -567,7 +567,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: tombolo
         # The node reads its configuration when it starts.
-        tombolo.io/config: 7c003e990c90144e129149598d56dd1532b50a2ebabd7df269b3bf5106ac6612
+        tombolo.io/config: 5fd34561772979c8c356eb480da1c2b830538b545999feb24ef454e16a1f5cf0
     spec:
       serviceAccountName: tombolo
       securityContext: { runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, seccompProfile: { type: RuntimeDefault } }
