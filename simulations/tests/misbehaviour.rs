@@ -2,8 +2,14 @@
 
 use std::ops::ControlFlow;
 
-use kernel::Span;
-use simulations::{misbehaviour::Costs, outcome::Outcome, plan::Trim, run::run, scenario::Scenario};
+use kernel::{Quantity, Span};
+use simulations::{
+    misbehaviour::Costs,
+    outcome::Outcome,
+    plan::Trim,
+    run::run,
+    scenario::{Range, Scenario},
+};
 
 const SEEDS: u64 = if cfg!(debug_assertions) { 1 } else { 8 };
 
@@ -53,7 +59,11 @@ fn a_member_that_never_delivers_is_rated_for_it_and_tried_last() {
     for (kind, more) in
         [("oversell", "offers = 40\ncosts = '2s'"), ("renege", "costs = '7s'"), ("stall", "costs = '5s'")]
     {
-        for costs in costs(scenario("home/1", kind, more)) {
+        let mut scenario = scenario("home/1", kind, more);
+        // The load averages 15 CPUs. The one honest seller must cover its peaks, or intents would wait for capacity too.
+        let cpu = Quantity::units(32);
+        scenario.domains[0].cpu = Range { least: cpu, most: cpu };
+        for costs in costs(scenario) {
             let node = &costs.nodes[0];
             assert!(node.tried_last_by > 0 && node.rating.is_some_and(|rating| rating < 0.5), "{costs:?}");
             assert!(costs.delayed_late * 4 <= costs.compared, "{costs:?}");
