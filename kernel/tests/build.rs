@@ -48,7 +48,7 @@ fn the_tests_reuse_the_build_of_the_demo() {
 }
 
 #[test]
-#[ignore = "downloads the packages of another workspace: .ci/run stack"]
+#[ignore = "downloads the packages of another workspace: .ci/run build"]
 fn the_real_stack_reuses_the_dependencies_of_the_demo() {
     assert_shares_the_first_build(&build(&["--manifest-path", "simulations/stack/Cargo.toml"]));
 }

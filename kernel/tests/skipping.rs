@@ -8,7 +8,7 @@ const THIS_FILE: &str = "kernel/tests/skipping.rs";
 
 /// The files with tests that `cargo test --workspace` ignores, and the number of those tests.
 const IGNORED: &[(&str, usize)] = &[
-    // The stage `stack` runs it.
+    // The stage `build` runs it.
     ("kernel/tests/build.rs", 1),
     // The stage `kubernetes` runs them.
     ("runtime/tests/kubernetes.rs", 3),

@@ -1,5 +1,5 @@
 //! Pods in a real cluster, such as `.ci/kubernetes/cluster` starts. `TOMBOLO_TEST_KUBECONFIG` names its kubeconfig.
-//! `.ci/run kubernetes` starts a cluster and runs these tests.
+//! `.ci/full kubernetes` starts a cluster and runs these tests.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ async fn until(events: &mut mpsc::Receiver<Event>, fits: impl Fn(&Status) -> boo
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a cluster: .ci/run kubernetes"]
+#[ignore = "needs a cluster: .ci/full kubernetes"]
 async fn pod_serves_its_port_and_survives_a_restart_of_the_node() {
     let (first, mut events) = cluster("survivor").await;
     let spec = spec("aa", SERVER, Restart::Always);
@@ -102,7 +102,7 @@ async fn pod_serves_its_port_and_survives_a_restart_of_the_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a cluster: .ci/run kubernetes"]
+#[ignore = "needs a cluster: .ci/full kubernetes"]
 async fn workload_that_fails_is_reported_with_its_exit_code() {
     let (driver, mut events) = cluster("failing").await;
     let spec = spec("bb", "echo broken; exit 3", Restart::Never);
@@ -114,7 +114,7 @@ async fn workload_that_fails_is_reported_with_its_exit_code() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a cluster: .ci/run kubernetes"]
+#[ignore = "needs a cluster: .ci/full kubernetes"]
 async fn room_of_a_contract_is_kept_for_its_pod() {
     let (driver, mut events) = cluster("room").await;
     let mut machines = driver.machines();
