@@ -142,6 +142,68 @@ bugs! {
     JumpLine = "jump-line",
 }
 
+/// Declares the mistakes that came after [`Bug`], in the same way.
+macro_rules! mutations {
+    ($(#[doc = $what:literal] $bug:ident = $name:literal,)*) => {
+        /// Any mistake that can be planted. [`Bug`] is frozen, so new ones go here.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        #[non_exhaustive]
+        pub enum Mutation {
+            /// One of those that version 0.3 had.
+            Released(Bug),
+            $(#[doc = $what] $bug,)*
+        }
+
+        impl Mutation {
+            /// Returns all mistakes.
+            pub fn all() -> impl Iterator<Item = Self> {
+                Bug::ALL.iter().copied().map(Self::Released).chain([$(Self::$bug,)*])
+            }
+
+            /// Returns its name.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    Self::Released(bug) => bug.name(),
+                    $(Self::$bug => $name,)*
+                }
+            }
+
+            /// Returns its description, one sentence.
+            pub const fn what(self) -> &'static str {
+                match self {
+                    Self::Released(bug) => bug.what(),
+                    $(Self::$bug => $what.trim_ascii(),)*
+                }
+            }
+        }
+    };
+}
+
+mutations! {
+    /// A provider deletes kept data when its disk is nearly full.
+    DeleteOnFullDisk = "delete-on-full-disk",
+    /// The owner's node has the volumes of a workload deleted when it exits with code 0.
+    DeleteOnSuccess = "delete-on-success",
+    /// A provider deletes a borrower's data when the loan ends.
+    DeleteAtLoanEnd = "delete-at-loan-end",
+    /// A provider that was restored from a backup deletes the volumes that it doesn't know.
+    DeleteUnknown = "delete-unknown",
+}
+
+impl From<Bug> for Mutation {
+    fn from(bug: Bug) -> Self {
+        Self::Released(bug)
+    }
+}
+
+#[cfg(not(feature = "planted"))]
+impl Mutation {
+    /// Returns whether this mistake is active: never, in shipped builds.
+    pub const fn is_active(self) -> bool {
+        false
+    }
+}
+
 /// Returns whether this bug is active: never, in shipped builds.
 #[cfg(not(feature = "planted"))]
 pub const fn is(_: Bug) -> bool {
@@ -155,31 +217,43 @@ pub use active::{Planted, is, plant};
 mod active {
     use std::{cell::Cell, marker::PhantomData};
 
-    use super::Bug;
+    use super::{Bug, Mutation};
 
     thread_local! {
-        static HERE: Cell<Option<Bug>> = const { Cell::new(None) };
+        static HERE: Cell<Option<Mutation>> = const { Cell::new(None) };
         static TIMES: Cell<u64> = const { Cell::new(0) };
     }
 
     /// Returns whether this bug is active on this thread.
     pub fn is(bug: Bug) -> bool {
-        let is_planted = HERE.get() == Some(bug);
-        TIMES.set(TIMES.get() + u64::from(is_planted));
-        is_planted
+        Mutation::Released(bug).is_active()
     }
 
     /// Activates a bug on this thread, until the guard is dropped.
     pub fn plant(bug: Bug) -> Planted {
-        TIMES.set(0);
-        Planted { before: HERE.replace(Some(bug)), not_send: PhantomData }
+        Mutation::Released(bug).plant()
+    }
+
+    impl Mutation {
+        /// Returns whether this mistake is active on this thread.
+        pub fn is_active(self) -> bool {
+            let is_planted = HERE.get() == Some(self);
+            TIMES.set(TIMES.get() + u64::from(is_planted));
+            is_planted
+        }
+
+        /// Activates this mistake on this thread, until the guard is dropped.
+        pub fn plant(self) -> Planted {
+            TIMES.set(0);
+            Planted { before: HERE.replace(Some(self)), not_send: PhantomData }
+        }
     }
 
     /// A guard that keeps a bug active on its thread.
     #[derive(Debug)]
     #[must_use = "the bug is active only until this guard is dropped"]
     pub struct Planted {
-        before: Option<Bug>,
+        before: Option<Mutation>,
         not_send: PhantomData<*const ()>,
     }
 
@@ -201,13 +275,13 @@ mod active {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::Bug;
+    use super::{Bug, Mutation};
 
     #[test]
     fn each_bug_has_a_name_of_its_own_and_a_sentence() {
-        let names: BTreeSet<_> = Bug::ALL.iter().map(|bug| bug.name()).collect();
-        assert_eq!(names.len(), Bug::ALL.len());
-        for bug in Bug::ALL {
+        let names: BTreeSet<_> = Mutation::all().map(Mutation::name).collect();
+        assert_eq!(names.len(), Mutation::all().count());
+        for bug in Mutation::all() {
             assert!(bug.name().chars().all(|c| c.is_ascii_lowercase() || c == '-'), "{bug:?}");
             assert!(bug.what().ends_with('.') && !bug.what().starts_with(' '), "{bug:?}");
         }
@@ -217,7 +291,7 @@ mod tests {
     #[test]
     fn no_bug_is_active_in_shipped_builds() {
         const { assert!(!super::is(Bug::SkipHoldCheck)) };
-        assert!(!Bug::ALL.iter().any(|bug| super::is(*bug)));
+        assert!(!Mutation::all().any(Mutation::is_active));
     }
 
     #[cfg(feature = "planted")]

@@ -10,6 +10,7 @@ pub mod away;
 pub mod capacity;
 mod cause;
 pub mod contract;
+pub mod data;
 /// Former name of [`limits`].
 #[deprecated(note = "renamed to `limits`")]
 pub mod door {

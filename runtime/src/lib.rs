@@ -18,6 +18,9 @@ pub use containers::{
     command_client, create_image, describe_engine, find_engine, find_gpus, image_ids, judge_engine, open_engine,
     registry_of, remove_containers, remove_image, serve_sockets, start_remedy,
 };
+pub use driver::data::{
+    BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions,
+};
 pub use driver::datagrams::Senders;
 pub use driver::library::{Library, NoLibrary, StoredImage};
 pub use driver::logs::{Clock, LogChunk, LogLine, LogStream};

@@ -1,9 +1,10 @@
 //! The inputs and effects of the Virtual Fabric Manager.
 
 use kernel::{AllocationId, ContractId, Digest, RequestId, Resources, Span, Ticket};
-use manager_messages::{DataTerms, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{DataTerms, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Trace,
+    data::{DataOptions, DataReport, PodOptions},
     fabric::{FabricRequestMessage, FabricResponseMessage},
     story::Action,
     workload::{LogLine, Status, Workload},
@@ -131,9 +132,15 @@ pub enum RuntimeEvent {
     /// An instance is gone, and has released all its resources.
     Gone {
         instance: Instance,
-        /// The bytes of data that stay; `None` if there is nothing to keep.
-        data: Option<u64>,
+        /// The data that stays; `None` if there is none.
+        data: Option<DataReport>,
     },
+    /// The end of the log of a stopped instance; it precedes `Gone`.
+    LastLines { instance: Instance, lines: Vec<LogLine> },
+    /// The runtime reports the data of an instance: before a status, and from time to time.
+    Data { instance: Instance, report: DataReport },
+    /// The runtime has persistent data of these instances. It reports them after `Sweep`.
+    Stored { instances: Vec<Instance> },
     /// Lines of an instance's log.
     LogsRead {
         /// The number of the inquiry.
@@ -158,14 +165,17 @@ pub enum RuntimeCommand {
         within: Resources,
         /// Whether it runs for another domain, which must not learn this node's identity.
         abroad: bool,
+        options: Box<PodOptions>,
     },
+    /// Changes the options of an instance, which keeps running.
+    Adjust { instance: Instance, options: DataOptions },
     /// Stops an instance: asks it to end, and kills it after the grace period.
     Stop {
         instance: Instance,
         /// The grace period.
         grace: Span,
-        /// Whether its data stays: persistent volumes, or its account at a service.
-        keeps_data: bool,
+        /// The parts of it that stay, or the reason for deleting its data.
+        keep: Keep,
     },
     /// Reads lines of an instance's log.
     ReadLogs {
@@ -177,7 +187,7 @@ pub enum RuntimeCommand {
         /// How long to wait for a line if there is none yet.
         wait: Span,
     },
-    /// After a restart: removes all instances except these.
+    /// After a restart: stops all instances except these. Their persistent data stays.
     Sweep {
         /// The instances to keep.
         keep: Vec<Instance>,

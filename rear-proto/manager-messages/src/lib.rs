@@ -26,7 +26,7 @@ mod vfabric;
 
 pub use buying::{BoughtContract, FoundContract, OrderPlan};
 pub use contract::ToContract;
-pub use data::{DataPlace, DataTerms, Keep, RemoteData};
+pub use data::{DataPlace, DataTerms, Keep, LeftData, RemoteData};
 pub use discovery::ToDiscovery;
 pub use federation::ToFederation;
 pub use network::ToNetwork;

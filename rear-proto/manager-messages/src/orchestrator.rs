@@ -2,6 +2,7 @@
 
 use kernel::{AllocationId, ContractId, NodeId, RequestId, Span};
 use rear_proto::{
+    data::VolumeState,
     message::EndReason,
     price::Rate,
     refusal::Refusal,
@@ -81,6 +82,23 @@ pub enum ToOrchestrator {
         request: RequestId,
         /// The status.
         status: Status,
+    },
+    /// The state of a replica's persistent volumes has changed; sent before the status that goes with it. Providers before
+    /// version 0.4 don't report it.
+    Volumes {
+        /// The replica's request.
+        request: RequestId,
+        /// The state.
+        state: VolumeState,
+    },
+    /// The terms on which a replica runs. Sent with each Deploy to its provider, so also after either node has restarted.
+    Terms {
+        /// The replica's request.
+        request: RequestId,
+        /// How its provider treats data; `None` on this node, and from a provider that keeps none.
+        data: Option<DataTerms>,
+        /// The longest grace period; `None` from a provider before version 0.4, which also ignores the options of Deploy.
+        longest_grace: Option<Span>,
     },
     /// The last log lines of a replica that has ended; sent once, after its final status.
     LastLines {

@@ -13,7 +13,7 @@ use rear_proto::{
 
 use crate::{
     buying::BoughtContract,
-    data::{DataTerms, RemoteData},
+    data::{DataTerms, LeftData, RemoteData},
     offers::PeerOutcome,
 };
 
@@ -255,8 +255,21 @@ pub enum ToRear {
     Cleared {
         /// The allocation.
         allocation: AllocationId,
-        /// The bytes of data that stay; `None` if nothing of its workloads is left.
-        left: Option<u64>,
+        /// The data that stays; `None` if nothing of its workloads is left.
+        left: Option<LeftData>,
+    },
+    /// The runtime has data of an allocation that no stored workload explains, as after a restore from a backup.
+    DataFound {
+        /// The allocation, which may be unknown, too.
+        allocation: AllocationId,
+    },
+    /// The workloads on an allocation may write beyond its storage. Sent before their start and after notable changes; REAR
+    /// responds with `Room`.
+    Written {
+        /// The allocation.
+        allocation: AllocationId,
+        /// All bytes that they have on the disk, including those within its storage.
+        bytes: u64,
     },
     /// As a provider: the worker on an allocation has no tasks left, and its customer is away. End the contract, so that only
     /// the results take capacity.

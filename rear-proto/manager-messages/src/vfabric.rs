@@ -2,6 +2,7 @@
 
 use kernel::{AllocationId, ContractId, NodeId, RequestId, Span, Ticket};
 use rear_proto::{
+    data::DataOptions,
     fabric::{FabricRequestMessage, FabricResponseMessage},
     local::Placement,
     refusal::Refusal,
@@ -41,8 +42,17 @@ pub enum ToVfabric {
         allocation: AllocationId,
         /// How long the customer's data stays after the contract.
         kept_for: Span,
+        /// Whether data that the customer has not deleted becomes overdue after that time.
+        becomes_overdue: bool,
         /// The story that this belongs to.
         trace: Trace,
+    },
+    /// The response to `Written`, repeated when it changes.
+    Room {
+        /// The allocation.
+        allocation: AllocationId,
+        /// The most bytes that its workloads may have beyond its storage, including those that they have written already.
+        bytes: u64,
     },
     /// Stop all workloads on an allocation, then send REAR `Cleared`.
     Clear {
@@ -97,6 +107,8 @@ pub enum ToVfabric {
         on: Placement,
         /// The workload.
         workload: Box<Workload>,
+        /// The options for its data. A repeated Deploy changes them without a restart.
+        options: DataOptions,
     },
     /// Stop a replica.
     Undeploy {

@@ -18,6 +18,7 @@ use super::{
 use crate::{
     cause::Cause,
     contract::{Contract, Order, Reserved},
+    data::VolumeState,
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::{Domain, Epoch, Party},
     membership::Certificate,
@@ -156,12 +157,29 @@ extensions! {
         LIQO: String = 6, TEXT;
         /// In Deploy: the accounts of the workload. A seller sends the account of a contract on port 0 of the service.
         ACCOUNTS: Vec<u8> = 16..=27, BYTES;
+        /// In Undeploy, beside extension 5, empty: the owner has not deleted the workload. Its stopped containers stay, and its data
+        /// may become overdue instead of expiring.
+        WANTED: () = 28, FLAG;
+        /// In Deploy, empty: an image's `VOLUME` is persistent, and an unchanged container keeps its own files.
+        DOCKER_LIFETIMES: () = 29, FLAG;
+        /// In Deploy: the bytes that the workload may write beyond its reserved storage, 8 bytes, big-endian.
+        ALLOWANCE: u64 = 30, U64_BIG_ENDIAN;
+        /// In Deploy, empty: the workload runs again after its provider has stopped it, even with `restart: never`.
+        RESUMES: () = 31, FLAG;
+        /// In Deploy, empty: the workload must not start without the persistent volumes of an earlier run.
+        EXPECTS_DATA: () = 32, FLAG;
+        /// In Deploy, empty: look for newer images, even if stopped containers are there.
+        RENEWS_IMAGES: () = 33, FLAG;
+        /// In Status: 0 if the workload's persistent volumes exist, 1 if an expected one is missing.
+        VOLUMES: VolumeState = 34, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, as in a request.
         VERSION: Epoch = 1, EPOCH;
         /// The cause of a failure or a restart, as in Status.
         CAUSE: Cause = 2, encoded();
+        /// The state of the workload's persistent volumes, as in Status.
+        VOLUMES: VolumeState = 3, encoded();
     }
     resource_offer: FabricResponseMessage, "`ResourceOffer`" {
         /// The message's version, as in a request.
@@ -177,6 +195,11 @@ extensions! {
         /// The answer about Liqo: 0 and the id of the provider's cluster; or 1 (not peered), 2 (a relay lies between), 3 (the
         /// contract has another cluster), 4 (another failure). Without it, the provider doesn't use Liqo.
         LIQO: Vec<u8> = 6, BYTES;
+        /// Beside extension 5, empty: after that time, data that its owner has not deleted becomes overdue instead of expiring.
+        OVERDUE: () = 7, FLAG;
+        /// The longest grace period that the provider grants, in milliseconds, 8 bytes. Its presence also shows that the provider
+        /// knows extensions 28 to 34 of requests.
+        LONGEST_GRACE: Span = 8, MILLIS;
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {
         /// The sender's run number, 4 bytes. When it changes, the other end closes its streams to the earlier run.

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `spec.rs`, `pod.rs`, `pod/` | specifications of components and of pods |
 //! | `lifecycle.rs`, `logs.rs`, `clock.rs` | status, restarts and output of workloads |
+//! | `data.rs` | what stopped workloads leave behind |
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `turns.rs` | fair shares of costly work |
@@ -14,6 +15,7 @@
 #![warn(missing_docs)]
 
 pub mod clock;
+pub mod data;
 pub mod datagrams;
 pub mod dns;
 pub mod library;
@@ -38,6 +40,7 @@ pub use rear_proto::workload::{Cause, Reason, Status};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
+use crate::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions};
 use crate::logs::LogChunk;
 use crate::pod::PodSpec;
 use crate::spec::{Digest, Spec};
@@ -74,8 +77,56 @@ pub trait Driver: Send + Sync {
         Err(StartError::Invalid("this node has no container engine".to_owned()))
     }
 
-    /// Removes leftovers of the node's earlier runs, if the workload is gone for good. The driver may continue others
-    /// when they are started again.
+    /// Accepts a pod with options. By default, a driver refuses those that it would have to act on.
+    async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
+        if options.data != DataOptions::default() || !options.volumes.is_empty() {
+            return Err(StartError::Invalid("this node has no container engine that keeps data".to_owned()));
+        }
+        self.start_pod(pod).await
+    }
+
+    /// Changes the options of a pod, which keeps running. Does nothing for an unknown id.
+    async fn adjust(&self, _id: &str, _options: DataOptions) {}
+
+    /// Returns the latest report on a pod's data, without waiting; `None` for an unknown id, or before the driver has looked.
+    /// An [`Event`] follows each change of its volumes, even if the status stays the same.
+    fn data(&self, _id: &str) -> Option<DataReport> {
+        None
+    }
+
+    /// Stops a workload, even one from an earlier run of the node, and leaves its persistent volumes.
+    ///
+    /// # Errors
+    /// If some of it may still be running.
+    async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
+        let data = self.stop_and_keep(id, grace).await.map(|bytes| {
+            let mut report = DataReport::default();
+            report.bytes = bytes;
+            report
+        });
+        Ok(Halted { data, log: Vec::new() })
+    }
+
+    /// Deletes the persistent data of a halted workload. Nothing else deletes such data, except for [`stop`](Self::stop), which
+    /// does so on behalf of its owner.
+    ///
+    /// # Errors
+    /// If some of it may be left.
+    async fn delete_data(&self, id: &str, _reason: Deletion) -> Result<(), BackendError> {
+        self.stop(id, Duration::ZERO).await;
+        Ok(())
+    }
+
+    /// Returns the ids of the workloads that have persistent volumes or containers with their own files, running or not.
+    ///
+    /// # Errors
+    /// If the driver can't tell.
+    async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
+        Ok(BTreeSet::new())
+    }
+
+    /// Removes leftovers of the node's earlier runs if the workload is gone, unless it is among those
+    /// [`with_data`](Self::with_data). The driver may continue others when they are started again.
     async fn remove_leftovers(&self, _is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {}
 
     /// Stops a workload. Returns when it has released all resources and [`Status::Stopped`] is on the queue.

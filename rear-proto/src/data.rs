@@ -1,0 +1,123 @@
+//! The persistent data of workloads: how long it lives, what a driver reports about it, and why it may be deleted.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    extensions::fabric_request::{ALLOWANCE, DOCKER_LIFETIMES, EXPECTS_DATA, RENEWS_IMAGES, RESUMES},
+    wire::extensions::Extensions,
+    workload::LogLine,
+};
+
+/// The reason for deleting persistent data. Exit codes, quotas, full disks, upgrades and restores are deliberately absent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Deletion {
+    /// The owner of the data has asked for it.
+    Owner,
+    /// The provider's administrator has asked for it.
+    Administrator,
+    /// The time that the owner was told is over.
+    Expired,
+}
+
+/// The rules for files that a pod writes outside of the volumes that it declares.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Lifetimes {
+    /// Every start of a container begins from its image.
+    #[default]
+    Kubernetes,
+    /// An image's `VOLUME` is persistent, and an unchanged container keeps its own files across restarts.
+    Docker,
+}
+
+/// What the owner of a workload asks of its provider. Changing these never replaces a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct DataOptions {
+    /// The rules for files outside of declared volumes.
+    pub lifetimes: Lifetimes,
+    /// The bytes that it may write beyond the storage that it has reserved.
+    pub allowance: u64,
+    /// Whether it runs again after its provider has stopped it, even if its restart policy is `never`.
+    pub resumes: bool,
+    /// Whether it has had persistent volumes here, and so must not start without them.
+    pub expects_data: bool,
+    /// Whether to look for newer images, even if containers from an earlier start are still there.
+    pub renews_images: bool,
+}
+
+/// What a driver needs to know about a pod, besides its specification.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct PodOptions {
+    /// The owner's options, with the allowance reduced to the room that the provider has for this customer.
+    pub data: DataOptions,
+    /// The persistent volumes that the driver has reported before. Each must still exist if the pod mounts it. If none are known,
+    /// [`DataOptions::expects_data`] applies to all volumes that the pod declares, or else to those of its images.
+    pub volumes: BTreeSet<String>,
+    /// The last lines of a run that ended while the owner was away. The new log begins with them.
+    pub earlier_log: Vec<LogLine>,
+}
+
+/// A driver's report on the data of a pod.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct DataReport {
+    /// The persistent volumes that exist, by names that only the driver interprets.
+    pub volumes: BTreeSet<String>,
+    /// Whether the pod can't start because an expected volume doesn't exist.
+    pub is_missing: bool,
+    /// The bytes in its volumes and containers, as last measured.
+    pub bytes: u64,
+}
+
+/// What a provider tells the owner about the persistent volumes of a workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum VolumeState {
+    /// They exist, and the workload may have written to them.
+    Present,
+    /// An expected one doesn't exist, so the workload doesn't start.
+    Missing,
+}
+
+impl DataOptions {
+    /// Reads the options from the extensions of a Deploy.
+    pub fn read(extensions: &Extensions) -> Self {
+        Self {
+            lifetimes: DOCKER_LIFETIMES.read(extensions).map_or(Lifetimes::Kubernetes, |()| Lifetimes::Docker),
+            allowance: ALLOWANCE.read(extensions).unwrap_or_default(),
+            resumes: RESUMES.read(extensions).is_some(),
+            expects_data: EXPECTS_DATA.read(extensions).is_some(),
+            renews_images: RENEWS_IMAGES.read(extensions).is_some(),
+        }
+    }
+
+    /// Adds the options to the extensions of a Deploy.
+    pub fn write(self, extensions: &mut Extensions) {
+        let Self { lifetimes, allowance, resumes, expects_data, renews_images } = self;
+        let flags = [
+            (DOCKER_LIFETIMES, lifetimes == Lifetimes::Docker),
+            (RESUMES, resumes),
+            (EXPECTS_DATA, expects_data),
+            (RENEWS_IMAGES, renews_images),
+        ];
+        flags.into_iter().filter(|(_, is_set)| *is_set).for_each(|(flag, _)| flag.write(extensions, &()));
+        if allowance > 0 {
+            ALLOWANCE.write(extensions, &allowance);
+        }
+    }
+}
+
+impl DataReport {
+    /// Returns the state of the pod's persistent volumes; `None` if it has none so far.
+    pub fn state(&self) -> Option<VolumeState> {
+        if self.is_missing {
+            return Some(VolumeState::Missing);
+        }
+        (!self.volumes.is_empty()).then_some(VolumeState::Present)
+    }
+}

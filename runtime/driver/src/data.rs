@@ -1,0 +1,37 @@
+//! What a stopped workload leaves behind.
+
+pub use rear_proto::data::{DataOptions, DataReport, Deletion, Lifetimes, PodOptions};
+
+use crate::logs::LogLine;
+
+/// What happens to the stopped containers of a pod with [`Lifetimes::Docker`]. Those of other pods are always removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ContainerFiles {
+    /// They stay for the next start, as after `docker stop`.
+    Keep,
+    /// They are removed, as after `docker compose down`.
+    Remove,
+}
+
+/// The result of [`Driver::halt`](crate::Driver::halt).
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Halted {
+    /// The persistent volumes and stopped containers that stay; `None` if there are none.
+    pub data: Option<DataReport>,
+    /// The end of the workload's log.
+    pub log: Vec<LogLine>,
+}
+
+/// The container engine or the cluster did not carry out a request, which can be repeated.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct BackendError(String);
+
+impl BackendError {
+    /// Creates an error with the message of its cause.
+    pub fn new(cause: impl std::fmt::Display) -> Self {
+        Self(cause.to_string())
+    }
+}
