@@ -91,18 +91,19 @@ impl Executor for Executors {
             Output::NotifyPartner(news) => {
                 self.spawn(daemon_gateway::notify(*news, self.gateway.clone(), self.agent.clone()));
             }
-            Output::Runtime(RuntimeCommand::Start { instance, workload, within, abroad }) => {
+            Output::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, options }) => {
                 if let Image::Service { name, .. } = workload.image {
                     self.sold.open(instance, name);
                 } else {
-                    self.workloads.start(instance, *workload, within, abroad);
+                    self.workloads.start(instance, *workload, within, abroad, *options);
                 }
             }
-            Output::Runtime(RuntimeCommand::Stop { instance, grace, keeps_data }) => {
-                if self.sold.close(&instance, keeps_data) {
+            Output::Runtime(RuntimeCommand::Adjust { instance, options }) => self.workloads.adjust(instance, options),
+            Output::Runtime(RuntimeCommand::Stop { instance, grace, keep }) => {
+                if self.sold.close(&instance, keep.deletion()) {
                     self.accounts.service_ended(instance.allocation);
                 } else {
-                    self.workloads.stop(instance, grace, keeps_data);
+                    self.workloads.stop(instance, grace, keep);
                 }
             }
             Output::Runtime(RuntimeCommand::ReadLogs { inquiry, instance, from, wait }) => {

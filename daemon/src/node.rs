@@ -240,7 +240,12 @@ impl RunningNode {
                 // An invitation right after the start needs them, and the transport's own event may come later.
                 let _ = agent_handle.send_event(Event::Addresses(addresses.clone())).await;
             }
-            tasks.spawn(WorkloadExecutor::listen(agent_handle.clone(), reports, stop.child_token()));
+            tasks.spawn(WorkloadExecutor::listen(
+                agent_handle.clone(),
+                Arc::downgrade(&driver),
+                reports,
+                stop.child_token(),
+            ));
             tasks.spawn(net.clone().listen(events, tunnels.clone(), library.clone(), stop.child_token()));
             tasks.spawn(stop.child_token().run_until_cancelled_owned(announcing));
             tasks.spawn(stop.child_token().run_until_cancelled_owned(expose.clone().follow_addresses()));

@@ -1,10 +1,11 @@
 //! The workload executor: passes the agent's orders to the driver, and the driver's reports to the agent.
 
+mod data;
 mod pod;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -20,10 +21,10 @@ use rear_proto::{
     pod::Bundle,
     workload::{Cause, Image, LogLine, Reason, Status, Workload},
 };
-use runtime::{Driver, Place, PodSpec, StartError};
+use runtime::{DataOptions, Driver, Place, PodOptions, PodSpec, StartError};
 use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
-use vfabric::messages::{Instance, RuntimeEvent};
+use vfabric::messages::{Instance, Keep, RuntimeEvent};
 
 pub use self::pod::Policy;
 use self::pod::{NODE_VARIABLE, limits, permitted_hosts};
@@ -81,15 +82,26 @@ impl WorkloadExecutor {
     }
 
     /// Passes the driver's reports to the agent, until the driver has ended or `stop` is cancelled.
-    pub async fn listen(agent: AgentHandle, mut events: mpsc::Receiver<runtime::Event>, stop: CancellationToken) {
+    pub async fn listen(
+        agent: AgentHandle,
+        driver: Weak<dyn Driver>,
+        mut events: mpsc::Receiver<runtime::Event>,
+        stop: CancellationToken,
+    ) {
+        let mut reports = data::Reports::new(driver, agent.clone());
         loop {
             let event = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
                 event = events.recv() => event,
+                () = reports.due() => {
+                    reports.send_changed().await;
+                    continue;
+                }
             };
             let Some(runtime::Event { id, status }) = event else { return };
             let Some(instance) = Instance::parse(&id) else { continue };
+            reports.send(&instance).await;
             if agent.send_event(Event::Runtime(RuntimeEvent::Status { instance, status })).await.is_err() {
                 return;
             }
@@ -97,7 +109,14 @@ impl WorkloadExecutor {
     }
 
     /// Starts an instance; `abroad` if the customer belongs to another domain.
-    pub fn start(&mut self, instance: Instance, mut workload: Workload, within: Resources, abroad: bool) {
+    pub fn start(
+        &mut self,
+        instance: Instance,
+        mut workload: Workload,
+        within: Resources,
+        abroad: bool,
+        options: PodOptions,
+    ) {
         let host_name = if abroad { self.names.domain.clone() } else { self.names.node.to_string() };
         let needed = workload.image.needs();
         match workload.image {
@@ -125,7 +144,7 @@ impl WorkloadExecutor {
                                     agent.read(move |managers, _| managers.rear.devices_of(&allocation).to_vec());
                                 pod.place.devices = devices.await.map_err(|_| StartError::ShuttingDown)?;
                             }
-                            start_pod(&*driver, pod, &bundles).await
+                            start_pod(&*driver, pod, options, &bundles).await
                         });
                     }
                     Err(reason) => {
@@ -168,18 +187,22 @@ impl WorkloadExecutor {
         });
     }
 
-    /// Stops an instance, and reports when it has ended. With `keeps_data`, its persistent volumes stay.
-    pub fn stop(&mut self, instance: Instance, grace: Span, keeps_data: bool) {
+    /// Changes the options of an instance.
+    pub fn adjust(&mut self, instance: Instance, options: DataOptions) {
+        let (driver, id) = (Arc::clone(&self.driver), instance.to_string());
+        self.enqueue(instance, async move { driver.adjust(&id, options).await });
+    }
+
+    /// Stops an instance, and reports when only the parts in `keep` are left.
+    pub fn stop(&mut self, instance: Instance, grace: Span, keep: Keep) {
         let (driver, agent) = (Arc::clone(&self.driver), self.agent.clone());
         self.enqueue(instance.clone(), async move {
-            let (id, grace) = (instance.to_string(), grace.to_std());
-            let data = if keeps_data {
-                driver.stop_and_keep(&id, grace).await
-            } else {
-                driver.stop(&id, grace).await;
-                None
-            };
-            let _ = agent.send_event(Event::Runtime(RuntimeEvent::Gone { instance, data })).await;
+            let Some(halted) = data::stop(&*driver, &agent, &instance, grace, keep).await else { return };
+            if keep == Keep::All {
+                let (instance, lines) = (instance.clone(), halted.log.into_iter().map(line_of).collect());
+                let _ = agent.send_event(Event::Runtime(RuntimeEvent::LastLines { instance, lines })).await;
+            }
+            let _ = agent.send_event(Event::Runtime(RuntimeEvent::Gone { instance, data: halted.data })).await;
         });
     }
 
@@ -212,6 +235,7 @@ impl WorkloadExecutor {
         let keep = keep.iter().map(ToString::to_string).collect();
         let (driver, agent) = (Arc::clone(&self.driver), self.agent.clone());
         let before: Vec<_> = std::mem::take(&mut self.last).into_values().chain([self.swept.clone()]).collect();
+        self.tasks.spawn(data::report_stored(Arc::clone(&driver), agent.clone()));
         self.swept = self.spawn(async move {
             futures::future::join_all(before).await;
             driver.sweep(&keep).await;
@@ -279,7 +303,7 @@ impl WorkloadExecutor {
     }
 }
 
-/// Removes leftovers of earlier runs from workloads whose allocation has ended, unless data stays there.
+/// Removes leftovers of earlier runs from workloads whose allocation has ended. Their persistent data stays.
 async fn remove_leftovers(driver: &dyn Driver, agent: &AgentHandle) {
     let query = |managers: &Managers, _: Time| {
         let live = managers.rear.allocations().filter(|it| it.status != rear::Status::Released);
@@ -292,13 +316,18 @@ async fn remove_leftovers(driver: &dyn Driver, agent: &AgentHandle) {
 }
 
 /// Starts a pod with the bundle that it needs.
-async fn start_pod(driver: &dyn Driver, mut pod: PodSpec, bundles: &Bundles) -> Result<(), StartError> {
+async fn start_pod(
+    driver: &dyn Driver,
+    mut pod: PodSpec,
+    options: PodOptions,
+    bundles: &Bundles,
+) -> Result<(), StartError> {
     if let Some(digest) = pod.pod.bundle {
         let bytes = bundles.load(&digest).ok_or(StartError::UnknownModule(digest))?;
         let bundle = Bundle::decode(&bytes).map_err(|refusal| StartError::Invalid(refusal.text()))?;
         pod.bundle = Some(Arc::new(bundle));
     }
-    driver.start_pod(pod).await
+    driver.start_pod_with(pod, options).await
 }
 
 fn line_of(line: runtime::LogLine) -> LogLine {

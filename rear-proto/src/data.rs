@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    extensions::fabric_request::{ALLOWANCE, DOCKER_LIFETIMES, EXPECTS_DATA, RENEWS_IMAGES, RESUMES},
+    extensions::fabric_request::{ALLOWANCE, DATA_FLAGS},
     wire::extensions::Extensions,
     workload::LogLine,
 };
@@ -87,25 +87,21 @@ pub enum VolumeState {
 impl DataOptions {
     /// Reads the options from the extensions of a Deploy.
     pub fn read(extensions: &Extensions) -> Self {
-        Self {
-            lifetimes: DOCKER_LIFETIMES.read(extensions).map_or(Lifetimes::Kubernetes, |()| Lifetimes::Docker),
-            allowance: ALLOWANCE.read(extensions).unwrap_or_default(),
-            resumes: RESUMES.read(extensions).is_some(),
-            expects_data: EXPECTS_DATA.read(extensions).is_some(),
-            renews_images: RENEWS_IMAGES.read(extensions).is_some(),
-        }
+        let flags = DATA_FLAGS.read(extensions).unwrap_or_default();
+        let [is_docker, resumes, expects_data, renews_images] = [1, 2, 4, 8].map(|flag| flags & flag != 0);
+        let lifetimes = if is_docker { Lifetimes::Docker } else { Lifetimes::Kubernetes };
+        let allowance = ALLOWANCE.read(extensions).unwrap_or_default();
+        Self { lifetimes, allowance, resumes, expects_data, renews_images }
     }
 
     /// Adds the options to the extensions of a Deploy.
     pub fn write(self, extensions: &mut Extensions) {
         let Self { lifetimes, allowance, resumes, expects_data, renews_images } = self;
-        let flags = [
-            (DOCKER_LIFETIMES, lifetimes == Lifetimes::Docker),
-            (RESUMES, resumes),
-            (EXPECTS_DATA, expects_data),
-            (RENEWS_IMAGES, renews_images),
-        ];
-        flags.into_iter().filter(|(_, is_set)| *is_set).for_each(|(flag, _)| flag.write(extensions, &()));
+        let flags = [(1, lifetimes == Lifetimes::Docker), (2, resumes), (4, expects_data), (8, renews_images)];
+        let flags: u8 = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).sum();
+        if flags > 0 {
+            DATA_FLAGS.write(extensions, &flags);
+        }
         if allowance > 0 {
             ALLOWANCE.write(extensions, &allowance);
         }
@@ -119,5 +115,28 @@ impl DataReport {
             return Some(VolumeState::Missing);
         }
         (!self.volumes.is_empty()).then_some(VolumeState::Present)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_option_keeps_its_bytes() {
+        let none = DataOptions::default();
+        for (options, expected) in [
+            (none, None),
+            (DataOptions { lifetimes: Lifetimes::Docker, ..none }, Some((29, vec![1]))),
+            (DataOptions { resumes: true, ..none }, Some((29, vec![2]))),
+            (DataOptions { expects_data: true, ..none }, Some((29, vec![4]))),
+            (DataOptions { renews_images: true, resumes: true, ..none }, Some((29, vec![10]))),
+            (DataOptions { allowance: 7, ..none }, Some((30, vec![0, 0, 0, 0, 0, 0, 0, 7]))),
+        ] {
+            let mut extensions = Extensions::new();
+            options.write(&mut extensions);
+            assert_eq!(extensions, expected.into_iter().collect());
+            assert_eq!(DataOptions::read(&extensions), options);
+        }
     }
 }

@@ -1,7 +1,19 @@
 //! The settings of the Virtual Fabric Manager.
 
 use kernel::Span;
+use rear_proto::{
+    data::Lifetimes,
+    pod::Pod,
+    workload::{Image, Workload},
+};
 use serde::{Deserialize, Serialize};
+
+/// The default of [`Config::grace`].
+const LONGEST_GRACE: Span = Span::secs(600);
+/// The grace period in Docker, which is also enough for a component to finish its requests.
+const USUAL_GRACE: Span = Span::secs(10);
+/// The grace period of a pod that states none, as in Kubernetes.
+const POD_GRACE: Span = Span::secs(30);
 
 kernel::settings! {
     /// Settings of the Virtual Fabric Manager: peerings, virtual nodes and workloads.
@@ -34,11 +46,12 @@ kernel::settings! {
         pub first_retry: Span,
         /// The longest wait between two repeats, which continue until the contract ends.
         pub longest_retry: Span,
-        /// How long a workload may take to stop before it is killed.
+        /// The longest grace period that a workload gets to stop before it is killed. While this has its default value, one that
+        /// asks for none gets 10 seconds, or 30 if it comes from a manifest.
         ///
-        /// The default is long enough for a web server to finish its requests.
+        /// The default is long enough for a database to write out its memory.
         pub grace: Span,
-        /// How long a stopped workload may still exist before an error is reported.
+        /// How long a stopped workload may still exist before an error is reported. A long grace period extends this.
         pub stuck_after: Span,
         /// Maximum number of replicas under one contract, if its partition states no number of pods.
         pub workloads_per_contract: u32,
@@ -66,7 +79,7 @@ impl Default for Config {
             ship_within: Span::secs(300),
             first_retry: Span::millis(250),
             longest_retry: Span::secs(15),
-            grace: Span::secs(10),
+            grace: LONGEST_GRACE,
             stuck_after: Span::secs(60),
             workloads_per_contract: 32,
             followers_per_contract: 16,
@@ -77,6 +90,21 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Returns the grace period of a workload that asks for none.
+    pub(crate) fn usual_grace(&self) -> Span {
+        if self.grace == LONGEST_GRACE { USUAL_GRACE } else { self.grace }
+    }
+
+    /// Returns the grace period of a workload, before its provider's limit applies.
+    pub(crate) fn grace_of(&self, workload: &Workload, lifetimes: Lifetimes) -> Span {
+        let Image::Pod(text) = &workload.image else { return self.usual_grace() };
+        match Pod::from_json(text).ok().and_then(|pod| pod.grace_seconds) {
+            Some(seconds) => Span::secs(seconds.into()),
+            None if lifetimes == Lifetimes::Docker => self.usual_grace().min(POD_GRACE),
+            None => POD_GRACE,
+        }
+    }
+
     /// Returns the interval between checks of an open peering: several in a lease.
     pub(crate) fn check_interval(&self) -> Span {
         self.check_every.min(self.lease.divided(3))

@@ -2,14 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{ContractId, NodeId, Resources, Span, Ticket};
-use manager_messages::Keep;
+use kernel::{ContractId, NodeId, Resources, Ticket};
+use manager_messages::{DataTerms, Keep};
 use rear_proto::{
     Epoch, Trace,
-    workload::{Status, Workload},
+    data::Lifetimes,
+    workload::{Restart, Status, Workload},
 };
 
-use crate::{last_lines::LogTail, timers::Tries};
+use crate::{
+    hosted_data::{HostedData, declares_data},
+    last_lines::LogTail,
+    timers::Tries,
+};
 
 /// Limit for requests that wait for the same event. A requester that retries waits only for its latest request, so
 /// older ones can be refused.
@@ -24,6 +29,10 @@ pub(crate) struct HostedAllocation {
     pub(crate) workloads: BTreeMap<String, HostedWorkload>,
     /// Set while everything there must stop and nothing may start.
     pub(crate) clearing: Option<ClearingState>,
+    /// The bytes that REAR was last told its workloads have.
+    pub(crate) written: Option<u64>,
+    /// The most bytes that they may have beyond its storage.
+    pub(crate) room: u64,
     /// The versions of the customer's Undeploys, by name. A Deploy with an earlier version comes too late.
     undeploy_versions: BTreeMap<String, Epoch>,
 }
@@ -47,10 +56,8 @@ pub(crate) struct Tenant {
     pub(crate) partition: Resources,
     /// Whether its workloads run for another domain, which must not learn this node's identity.
     pub(crate) abroad: bool,
-    /// Whether it can come back to its data by a later contract.
-    pub(crate) returns: bool,
-    /// How long its data stays after the contract.
-    pub(crate) kept_for: Span,
+    /// What happens to its data after the contract.
+    pub(crate) terms: DataTerms,
     /// Whether REAR has activated the allocation.
     pub(crate) open: bool,
     /// Peering requests that wait for the activation.
@@ -81,6 +88,7 @@ pub(crate) struct HostedWorkload {
     pub(crate) stopping: Option<Vec<Ticket>>,
     /// The parts of it that stay after that.
     pub(crate) keep: Keep,
+    pub(crate) data: HostedData,
     /// Whether the customer has yet to confirm the latest status.
     pub(crate) unconfirmed: bool,
     pub(crate) push: Tries,
@@ -96,7 +104,14 @@ pub(crate) struct HostedWorkload {
 
 impl HostedAllocation {
     pub(crate) const fn new(user: AllocationUser) -> Self {
-        Self { user, workloads: BTreeMap::new(), clearing: None, undeploy_versions: BTreeMap::new() }
+        Self {
+            user,
+            workloads: BTreeMap::new(),
+            clearing: None,
+            written: None,
+            room: u64::MAX,
+            undeploy_versions: BTreeMap::new(),
+        }
     }
 
     /// Returns the customer, if there is one.
@@ -115,12 +130,14 @@ impl HostedAllocation {
         }
     }
 
-    /// Returns whether its customer can come back to the data there by a later contract.
-    pub(crate) const fn returns(&self) -> bool {
-        match &self.user {
-            AllocationUser::Own => true,
-            AllocationUser::Tenant(tenant) => tenant.returns,
-        }
+    /// Returns the number of its workloads that may write beyond their storage.
+    pub(crate) fn with_allowance(&self) -> u64 {
+        self.workloads.values().filter(|hosted| hosted.data.options.allowance > 0).count() as u64
+    }
+
+    /// Returns the room of each of those workloads.
+    pub(crate) fn room_of_each(&self) -> u64 {
+        self.room / self.with_allowance().max(1)
     }
 
     /// Returns all workloads there, except the one with this name.
@@ -147,6 +164,19 @@ impl HostedAllocation {
             (Some(undeployed), Some(version)) => version < *undeployed,
             (None, _) | (_, None) => false,
         }
+    }
+}
+
+impl HostedWorkload {
+    /// Returns whether it may leave something that its customer can use again.
+    pub(crate) fn may_have_data(&self) -> bool {
+        let HostedData { options, volumes, .. } = &self.data;
+        options.lifetimes == Lifetimes::Docker || !volumes.is_empty() || declares_data(&self.workload)
+    }
+
+    /// Returns whether it must not be started a second time.
+    pub(crate) fn runs_once(&self) -> bool {
+        self.workload.restart == Restart::Never && !self.data.options.resumes
     }
 }
 

@@ -16,6 +16,12 @@ impl Part {
     pub(crate) const END: Self = Self { lines: 100, bytes: 16 << 10 };
     /// All lines that the provider's runtime still has, for the consumer.
     pub(crate) const ALL: Self = Self { lines: usize::MAX, bytes: 1 << 20 };
+
+    /// Returns this part of some lines.
+    pub(crate) fn of(self, mut lines: Vec<LogLine>) -> Vec<LogLine> {
+        LogLine::keep_last(&mut lines, self.lines, self.bytes);
+        lines
+    }
 }
 
 /// Limit for the requests per log: enough to get the last lines, however long each line is.

@@ -25,6 +25,7 @@
 mod check;
 pub mod config;
 mod hosted_allocation;
+mod hosted_data;
 mod images;
 mod last_lines;
 mod manager;

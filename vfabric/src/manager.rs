@@ -2,9 +2,11 @@
 //!
 //! At the consumer, `peering` opens peerings, `replica` deploys replicas, and `stopping` stops them. At the provider,
 //! `serve` handles the customers' requests, `hosting` runs workloads (this node's own too), `status_reports` reports
-//! their status to the customers, and `restart_notice` reports a restart. `dormant` has the data of workloads that no longer run.
+//! their status to the customers, and `restart_notice` reports a restart. `data` follows the data of running workloads, and
+//! `dormant` has that of the others.
 //! At both, `ended` stores ended workloads, and `logs` reads logs.
 
+mod data;
 mod dormant;
 mod ended;
 mod hosting;
@@ -19,7 +21,7 @@ mod stopping;
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, ClockCorrection, ContractId, NodeId, Rebase as _, RequestId, Rng, Time, Timers, Wake};
-use manager_messages::ToVfabric;
+use manager_messages::{DataTerms, ToVfabric};
 use rear_proto::{Code, RecordError, Refusal, Table, fabric::FabricResponseMessage};
 
 use self::{
@@ -103,7 +105,7 @@ impl Manager {
         Err(RecordError { table: table.name(), why })
     }
 
-    /// Starts the manager: the runtime removes all instances, because nobody has requested any since the restart.
+    /// Starts the manager: the runtime stops all instances, because nobody has requested any since the restart.
     pub fn start(&mut self, _now: Time, starts: u32, out: &mut Vec<Effect>) {
         self.versions = VersionClock::begin(starts);
         out.push(Effect::Runtime(RuntimeCommand::Sweep { keep: Vec::new() }));
@@ -161,12 +163,15 @@ impl Manager {
             ToVfabric::PeerAgain { allocation, contract, provider } => {
                 self.peer_again(cx, allocation, contract, provider);
             }
-            ToVfabric::Activated { allocation, kept_for, trace: _ } => self.activated(cx, allocation, kept_for),
+            ToVfabric::Activated { allocation, kept_for, becomes_overdue, trace: _ } => {
+                self.activated(cx, allocation, DataTerms { kept_for, becomes_overdue, is_there: false });
+            }
+            ToVfabric::Room { allocation, bytes } => self.room_changed(cx, allocation, bytes),
             ToVfabric::Clear { allocation, keep } => self.stop_and_report(cx, allocation, keep),
             ToVfabric::LookedUp { inquiry, found, trace: _ } => self.looked_up(cx, inquiry, found),
             ToVfabric::Restored { contract, customer } => self.schedule_notice(cx.now, contract, customer),
             ToVfabric::Closed { contract } => self.closed(cx, contract),
-            ToVfabric::Deploy { request, on, workload } => self.deploy(cx, request, on, workload),
+            ToVfabric::Deploy { request, on, workload, options } => self.deploy(cx, request, on, workload, options),
             ToVfabric::GiveUp { request, reason } => self.end_replica(cx, request, reason),
             ToVfabric::Expose { request, ports } => self.expose_again(cx, request, &ports),
             ToVfabric::Undeploy { request, on, workload, keep } => self.undeploy(cx, request, on, workload, keep),
@@ -191,6 +196,9 @@ impl kernel::Manager for Manager {
             Input::Runtime(RuntimeEvent::Status { instance, status }) => self.instance_status(cx, &instance, status),
             Input::Runtime(RuntimeEvent::Missing { instance, digest }) => self.instance_missing(cx, &instance, digest),
             Input::Runtime(RuntimeEvent::Gone { instance, data }) => self.instance_gone(cx, &instance, data),
+            Input::Runtime(RuntimeEvent::LastLines { instance, lines }) => self.keep_unread_log(&instance, lines),
+            Input::Runtime(RuntimeEvent::Data { instance, report }) => self.data_reported(cx, &instance, report),
+            Input::Runtime(RuntimeEvent::Stored { instances }) => self.adopt_unknown(cx, instances),
             Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
             Input::Runtime(RuntimeEvent::EngineDisk { .. }) => {}
             Input::Exposed { request, port, url } => self.exposed(cx, request, port, url),

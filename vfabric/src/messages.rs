@@ -1,7 +1,7 @@
 //! The inputs and effects of the Virtual Fabric Manager.
 
 use kernel::{AllocationId, ContractId, Digest, RequestId, Resources, Span, Ticket};
-use manager_messages::{DataTerms, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{DataTerms, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Trace,
     data::{DataOptions, DataReport, PodOptions},
@@ -9,6 +9,8 @@ use rear_proto::{
     story::Action,
     workload::{LogLine, Status, Workload},
 };
+
+pub use manager_messages::Keep;
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;

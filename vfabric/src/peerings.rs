@@ -26,6 +26,8 @@ pub(crate) struct Peering {
     pub(crate) knows_stdin: bool,
     /// How the remote party treats data; `None` if it is an earlier version.
     pub(crate) data: Option<DataTerms>,
+    /// The longest grace period there; `None` if it is an earlier version.
+    pub(crate) longest_grace: Option<Span>,
     /// When the peering was last requested because the remote party reported a restart.
     pub(crate) restart_request_at: Option<Time>,
     pub(crate) trace: Trace,
@@ -40,7 +42,7 @@ pub(crate) struct Silence {
     since: Option<Time>,
     lasts: Span,
     /// Whether REAR knows of it.
-    is_reported: bool,
+    pub(crate) is_reported: bool,
 }
 
 kernel::rebase!(Peering: phase, restart_request_at, silence);
@@ -99,6 +101,7 @@ impl Peering {
             remembers_ends: false,
             knows_stdin: false,
             data: None,
+            longest_grace: None,
             restart_request_at: None,
             trace,
             attempt: Tries::default(),

@@ -3,9 +3,13 @@
 //! The record has types of its own, so a new field in Deploy does not change it. To store such a field, raise the
 //! record's version.
 
+use std::collections::BTreeSet;
+
 use kernel::AllocationId;
+use manager_messages::Keep;
 use rear_proto::{
     Record, RecordError, Table,
+    data::Lifetimes,
     record::stored::{LogLine, Status, Workload},
     wire::codec,
     workload::{self, Cause, Reason},
@@ -29,24 +33,81 @@ pub(crate) struct WorkloadRecord {
     pub(crate) data: Option<u64>,
     /// Whether its consumer has stopped it, so that only its data matters.
     pub(crate) is_stopped: bool,
+    /// Whether its consumer has stopped it, but means to come back to its data.
+    pub(crate) is_paused: bool,
+    /// The persistent volumes that it has had, by the runtime's names for them.
+    pub(crate) volumes: BTreeSet<String>,
+    pub(crate) lifetimes: Lifetimes,
+    /// Whether it runs again after a restart of this node, whatever its restart policy.
+    pub(crate) resumes: bool,
 }
 
 impl Record for WorkloadRecord {
-    const VERSION: u16 = 3;
+    const VERSION: u16 = 4;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        let cause = codec::encode(&None::<Cause>);
-        let cause = match version {
-            1 => &cause[..],
-            2 => &[],
+        let added = [
+            codec::encode(&None::<Cause>),
+            codec::encode(&(None::<u64>, false)),
+            codec::encode(&(false, BTreeSet::<String>::new(), Lifetimes::Kubernetes, false)),
+        ];
+        let lacking = match version {
+            1..=3 => added[usize::from(version) - 1..].concat(),
             _ => return Err(format!("unknown version {version}")),
         };
-        let lacking = codec::encode(&(None::<u64>, false));
-        codec::decode(&[bytes, cause, &lacking].concat()).map_err(|error| error.to_string())
+        codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
     }
 }
 
 impl WorkloadRecord {
+    /// Makes a record for data whose workload is known only by its name.
+    pub(crate) fn unknown(name: String) -> Self {
+        let workload = workload::Workload {
+            name,
+            image: workload::Image::Oci(String::new()),
+            resources: Default::default(),
+            ports: Vec::new(),
+            args: Vec::new(),
+            env: Default::default(),
+            restart: workload::Restart::Always,
+            wall: None,
+            reach: Vec::new(),
+        };
+        Self {
+            workload: workload.into(),
+            end: None,
+            lines: Vec::new(),
+            cause: None,
+            data: Some(0),
+            is_stopped: true,
+            is_paused: true,
+            volumes: BTreeSet::new(),
+            lifetimes: Lifetimes::Docker,
+            resumes: false,
+        }
+    }
+
+    /// Returns the parts of the workload that stay.
+    pub(crate) const fn keep(&self) -> Keep {
+        match (self.is_stopped, self.is_paused) {
+            (false, _) => Keep::All,
+            (true, true) => Keep::Wanted,
+            (true, false) => Keep::Data,
+        }
+    }
+
+    /// Returns the record with no more than these parts; `None` if nothing of it is left.
+    pub(crate) fn reduced(self, keep: Keep) -> Option<Self> {
+        let keep = keep.min(self.keep());
+        let has_result = keep == Keep::All && (self.end.is_some() || !self.lines.is_empty());
+        let has_data = keep.deletion().is_none() && self.data.is_some();
+        (has_data || has_result).then_some(Self {
+            is_stopped: keep != Keep::All,
+            is_paused: keep == Keep::Wanted,
+            ..self
+        })
+    }
+
     /// Returns how the workload ended, as seen after a restart of this node.
     pub(crate) fn end_after_restart(&self) -> workload::Status {
         let unfinished = || workload::Status::Failed { reason: Reason::new(Cause::Lost, RESTARTED) };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use kernel::RequestId;
 use rear_proto::{
     Epoch,
+    data::{DataOptions, VolumeState},
     local::Placement,
     workload::{Status, Workload},
 };
@@ -27,6 +28,9 @@ pub(crate) struct Replicas {
 pub(crate) struct Replica {
     pub(crate) on: Placement,
     pub(crate) workload: Box<Workload>,
+    pub(crate) options: DataOptions,
+    /// The state of its volumes last reported to the orchestrator.
+    pub(crate) volumes: Option<VolumeState>,
     /// The status last reported to the orchestrator.
     pub(crate) status: Option<Status>,
     /// The version of the latest status that was accepted.
@@ -93,12 +97,15 @@ impl Replica {
     pub(crate) fn new(
         on: Placement,
         workload: Box<Workload>,
+        options: DataOptions,
         status_version: Option<Epoch>,
         deploy_version: Epoch,
     ) -> Self {
         Self {
             on,
             workload,
+            options,
+            volumes: None,
             status: None,
             status_version,
             deploy_version,

@@ -148,7 +148,8 @@ impl Manager {
     /// Returns the instances on this node that have persistent volumes.
     pub fn with_data(&self) -> impl Iterator<Item = Instance> {
         self.hosted_allocations.iter().flat_map(|(&allocation, hosted)| {
-            let with_data = hosted.workloads.values().filter(|hosted| hosted.workload.image.keeps_data());
+            let with_data =
+                hosted.workloads.values().filter(|it| !it.data.volumes.is_empty() || it.workload.image.keeps_data());
             with_data.map(move |hosted| Instance { allocation, workload: hosted.workload.name.clone() })
         })
     }

@@ -4,6 +4,7 @@
 mod any_order;
 mod common;
 mod consumer;
+mod data;
 mod ended;
 mod local;
 mod pair;

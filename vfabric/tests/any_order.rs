@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kernel::{AllocationId, ContractId, Manager as _, RequestId, Rng, Span, Ticket, Time};
-use manager_messages::{FoundContract, Keep, ToContract, ToNetwork, ToRear, ToVfabric};
+use manager_messages::{FoundContract, ToContract, ToNetwork, ToRear, ToVfabric};
 use proptest::prelude::*;
 use rear_proto::{
     Code, Extensions, Refusal, Trace,
@@ -47,8 +47,13 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
     };
     match what {
         0 => Input::Manager(ToVfabric::Peer { allocation, contract, provider: PEER, trace: Trace::None }),
-        1 => Input::Manager(ToVfabric::Activated { allocation, trace: Trace::None, kept_for: Span::ZERO }),
-        2 => Input::Manager(ToVfabric::Clear { allocation, keep: Keep::Nothing }),
+        1 => Input::Manager(ToVfabric::Activated {
+            becomes_overdue: false,
+            allocation,
+            trace: Trace::None,
+            kept_for: Span::ZERO,
+        }),
+        2 => Input::Manager(ToVfabric::Clear { allocation, keep: DELETE }),
         3 | 4 => {
             let found = FoundContract {
                 id: contract,
@@ -61,8 +66,13 @@ fn input((what, a, b, n): (u8, u8, u8, u64), ticket: u64, last: u64) -> Input {
             Input::Manager(ToVfabric::LookedUp { inquiry: id, found: (b < 3).then_some(found), trace: Trace::None })
         }
         5 => Input::Manager(ToVfabric::Closed { contract }),
-        6 => Input::Manager(ToVfabric::Deploy { request, on, workload: Box::new(workload(&name)) }),
-        7 => Input::Manager(ToVfabric::Undeploy { request, on, workload: name, keep: Keep::Nothing }),
+        6 => Input::Manager(ToVfabric::Deploy {
+            options: Default::default(),
+            request,
+            on,
+            workload: Box::new(workload(&name)),
+        }),
+        7 => Input::Manager(ToVfabric::Undeploy { request, on, workload: name, keep: DELETE }),
         8 => Input::Logs { ticket: Ticket(ticket), request, from: 0, wait: Span::secs(n) },
         9 | 10 => request_input(FabricRequest::ResourceRequest { contract }),
         11 | 12 => request_input(FabricRequest::Deploy(workload(&name))),

@@ -240,6 +240,7 @@ fn lost_undeploy_is_retried_before_time_limit() {
 fn short_relay_outage_loses_nothing() {
     let mut test = running();
     let next = Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
         request: kernel::RequestId(8),
         on: THERE,
         workload: Box::new(workload("api")),
@@ -311,6 +312,7 @@ fn deploy_waits_for_room_being_freed() {
     let mut test = running();
     test.effects_of(undeploy(THERE));
     let next = Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
         request: kernel::RequestId(8),
         on: THERE,
         workload: Box::new(workload("api")),
@@ -409,7 +411,8 @@ fn provider_of_an_earlier_version_gets_pods_that_it_can_read() {
         let extensions = version(1, 1).into_iter().chain([(extension, Vec::new())]).collect();
         test.responds_with("ResourceRequest", offer(), extensions, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
         let workload = Box::new(Workload { image: image.clone(), ..workload("web") });
-        let deploy = Input::Manager(ToVfabric::Deploy { request: WEB, on: THERE, workload });
+        let deploy =
+            Input::Manager(ToVfabric::Deploy { options: Default::default(), request: WEB, on: THERE, workload });
         let mut out = Vec::new();
         test.manager.handle(test.now, deploy, &mut out);
         let sent = out.iter().any(|effect| match effect {
@@ -443,9 +446,10 @@ fn cause_of_a_failure_counts_whatever_its_wording_is() {
 #[test]
 fn the_end_of_a_refused_replica_leaves_the_running_one_of_the_same_name() {
     let (request, mut test) = (kernel::RequestId(8), running());
-    let second = ToVfabric::Deploy { request, on: THERE, workload: Box::new(workload("web")) };
+    let second =
+        ToVfabric::Deploy { options: Default::default(), request, on: THERE, workload: Box::new(workload("web")) };
     let refused = ["status 8 Failed: another replica 'web' is deployed in the same place", "last lines 8 0"];
-    let keep = manager_messages::Keep::Nothing;
+    let keep = DELETE;
     test.on(Input::Manager(second), &refused)
         .on(
             Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload: "web".to_owned(), keep }),

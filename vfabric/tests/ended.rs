@@ -25,6 +25,7 @@ fn open(test: &mut ManagerTest) {
     let found = test.looked_up(Some(signed()));
     test.effects_of(found);
     test.effects_of(Input::Manager(ToVfabric::Activated {
+        becomes_overdue: false,
         allocation: ALLOCATION,
         trace: rear_proto::Trace::None,
         kept_for: Span::ZERO,
@@ -93,7 +94,12 @@ fn cleared_allocation_has_no_rows() {
 }
 
 fn deploy_job() -> Input {
-    Input::Manager(ToVfabric::Deploy { request: WEB, on: THERE, workload: Box::new(run_once_job()) })
+    Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
+        request: WEB,
+        on: THERE,
+        workload: Box::new(run_once_job()),
+    })
 }
 
 fn status_report(status: Status) -> FabricRequest {

@@ -68,7 +68,12 @@ fn replica_waits_for_predecessor_to_stop() {
     let mut test = running();
     test.effects_of(undeploy(HERE));
     let next = kernel::RequestId(8);
-    let input = Input::Manager(ToVfabric::Deploy { request: next, on: HERE, workload: Box::new(workload("web")) });
+    let input = Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
+        request: next,
+        on: HERE,
+        workload: Box::new(workload("web")),
+    });
     test.on(input, &[]).on(gone("web"), &["undeployed 7", STARTED]);
     test.on(status("web", Status::Running), &["status 8 Running", "expose 8 http 80 of web here"]);
 }
@@ -84,6 +89,7 @@ fn unsupported_workload_fails_with_reason() {
     let mut container = workload("web");
     container.image = Image::Oci("nginx".into());
     let effects = ManagerTest::new().effects_of(Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
         request: WEB,
         on: HERE,
         workload: Box::new(container),
@@ -95,6 +101,7 @@ fn unsupported_workload_fails_with_reason() {
 #[test]
 fn duplicate_replica_name_fails() {
     let input = Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
         request: kernel::RequestId(8),
         on: HERE,
         workload: Box::new(workload("web")),

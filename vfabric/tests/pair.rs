@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{AllocationId, Manager as _, NodeId, RequestId, Rng, Span, Ticket, Time};
-use manager_messages::{FoundContract, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{FoundContract, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Code, Refusal, Trace,
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
@@ -15,7 +15,7 @@ use vfabric::{
     messages::{Instance, RuntimeCommand, RuntimeEvent, Target},
 };
 
-use crate::common::{ALLOCATION, CONTRACT, DIGEST, ME, PEER, THERE, signed, workload};
+use crate::common::{ALLOCATION, CONTRACT, DELETE, DIGEST, ME, PEER, THERE, signed, workload};
 
 /// The consumer's allocation of type VirtualNode.
 const VIRTUAL: AllocationId = AllocationId([8; 16]);
@@ -171,7 +171,12 @@ impl World {
                     self.active = true;
                     self.schedule_input(
                         node,
-                        Input::Manager(ToVfabric::Activated { allocation, trace, kept_for: Span::ZERO }),
+                        Input::Manager(ToVfabric::Activated {
+                            becomes_overdue: false,
+                            allocation,
+                            trace,
+                            kept_for: Span::ZERO,
+                        }),
                     );
                 }
                 Effect::Peered { .. } => {}
@@ -198,10 +203,11 @@ impl World {
                     self.exposed.insert(request);
                 }
                 Effect::Unexpose { request } => drop(self.exposed.remove(&request)),
-                Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad }) => {
+                Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, .. }) => {
                     assert!(abroad, "the workload must run for another domain, even after restarts");
                     self.start(instance, &workload.resources, &within);
                 }
+                Effect::Orchestrator(ToOrchestrator::Terms { .. }) => {}
                 Effect::Runtime(RuntimeCommand::Stop { instance, .. }) => self.stop(instance),
                 Effect::Runtime(RuntimeCommand::Sweep { keep }) => {
                     assert!(keep.is_empty());
@@ -320,7 +326,7 @@ impl World {
             for (request, workload) in self.undeploying.clone() {
                 self.schedule_input(
                     CONSUMER,
-                    Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload, keep: Keep::Nothing }),
+                    Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload, keep: DELETE }),
                 );
             }
         }
@@ -367,7 +373,7 @@ impl World {
     fn undeploy_replica(&mut self, request: RequestId) {
         let workload = self.deployed.remove(&request).unwrap();
         self.undeploying.insert(request, workload.clone());
-        self.input(CONSUMER, Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload, keep: Keep::Nothing }));
+        self.input(CONSUMER, Input::Manager(ToVfabric::Undeploy { request, on: THERE, workload, keep: DELETE }));
     }
 
     fn names(&self) -> Vec<&str> {
@@ -380,7 +386,12 @@ fn peer() -> Input {
 }
 
 fn deploy(request: RequestId, name: &str) -> Input {
-    Input::Manager(ToVfabric::Deploy { request, on: THERE, workload: Box::new(workload(name)) })
+    Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
+        request,
+        on: THERE,
+        workload: Box::new(workload(name)),
+    })
 }
 
 /// Deploys two replicas and replaces one of them, while messages get lost and nodes may restart. Then the connection

@@ -24,7 +24,12 @@ fn undeploy_request(name: &str) -> FabricRequest {
 }
 
 fn activated() -> Input {
-    Input::Manager(ToVfabric::Activated { allocation: ALLOCATION, trace: Trace::None, kept_for: Span::ZERO })
+    Input::Manager(ToVfabric::Activated {
+        becomes_overdue: false,
+        allocation: ALLOCATION,
+        trace: Trace::None,
+        kept_for: Span::ZERO,
+    })
 }
 
 #[test]
@@ -120,7 +125,7 @@ fn status_is_retried_until_confirmed_or_contract_ends() {
     test.on(status("web", Status::Succeeded), &["send Status web Succeeded", "store web", "read the end of web"]);
     test.on(Input::Manager(ToVfabric::Response { id: stale, response: Err(Code::Timeout.into()) }), &[]);
     test.times_out("Status", &[]).on(Input::Manager(ToVfabric::PeerUp { node: PEER }), &["send Status web Succeeded"]);
-    test.times_out("Status", &[]).on(closed(), &["stop web in 10s"]).on(gone("web"), &["delete web", "cleared"]);
+    test.times_out("Status", &[]).on(closed(), &["stop web in 10s"]).on(gone("web"), &["store web", "cleared"]);
     test.quiet_for(Span::secs(3600));
 }
 
@@ -227,7 +232,12 @@ fn data_of_stopped_workloads_takes_storage_of_the_partition() {
     let found = test.looked_up(Some(FoundContract { partition, ..signed() }));
     test.effects_of(found);
     let kept_for = Span::secs(60);
-    test.effects_of(Input::Manager(ToVfabric::Activated { allocation: ALLOCATION, trace: Trace::None, kept_for }));
+    test.effects_of(Input::Manager(ToVfabric::Activated {
+        becomes_overdue: false,
+        allocation: ALLOCATION,
+        trace: Trace::None,
+        kept_for,
+    }));
     let deploy = |test: &mut ManagerTest, name: &str| {
         let mut pod = Pod::single(Container { name: "db".to_owned(), image: "db".to_owned(), ..Container::default() });
         pod.volumes.push(Volume { name: "data".to_owned(), source: VolumeSource::Kept { size: 600 << 20 } });
@@ -239,7 +249,10 @@ fn data_of_stopped_workloads_takes_storage_of_the_partition() {
     // The extension asks the provider to keep the data.
     let undeploy = test.request_input(undeploy_request("first"), Extensions::from([(5, Vec::new())]));
     test.effects_of(undeploy);
-    test.effects_of(Input::Runtime(RuntimeEvent::Gone { instance: instance("first"), data: Some(500 << 20) }));
+    test.effects_of(Input::Runtime(RuntimeEvent::Gone {
+        instance: instance("first"),
+        data: Some(report(&[], 500 << 20)),
+    }));
     let refused = deploy(&mut test, "second");
     assert!(refused.contains("storage: 600Mi wanted, 100Mi available"), "{refused}");
     assert!(deploy(&mut test, "first").contains("start first"));

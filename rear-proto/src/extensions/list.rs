@@ -160,18 +160,14 @@ extensions! {
         /// In Undeploy, beside extension 5, empty: the owner has not deleted the workload. Its stopped containers stay, and its data
         /// may become overdue instead of expiring.
         WANTED: () = 28, FLAG;
-        /// In Deploy, empty: an image's `VOLUME` is persistent, and an unchanged container keeps its own files.
-        DOCKER_LIFETIMES: () = 29, FLAG;
+        /// In Deploy, one byte of flags. 1: an image's `VOLUME` is persistent, and an unchanged container keeps its own files. 2: run
+        /// again after a stop by the provider, even with `restart: never`. 4: don't start without the volumes of an earlier run.
+        /// 8: look for newer images, even if stopped containers are there.
+        DATA_FLAGS: u8 = 29, encoded();
         /// In Deploy: the bytes that the workload may write beyond its reserved storage, 8 bytes, big-endian.
         ALLOWANCE: u64 = 30, U64_BIG_ENDIAN;
-        /// In Deploy, empty: the workload runs again after its provider has stopped it, even with `restart: never`.
-        RESUMES: () = 31, FLAG;
-        /// In Deploy, empty: the workload must not start without the persistent volumes of an earlier run.
-        EXPECTS_DATA: () = 32, FLAG;
-        /// In Deploy, empty: look for newer images, even if stopped containers are there.
-        RENEWS_IMAGES: () = 33, FLAG;
         /// In Status: 0 if the workload's persistent volumes exist, 1 if an expected one is missing.
-        VOLUMES: VolumeState = 34, encoded();
+        VOLUMES: VolumeState = 31, encoded();
     }
     deployed: FabricResponseMessage, "`Deployed`" {
         /// The message's version, as in a request.
@@ -198,7 +194,7 @@ extensions! {
         /// Beside extension 5, empty: after that time, data that its owner has not deleted becomes overdue instead of expiring.
         OVERDUE: () = 7, FLAG;
         /// The longest grace period that the provider grants, in milliseconds, 8 bytes. Its presence also shows that the provider
-        /// knows extensions 28 to 34 of requests.
+        /// knows extensions 28 to 31 of requests.
         LONGEST_GRACE: Span = 8, MILLIS;
     }
     opening: TunnelOpening, "a tunnel's `Opening`" {

@@ -2,23 +2,26 @@
 //!
 //! ```text
 //!  stopped ── data or a result is left ──► dormant ──┬─ deployed again ──► runs with its data
-//!  restart ── has a row ─────────────────────▲       └─ `Clear` or Undeploy without data ──► removed
+//!  restart ── has a row ─────────────────────▲       └─ `Clear` or Undeploy with a reason for deletion ──► removed
+//!  restore ── the runtime has unknown data ──┘
 //! ```
 //! A restarted node does not know whether the programs of such a workload still run, so it stops them before it reports their
 //! capacity as free.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{AllocationId, Quantity, Resources};
-use manager_messages::{Keep, ToRear};
+use manager_messages::{Keep, LeftData, ToRear};
 use rear_proto::{
     Row, Table,
-    workload::{Image, Restart, Status, Workload},
+    data::{DataReport, Lifetimes},
+    workload::{Restart, Status, Workload},
 };
 
 use super::Manager;
 use crate::{
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload},
+    hosted_data::{HostedData, declares_data},
     last_lines::LogTail,
     messages::{Context, Effect, Instance},
     record::{self, WorkloadRecord},
@@ -36,17 +39,28 @@ impl Dormant {
     /// Makes an entry of a row from before a restart.
     pub(crate) fn restored(mut record: WorkloadRecord) -> Self {
         // Earlier versions have not stored this.
-        record.data = record.data.or_else(|| may_have_data(&record.workload.clone().into()).then_some(0));
+        record.data = record.data.or_else(|| declares_data(&record.workload.clone().into()).then_some(0));
         Self { record, is_down: false }
     }
 
-    /// Makes an entry of a stopped workload, of which these bytes of data are left; `None` if nothing has to stay.
-    pub(crate) fn of(hosted: HostedWorkload, data: Option<u64>) -> Option<Self> {
-        let data = data.filter(|_| may_have_data(&hosted.workload));
-        let has_result = hosted.status.as_ref().is_some_and(Status::is_final);
-        let keeps = data.is_some() && hosted.keep != Keep::Nothing || has_result && hosted.keep == Keep::All;
-        let record = WorkloadRecord { is_stopped: hosted.keep != Keep::All, ..hosted.record(data) };
-        keeps.then_some(Self { record, is_down: true })
+    /// Makes an entry of a stopped workload and the data that the runtime still has of it; `None` if nothing has to stay.
+    pub(crate) fn stopped(mut hosted: HostedWorkload, left: Option<DataReport>) -> Option<Self> {
+        // Volumes that have disappeared must be missed at the next start.
+        let has_data = left.is_some() || !hosted.data.volumes.is_empty();
+        hosted.data.note(left.unwrap_or_default());
+        Some(Self { record: hosted.last_record(has_data).reduced(hosted.keep)?, is_down: true })
+    }
+
+    /// Makes an entry of a workload that the runtime hasn't accepted, if there may be data from before.
+    pub(crate) fn unstarted(hosted: HostedWorkload) -> Option<Self> {
+        Some(Self { record: hosted.last_record(hosted.may_have_data()).reduced(Keep::Wanted)?, is_down: false })
+    }
+
+    /// Returns whether it has volumes or an account that its owner hasn't given up. The tasks of a worker can run again.
+    fn is_wanted(&self) -> bool {
+        let workload = Workload::from(self.record.workload.clone());
+        let has_data = self.record.data.is_some() && (!self.record.volumes.is_empty() || declares_data(&workload));
+        has_data && self.record.keep() >= Keep::Wanted && !workload.image.has_worker()
     }
 
     pub(crate) fn row(&self, instance: &Instance) -> Effect {
@@ -55,26 +69,22 @@ impl Dormant {
 
     /// Returns whether a repeated Deploy must not start it again.
     pub(crate) fn has_ended(&self) -> bool {
-        let WorkloadRecord { workload, end, is_stopped, .. } = &self.record;
-        !is_stopped && (end.is_some() || Workload::from(workload.clone()).restart == Restart::Never)
+        let WorkloadRecord { workload, end, is_stopped, resumes, .. } = &self.record;
+        !is_stopped && (end.is_some() || Workload::from(workload.clone()).restart == Restart::Never && !resumes)
     }
 
     /// Returns the workload, to have it stopped.
     fn hosted(self) -> HostedWorkload {
+        let (keep, data) = (self.record.keep(), HostedData::restored(&self.record));
         let WorkloadRecord { workload, end, lines, cause, .. } = self.record;
         let mut hosted = HostedWorkload::new(Box::new(workload.into()));
         if let Some(end) = end {
             hosted.status = Some(Status::from(end).with_cause(cause));
             hosted.log = LogTail::Read(lines.into_iter().map(Into::into).collect());
         }
-        hosted.stored = true;
+        (hosted.stored, hosted.keep, hosted.data) = (true, keep, data);
         hosted
     }
-}
-
-/// Returns whether a workload may leave data that its customer can use again.
-pub(crate) fn may_have_data(workload: &Workload) -> bool {
-    matches!(workload.image, Image::Service { .. }) || workload.image.keeps_data()
 }
 
 /// Returns the dormant workloads of an allocation.
@@ -87,17 +97,18 @@ impl Manager {
     /// Hosts a dormant workload again if the runtime has to remove something of it; returns whether it has. Otherwise its row
     /// goes, or keeps only the data.
     pub(crate) fn wake_dormant(&mut self, cx: &mut Context<'_>, instance: &Instance, keep: Keep) -> bool {
-        let Some(mut dormant) = self.dormant.remove(instance) else { return false };
-        let has_data = dormant.record.data.is_some();
-        if has_data && (keep == Keep::Nothing || !dormant.is_down) {
+        let Some(dormant) = self.dormant.remove(instance) else { return false };
+        let before = dormant.record.keep();
+        let drops_containers = dormant.record.lifetimes == Lifetimes::Docker && keep == Keep::Data && before > keep;
+        if dormant.record.data.is_some() && (keep.deletion().is_some() || drops_containers || !dormant.is_down) {
             let user = || HostedAllocation::new(AllocationUser::Own);
             let hosted_allocation = self.hosted_allocations.entry(instance.allocation).or_insert_with(user);
             hosted_allocation.workloads.insert(instance.workload.clone(), dormant.hosted());
             return true;
         }
-        let has_result = keep == Keep::All && dormant.record.end.is_some() && !dormant.record.is_stopped;
-        if has_data || has_result {
-            if keep != Keep::All && !std::mem::replace(&mut dormant.record.is_stopped, true) {
+        if let Some(record) = dormant.record.reduced(keep) {
+            let dormant = Dormant { record, ..dormant };
+            if keep < before {
                 cx.emit(dormant.row(instance));
             }
             self.dormant.insert(instance.clone(), dormant);
@@ -105,6 +116,23 @@ impl Manager {
             cx.emit(Effect::Keep(Row::drop(Table::Workloads, record::key(instance))));
         }
         false
+    }
+
+    /// Keeps the data of those instances that this node has no row for, as after a restore from a backup.
+    pub(crate) fn adopt_unknown(&mut self, cx: &mut Context<'_>, instances: Vec<Instance>) {
+        let mut allocations = BTreeSet::new();
+        for instance in instances {
+            if self.hosted(&instance).is_none() && self.dormant.get(&instance).is_none_or(|it| it.record.data.is_none())
+            {
+                let known = self.dormant.remove(&instance).map(|it| WorkloadRecord { data: Some(0), ..it.record });
+                let record = known.unwrap_or_else(|| WorkloadRecord::unknown(instance.workload.clone()));
+                let dormant = Dormant { record, is_down: false };
+                cx.emit(dormant.row(&instance));
+                allocations.insert(instance.allocation);
+                self.dormant.insert(instance, dormant);
+            }
+        }
+        cx.emit_all(allocations.into_iter().map(|allocation| Effect::Rear(ToRear::DataFound { allocation })));
     }
 
     /// Has the dormant workloads of an allocation removed, as far as they must not stay.
@@ -116,9 +144,14 @@ impl Manager {
 
     /// Tells REAR that nothing runs on an allocation any more, and how much data is left.
     pub(crate) fn report_cleared(&self, cx: &mut Context<'_>, allocation: AllocationId) {
-        let left = on(&self.dormant, allocation).into_iter().filter_map(|instance| self.dormant.get(&instance));
-        let left = left.map(|dormant| dormant.record.data.unwrap_or_default()).reduce(u64::saturating_add);
-        cx.emit(Effect::Rear(ToRear::Cleared { allocation, left }));
+        cx.emit(Effect::Rear(ToRear::Cleared { allocation, left: self.left_on(allocation) }));
+    }
+
+    /// Returns what the stopped workloads of an allocation have left.
+    pub(crate) fn left_on(&self, allocation: AllocationId) -> Option<LeftData> {
+        let left: Vec<_> = on(&self.dormant, allocation).iter().filter_map(|it| self.dormant.get(it)).collect();
+        let bytes = left.iter().map(|it| it.record.data.unwrap_or_default()).reduce(u64::saturating_add)?;
+        Some(LeftData { bytes, is_wanted: left.iter().any(|it| it.is_wanted()) })
     }
 
     /// Returns the storage that the data of an allocation's stopped workloads takes from a new workload. One that returns to its

@@ -9,22 +9,24 @@
 use std::collections::BTreeMap;
 
 use kernel::{AllocationId, RequestId, Resources, Span};
-use manager_messages::ToOrchestrator;
+use manager_messages::{Keep, ToOrchestrator};
 use rear_proto::{
     Code, Row, Table, Trace,
+    data::{DataOptions, PodOptions},
     fabric::{FabricRequest, FabricResponse},
     local::Placement,
-    workload::{LogLine, Restart, Status, Workload},
+    workload::{CONTAINERS, Cause, LogLine, Reason, Restart, Status},
 };
 
 use super::{
     Manager,
-    dormant::{self, Dormant, may_have_data},
+    dormant::{self, Dormant},
     logs::Reader,
 };
 use crate::{
     hosted_allocation::{AllocationUser, HostedAllocation, HostedWorkload},
-    last_lines::LogTail,
+    hosted_data::HostedData,
+    last_lines::{LogTail, Part},
     messages::{Context, Effect, Instance, RuntimeCommand},
     pending_requests::{Purpose, RequestResult, lost_at, request_message},
     record::{self, WorkloadRecord},
@@ -44,23 +46,37 @@ impl Manager {
         &mut self,
         cx: &mut Context<'_>,
         instance: Instance,
-        workload: Box<Workload>,
+        options: DataOptions,
         within: Resources,
         abroad: bool,
     ) {
-        self.dormant.remove(&instance);
-        if workload.restart == Restart::Never || may_have_data(&workload) {
+        let was_stored = self.dormant.contains_key(&instance);
+        let before = self.dormant.remove(&instance).map(|it| HostedData::restored(&it.record)).unwrap_or_default();
+        let allocation = instance.allocation;
+        let room = self.hosted_allocations.get(&allocation).map_or(0, |it| it.room);
+        let Some(hosted) = self.hosted(&instance) else { return };
+        hosted.data = HostedData { options, state: None, ..before };
+        let (workload, mut options) = (hosted.workload.clone(), Box::<PodOptions>::default());
+        options.data = *hosted.data.granted.insert(hosted.data.within(room));
+        options.earlier_log.clone_from(&hosted.data.unread_log);
+        // A worker that has lost its results runs their tasks again.
+        if !workload.image.has_worker() {
+            options.volumes.clone_from(&hosted.data.volumes);
+        }
+        if hosted.runs_once() || hosted.may_have_data() || was_stored {
             self.store_instance(cx, &instance);
         }
-        cx.emit(Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad }));
+        cx.emit(Effect::Runtime(RuntimeCommand::Start { instance, workload, within, abroad, options }));
+        self.adjust(cx, allocation);
+        self.report_written(cx, allocation);
     }
 
     /// Stores the state of an instance that must survive a restart.
     pub(crate) fn store_instance(&mut self, cx: &mut Context<'_>, instance: &Instance) {
         let Some(hosted) = self.hosted(instance) else { return };
         hosted.stored = true;
-        let data = may_have_data(&hosted.workload).then_some(0);
-        cx.emit(Effect::Keep(Row::put(Table::Workloads, record::key(instance), &hosted.record(data))));
+        let record = hosted.record(hosted.may_have_data());
+        cx.emit(Effect::Keep(Row::put(Table::Workloads, record::key(instance), &record)));
     }
 
     /// Reads the next part of the log of an ended instance.
@@ -92,6 +108,17 @@ impl Manager {
         }
         if let Some(request) = request {
             self.report_last_lines(cx, request, lines);
+        }
+    }
+
+    /// Keeps the end of the log of an instance that was stopped with its contract, for the owner's return.
+    pub(crate) fn keep_unread_log(&mut self, instance: &Instance, lines: Vec<LogLine>) {
+        let is_unread = |hosted: &&mut HostedWorkload| hosted.stopping.is_some() && hosted.keep == Keep::All;
+        let Some(hosted) = self.hosted(instance).filter(is_unread).filter(|_| !lines.is_empty()) else { return };
+        hosted.data.unread_log = Part::END.of(lines);
+        if hosted.runs_once() && !hosted.log.is_closed() {
+            let text = "its contract ended while it ran, and 'restart: never' allows no second run";
+            hosted.status = Some(Status::Failed { reason: Reason::new(Cause::Lost, text) });
         }
     }
 
@@ -177,25 +204,42 @@ impl Manager {
 }
 
 impl HostedWorkload {
-    /// Returns the record to store; `data` are the bytes of its data.
-    pub(crate) fn record(&self, data: Option<u64>) -> WorkloadRecord {
+    /// Returns the record to store.
+    fn record(&self, has_data: bool) -> WorkloadRecord {
         WorkloadRecord {
             workload: (*self.workload).clone().into(),
             end: self.status.clone().filter(Status::is_final).map(Into::into),
             lines: self.log.lines().iter().cloned().map(Into::into).collect(),
             cause: self.status.as_ref().and_then(Status::cause),
-            data,
+            data: has_data.then_some(self.data.bytes),
             is_stopped: false,
+            is_paused: false,
+            volumes: self.data.volumes.clone(),
+            lifetimes: self.data.options.lifetimes,
+            resumes: self.data.options.resumes,
         }
+    }
+
+    /// Returns the record to store once the runtime no longer has its log.
+    pub(crate) fn last_record(&self, has_data: bool) -> WorkloadRecord {
+        let mut record = self.record(has_data);
+        let workload = &self.workload;
+        let is_job =
+            workload.image.runtime() == CONTAINERS && workload.restart != Restart::Always && workload.ports.is_empty();
+        // The owner of any other workload doesn't come back here.
+        if record.lines.is_empty() && (has_data || is_job || self.runs_once()) {
+            record.lines = self.data.unread_log.iter().cloned().map(Into::into).collect();
+        }
+        record
     }
 
     /// Restores a workload that was started before this node restarted, and must not run again.
     pub(crate) fn ended(record: WorkloadRecord) -> Self {
-        let status = record.end_after_restart();
+        let (status, data) = (record.end_after_restart(), HostedData::restored(&record));
         let mut hosted = Self::new(Box::new(record.workload.into()));
         hosted.status = Some(status);
         hosted.log = LogTail::Read(record.lines.into_iter().map(Into::into).collect());
-        (hosted.stored, hosted.restored) = (true, true);
+        (hosted.stored, hosted.restored, hosted.data) = (true, true, data);
         hosted
     }
 }

@@ -7,18 +7,17 @@ use kernel::{
 use manager_messages::{Keep, ToRear};
 use rear_proto::{
     Code, Refusal, Row, Table,
+    data::{DataOptions, DataReport},
     fabric::FabricResponse,
     local::Placement,
     workload::{CONTAINERS, Cause, Image, Reason, Status, Workload},
 };
 
-use super::{
-    Manager,
-    dormant::{Dormant, may_have_data},
-    ended,
-};
+use super::{Manager, dormant::Dormant, ended};
 use crate::{
-    hosted_allocation::{AllocationUser, ClearingState, HostedAllocation, HostedWorkload, push_waiting},
+    config::Config,
+    hosted_allocation::{AllocationUser, ClearingState, HostedWorkload, push_waiting},
+    hosted_data::HostedData,
     last_lines::{LogTail, Part, TailReader},
     messages::{Context, Effect, Instance, RuntimeCommand},
     record,
@@ -35,6 +34,7 @@ impl Manager {
         request: RequestId,
         instance: &Instance,
         workload: Box<Workload>,
+        options: DataOptions,
     ) -> Result<bool, Refusal> {
         self.check_runtime(&workload)?;
         let hosted_allocation =
@@ -58,8 +58,10 @@ impl Manager {
                 LogTail::Read(lines) => Some(lines.clone()),
                 LogTail::Open | LogTail::Reading(_) => None,
             };
-            if let Some(status) = hosted.status.clone() {
-                self.handle_status(cx, request, status, None);
+            let (status, volumes) = (hosted.status.clone(), hosted.data.state);
+            self.change_options(cx, instance, options);
+            if let Some(status) = status {
+                self.handle_report(cx, request, status, volumes, None);
             }
             if let Some(lines) = last {
                 self.report_last_lines(cx, request, lines);
@@ -68,10 +70,10 @@ impl Manager {
         }
         // REAR has reserved exactly the resources that the replica requested, and nothing else runs there.
         let within = workload.resources;
-        let mut hosted = HostedWorkload::new(workload.clone());
+        let mut hosted = HostedWorkload::new(workload);
         hosted.request = Some(request);
         hosted_allocation.workloads.insert(instance.workload.clone(), hosted);
-        self.start_instance(cx, instance.clone(), workload, within, false);
+        self.start_instance(cx, instance.clone(), options, within, false);
         Ok(true)
     }
 
@@ -96,16 +98,14 @@ impl Manager {
         if self.hosted(instance).is_none() && !self.wake_dormant(cx, instance, keep) {
             return false;
         }
-        let grace = self.config.grace;
-        let Some(hosted) = self.hosted(instance) else { return false };
-        let is_new = hosted.stopping.is_none();
-        // An earlier command may have kept the data.
-        if is_new || keep == Keep::Nothing && hosted.keep != Keep::Nothing {
-            hosted.stopping.get_or_insert_default();
-            let keeps_data = keep != Keep::Nothing;
-            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance: instance.clone(), grace, keeps_data }));
+        let allocation = self.hosted_allocations.get_mut(&instance.allocation);
+        let Some(hosted) = allocation.and_then(|it| it.workloads.get_mut(&instance.workload)) else { return false };
+        hosted.keep = hosted.keep.min(keep);
+        if hosted.stopping.is_none() {
+            hosted.stopping = Some(Vec::new());
+            let (grace, keep) = (hosted.grace(&self.config), hosted.keep);
+            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance: instance.clone(), grace, keep }));
         }
-        hosted.keep = if is_new { keep } else { hosted.keep.min(keep) };
         true
     }
 
@@ -121,6 +121,7 @@ impl Manager {
             return;
         }
         hosted.status = Some(status.clone());
+        hosted.data.unread_log.clear();
         let has_ended = status.is_final();
         // A worker ends by itself only when it has no tasks, and its customer is away.
         let is_idle = status == Status::Succeeded && hosted.request.is_none() && hosted.workload.image.has_worker();
@@ -129,12 +130,12 @@ impl Manager {
             let part = if hosted.request.is_some() { Part::ALL } else { Part::END };
             hosted.log = LogTail::Reading(TailReader::new(part));
         }
-        let (request, waiting) = (hosted.request, std::mem::take(&mut hosted.waiting));
+        let (request, volumes, waiting) = (hosted.request, hosted.data.state, std::mem::take(&mut hosted.waiting));
         match request {
-            Some(request) => self.handle_status(cx, request, status, None),
+            Some(request) => self.handle_status(cx, request, status),
             None => {
                 for ticket in &waiting {
-                    self.reply_deployed(cx, *ticket, status.clone());
+                    self.reply_deployed(cx, *ticket, status.clone(), volumes);
                 }
                 self.report_status(cx, instance, !waiting.is_empty());
             }
@@ -163,50 +164,50 @@ impl Manager {
         for ticket in waiting {
             cx.emit(response(ticket, plain(FabricResponse::Missing(digest))));
         }
-        // Data from before stays.
-        let has_data = self.hosted(instance).is_some_and(|hosted| {
-            hosted.keep = Keep::Data;
-            hosted.stored && may_have_data(&hosted.workload)
-        });
-        self.remove_hosted(cx, instance, has_data.then_some(0));
+        self.remove_hosted(cx, instance, Dormant::unstarted);
     }
 
     /// Handles the runtime's report that an instance is gone.
-    pub(crate) fn instance_gone(&mut self, cx: &mut Context<'_>, instance: &Instance, data: Option<u64>) {
+    pub(crate) fn instance_gone(&mut self, cx: &mut Context<'_>, instance: &Instance, data: Option<DataReport>) {
         let Some(hosted) = self.hosted(instance) else { return };
-        if data.is_some() && hosted.stopping.is_some() && hosted.keep == Keep::Nothing {
-            // This ends the first of two commands; the second one removes the data.
-            return;
+        if data.is_some() && hosted.stopping.is_some() && hosted.keep.deletion().is_some() {
+            // The deletion was ordered while it was stopping.
+            let (instance, grace, keep) = (instance.clone(), Span::ZERO, hosted.keep);
+            return cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace, keep }));
         }
-        let waiting = std::mem::take(&mut hosted.waiting);
         let Some(stopping) = hosted.stopping.take() else {
-            // Nobody stopped it, so its owner sees it as a failed replica.
-            let ended = matches!(hosted.status, Some(Status::Succeeded | Status::Failed { .. } | Status::Stopped));
-            if !ended {
+            // Nobody stopped it, so its owner sees it as a failed replica. Before its first status, the report answers a repeated
+            // order to stop its predecessor.
+            if hosted.status.as_ref().is_some_and(|status| !status.has_ended()) {
                 let reason = Reason::new(Cause::Lost, "the runtime lost the workload");
                 self.instance_status(cx, instance, Status::Failed { reason });
             }
             return;
         };
-        for ticket in waiting {
+        for ticket in std::mem::take(&mut hosted.waiting) {
             let text = format!("workload '{}' was stopped before it started", instance.workload);
             cx.emit(refuse(ticket, Code::Closed, text));
         }
         for ticket in stopping {
             cx.emit(response(ticket, plain(FabricResponse::Done)));
         }
-        self.remove_hosted(cx, instance, data);
+        self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));
         self.handle_instance_end(cx, instance);
     }
 
-    /// Removes an instance; `data` are the bytes that stay of it.
-    fn remove_hosted(&mut self, cx: &mut Context<'_>, instance: &Instance, data: Option<u64>) {
+    /// Removes an instance; `remains` returns what stays of it.
+    fn remove_hosted(
+        &mut self,
+        cx: &mut Context<'_>,
+        instance: &Instance,
+        remains: impl FnOnce(HostedWorkload) -> Option<Dormant>,
+    ) {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&instance.allocation) else { return };
         if let Some(hosted) = hosted_allocation.workloads.remove(&instance.workload) {
             self.pending_requests.forget(hosted.push.pending);
             self.timers.cancel(&Timer::Push(instance.clone()));
             let is_stored = hosted.stored;
-            match Dormant::of(hosted, data) {
+            match remains(hosted) {
                 Some(dormant) => {
                     cx.emit(dormant.row(instance));
                     self.dormant.insert(instance.clone(), dormant);
@@ -231,7 +232,9 @@ impl Manager {
         };
         if hosted_allocation.clearing.is_none() {
             hosted_allocation.clearing = Some(ClearingState { since: cx.now, stuck: false });
-            let at = cx.now + self.config.stuck_after;
+            let graces = hosted_allocation.workloads.values().map(|hosted| hosted.grace(&self.config));
+            let beyond_usual = graces.max().unwrap_or(Span::ZERO).minus(self.config.usual_grace());
+            let at = cx.now + self.config.stuck_after.plus(beyond_usual);
             self.timers.set(Timer::Stuck(allocation), at);
             self.refuse_waiting(cx, allocation);
         }
@@ -274,8 +277,7 @@ impl Manager {
         clearing.stuck = true;
         for (workload, hosted) in &hosted_allocation.workloads {
             let instance = Instance { allocation, workload: workload.clone() };
-            let (grace, keeps_data) = (Span::ZERO, hosted.keep != Keep::Nothing);
-            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace, keeps_data }));
+            cx.emit(Effect::Runtime(RuntimeCommand::Stop { instance, grace: Span::ZERO, keep: hosted.keep }));
         }
         self.timers.set(Timer::Stuck(allocation), cx.now + self.config.stuck_after);
     }
@@ -287,13 +289,17 @@ impl Manager {
         self.stop_notices(contract);
         if let Some(&allocation) = self.allocations.get(&contract) {
             // REAR decides how much of it stays in the end.
-            let returns = self.hosted_allocations.get(&allocation).is_some_and(HostedAllocation::returns);
-            self.stop_and_report(cx, allocation, if returns { Keep::All } else { Keep::Nothing });
+            self.stop_and_report(cx, allocation, Keep::All);
         }
     }
 }
 
 impl HostedWorkload {
+    /// Returns the time that it gets to stop.
+    fn grace(&self, config: &Config) -> Span {
+        config.grace_of(&self.workload, self.data.options.lifetimes).min(config.grace)
+    }
+
     pub(crate) fn new(workload: Box<Workload>) -> Self {
         Self {
             workload,
@@ -301,7 +307,8 @@ impl HostedWorkload {
             deploy_version: None,
             waiting: Vec::new(),
             stopping: None,
-            keep: Keep::Nothing,
+            keep: Keep::All,
+            data: HostedData::default(),
             unconfirmed: false,
             push: Tries::default(),
             request: None,

@@ -12,6 +12,7 @@ use kernel::{AllocationId, ContractId, Digest, RequestId, Span, Time};
 use manager_messages::{Keep, ToOrchestrator};
 use rear_proto::{
     Code, Epoch, Refusal, Trace,
+    data::{DataOptions, VolumeState},
     extensions::{Extended as _, deployed, fabric_request},
     fabric::{FabricRequest, FabricResponse},
     local::Placement,
@@ -36,16 +37,28 @@ const MAX_SHIPMENTS: u32 = 3;
 
 impl Manager {
     /// Deploys a replica for the orchestrator.
-    pub(crate) fn deploy(&mut self, cx: &mut Context<'_>, request: RequestId, on: Placement, workload: Box<Workload>) {
-        if let Some(replica) = self.replicas.get(&request) {
+    pub(crate) fn deploy(
+        &mut self,
+        cx: &mut Context<'_>,
+        request: RequestId,
+        on: Placement,
+        workload: Box<Workload>,
+        mut options: DataOptions,
+    ) {
+        if let Some(replica) = self.replicas.get_mut(&request) {
             if replica.on == on && replica.workload == workload {
+                options.renews_images = replica.options.renews_images;
+                if std::mem::replace(&mut replica.options, options) != options && !replica.log.is_closed() {
+                    replica.deploy_version = self.versions.next();
+                    self.send_deploy(cx, request);
+                }
                 self.deploy_again(cx, request);
                 return;
             }
             // It is wanted in another place or with other content: the old one stops, and the orchestrator does not
             // wait for that.
             let (before, name) = (replica.on, replica.workload.name.clone());
-            self.start_stopping(cx, request, before, name, Keep::Data);
+            self.start_stopping(cx, request, before, name, Keep::Wanted);
             self.release_orchestrator(request);
         }
         if self.replicas.named(on, &workload.name).is_some() {
@@ -59,13 +72,14 @@ impl Manager {
             Placement::Remote(contract) => self.peerings.get(&contract).and_then(|peering| peering.latest_version),
             Placement::Local(_) => None,
         };
-        self.replicas.add(request, Replica::new(on, workload, latest_version, self.versions.next()));
+        self.replicas.add(request, Replica::new(on, workload, options, latest_version, self.versions.next()));
         self.send_deploy(cx, request);
     }
 
     /// Handles a repeated Deploy of the orchestrator: reports the status again, and retries a failed deployment.
     fn deploy_again(&mut self, cx: &mut Context<'_>, request: RequestId) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
+        cx.emit_all(replica.volumes.map(|state| Effect::Orchestrator(ToOrchestrator::Volumes { request, state })));
         if replica.log.is_closed() {
             cx.emit_all(
                 replica.status.clone().map(|status| Effect::Orchestrator(ToOrchestrator::Status { request, status })),
@@ -95,13 +109,18 @@ impl Manager {
         replica.accepted = false;
         let before = replica.attempt.pending.take();
         let (on, workload, deploy_version) = (replica.on, replica.workload.clone(), replica.deploy_version);
+        let options = replica.options;
         self.pending_requests.forget(before);
         let contract = match on {
-            Placement::Local(allocation) => return self.start_here(cx, request, allocation, workload),
+            Placement::Local(allocation) => return self.start_here(cx, request, allocation, workload, options),
             Placement::Remote(contract) => contract,
         };
         let (start_count, remembers, knows_stdin) = match self.peerings.get(&contract) {
-            Some(Peering { phase: Phase::Open, start_count, remembers_ends, knows_stdin, .. }) => {
+            Some(Peering {
+                phase: Phase::Open, start_count, remembers_ends, knows_stdin, data, longest_grace, ..
+            }) => {
+                let (data, longest_grace) = (*data, *longest_grace);
+                cx.emit(Effect::Orchestrator(ToOrchestrator::Terms { request, data, longest_grace }));
                 (*start_count, *remembers_ends, *knows_stdin)
             }
             // This goes on when the peering opens or the contract ends.
@@ -110,7 +129,8 @@ impl Manager {
         };
         let room_may_free_up = !self.stopping_under(contract).is_empty();
         if let Some(replica) = self.replicas.get_mut(&request) {
-            if replica.would_run_again(start_count, remembers) && workload.restart == Restart::Never {
+            if replica.would_run_again(start_count, remembers) && workload.restart == Restart::Never && !options.resumes
+            {
                 // This provider would start it again.
                 return self.fail(cx, request, Reason::new(Cause::Lost, RESTARTED));
             }
@@ -123,6 +143,7 @@ impl Manager {
         workload.ports.retain(|port| numbers.insert(port.port));
         let mut message = request_message(FabricRequest::Deploy(workload));
         message.set(fabric_request::VERSION, &deploy_version);
+        options.write(&mut message.extensions);
         let deadline = self.config.answer_within;
         let id = self.pending_requests.send(cx, contract, Purpose::Deploying(request), message, deadline, Trace::None);
         self.set_pending(request, id, lost_at(cx.now, deadline));
@@ -172,7 +193,8 @@ impl Manager {
             RequestResult::Answer(FabricResponse::Deployed(status), extensions) => {
                 self.mark_accepted(request);
                 let status = status.read_cause(&extensions);
-                self.handle_status(cx, request, status, deployed::VERSION.read(&extensions));
+                let (volumes, version) = (deployed::VOLUMES.read(&extensions), deployed::VERSION.read(&extensions));
+                self.handle_report(cx, request, status, volumes, version);
             }
             RequestResult::Answer(FabricResponse::Missing(digest), _) => {
                 self.send_component(cx, request, contract, digest)
@@ -269,16 +291,16 @@ impl Manager {
         }
     }
 
-    /// Handles a replica's status, unless a later one was received before.
-    pub(crate) fn handle_status(
+    /// Handles a provider's report on a replica, unless a later one was received before.
+    pub(crate) fn handle_report(
         &mut self,
         cx: &mut Context<'_>,
         request: RequestId,
         status: Status,
+        volumes: Option<VolumeState>,
         version: Option<Epoch>,
     ) {
         let Some(replica) = self.replicas.get_mut(&request) else { return };
-        let status = status.with_earlier_cause();
         if version.is_some() {
             if replica.status_version >= version {
                 return;
@@ -290,9 +312,26 @@ impl Manager {
                 peering.latest_version = peering.latest_version.max(version);
             }
         }
+        if let Some(state) = volumes {
+            self.handle_volumes(cx, request, state);
+        }
+        self.handle_status(cx, request, status);
+    }
+
+    pub(crate) fn handle_volumes(&mut self, cx: &mut Context<'_>, request: RequestId, state: VolumeState) {
+        if self.replicas.get_mut(&request).is_some_and(|replica| replica.volumes.replace(state) != Some(state)) {
+            cx.emit(Effect::Orchestrator(ToOrchestrator::Volumes { request, state }));
+        }
+    }
+
+    pub(crate) fn handle_status(&mut self, cx: &mut Context<'_>, request: RequestId, status: Status) {
+        let Some(replica) = self.replicas.get_mut(&request) else { return };
+        let status = status.with_earlier_cause();
         if replica.log.is_closed() || replica.status.as_ref() == Some(&status) {
             return;
         }
+        // The Deploy is repeated after a restart of the provider, which must not replace the containers.
+        replica.options.renews_images &= status != Status::Running;
         replica.status = Some(status.clone());
         cx.emit(Effect::Orchestrator(ToOrchestrator::Status { request, status: status.clone() }));
         if status.is_final() {
@@ -314,7 +353,7 @@ impl Manager {
         match self.replicas.get(&request).map(Replica::target) {
             // The part of this node that hosts it reads the lines.
             Some(Target::Here(instance)) => self.instance_status(cx, &instance, status),
-            Some(_) => self.handle_status(cx, request, status, None),
+            Some(_) => self.handle_status(cx, request, status),
             None => {}
         }
     }
@@ -374,9 +413,12 @@ impl Manager {
         request: RequestId,
         allocation: AllocationId,
         workload: Box<Workload>,
+        options: DataOptions,
     ) {
+        let longest_grace = Some(self.config.grace);
+        cx.emit(Effect::Orchestrator(ToOrchestrator::Terms { request, data: None, longest_grace }));
         let instance = Instance { allocation, workload: workload.name.clone() };
-        match self.host_own(cx, request, &instance, workload) {
+        match self.host_own(cx, request, &instance, workload, options) {
             Ok(true) => self.mark_accepted(request),
             // It goes on when the runtime reports the old instance as gone: see `handle_instance_end`.
             Ok(false) => {}

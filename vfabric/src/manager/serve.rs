@@ -3,9 +3,10 @@
 //! The sender is not trusted. Each request is checked and limited, and may arrive twice or in any order.
 
 use kernel::{AllocationId, ContractId, NodeId, Resources, Span, Ticket};
-use manager_messages::{FoundContract, Keep, ToContract};
+use manager_messages::{DataTerms, FoundContract, Keep, ToContract};
 use rear_proto::{
-    Code, Epoch, Refusal, Trace,
+    Code, Epoch, Extensions, Refusal, Trace,
+    data::{DataOptions, Deletion, VolumeState},
     extensions::{Extended as _, deployed, fabric_request, resource_offer},
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     limits::MAX_LABEL,
@@ -43,7 +44,11 @@ impl Manager {
     ) {
         self.heard(cx, contract);
         let version = message.get(fabric_request::VERSION);
-        let keep = if message.has(fabric_request::KEEP_DATA) { Keep::Data } else { Keep::Nothing };
+        let keep = match (message.has(fabric_request::KEEP_DATA), message.has(fabric_request::WANTED)) {
+            (true, true) => Keep::Wanted,
+            (true, false) => Keep::Data,
+            (false, _) => Keep::Nothing(Deletion::Owner),
+        };
         match message.request {
             // The consumer's id for the contract is informational; the channel determines the contract.
             FabricRequest::ResourceRequest { contract: _ } => {
@@ -51,13 +56,17 @@ impl Manager {
                 self.inquiries.insert(inquiry, ContractLookup { ticket, contract, customer: peer, trace });
                 cx.emit(Effect::Contract(ToContract::LookUp { inquiry, contract, customer: peer, trace }));
             }
-            FabricRequest::Deploy(workload) => self.serve_deploy(cx, ticket, contract, workload, version),
+            FabricRequest::Deploy(workload) => {
+                let options = DataOptions::read(&message.extensions);
+                if let Err(refusal) = self.serve_deploy(cx, ticket, contract, workload, options, version) {
+                    cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
+                }
+            }
             FabricRequest::Undeploy { workload } => {
                 self.serve_undeploy(cx, ticket, contract, &workload, keep, version);
             }
             FabricRequest::Status { workload, status } => {
-                let status = status.read_cause(&message.extensions);
-                self.handle_provider_status(cx, ticket, contract, workload, status, version);
+                self.handle_provider_status(cx, ticket, contract, workload, status, &message.extensions);
             }
             FabricRequest::Logs { workload, from, wait } => {
                 self.serve_logs(cx, ticket, contract, workload, from, wait);
@@ -79,11 +88,11 @@ impl Manager {
             cx.emit(refuse(ticket, Code::NotFound, text));
             return;
         };
-        let FoundContract { id: _, allocation, customer, partition, abroad, returns } = found;
+        let FoundContract { allocation, customer, partition, abroad, .. } = found;
         self.stop_notices(contract);
         let tenant = || {
-            let (kept_for, waiting) = (Span::ZERO, Vec::new());
-            Box::new(Tenant { contract, customer, partition, abroad, returns, kept_for, open: false, waiting })
+            let (terms, waiting) = (DataTerms::default(), Vec::new());
+            Box::new(Tenant { contract, customer, partition, abroad, terms, open: false, waiting })
         };
         // Each contract has one allocation, and each allocation one contract.
         if self.allocations.get(&contract).is_some_and(|other| *other != allocation) {
@@ -110,8 +119,8 @@ impl Manager {
         self.allocations.insert(contract, allocation);
         if tenant.open {
             cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
-            let kept_for = tenant.kept_for;
-            let offer = self.offer(allocation, partition, kept_for);
+            let terms = tenant.terms;
+            let offer = self.offer(allocation, partition, terms);
             cx.emit(response(ticket, offer));
             return;
         }
@@ -125,29 +134,33 @@ impl Manager {
     }
 
     /// Handles REAR's activation of an allocation: sends the offer to all requests that wait for it.
-    pub(crate) fn activated(&mut self, cx: &mut Context<'_>, allocation: AllocationId, kept_for: Span) {
+    pub(crate) fn activated(&mut self, cx: &mut Context<'_>, allocation: AllocationId, terms: DataTerms) {
         let Some(HostedAllocation { user: AllocationUser::Tenant(tenant), clearing: None, .. }) =
             self.hosted_allocations.get_mut(&allocation)
         else {
             return;
         };
-        (tenant.open, tenant.kept_for) = (true, kept_for);
+        (tenant.open, tenant.terms) = (true, terms);
         let (waiting, partition) = (std::mem::take(&mut tenant.waiting), tenant.partition);
         for (ticket, trace) in waiting {
             cx.emit(Effect::StepDone(trace, Action::ResourceOfferSent));
-            let offer = self.offer(allocation, partition, kept_for);
+            let offer = self.offer(allocation, partition, terms);
             cx.emit(response(ticket, offer));
         }
     }
 
     /// Makes an offer. Its version contains this node's number of starts, and its extensions the abilities that earlier
     /// versions lack.
-    fn offer(&mut self, allocation: AllocationId, resources: Resources, kept_for: Span) -> FabricResponseMessage {
+    fn offer(&mut self, allocation: AllocationId, resources: Resources, terms: DataTerms) -> FabricResponseMessage {
         let mut offer = plain(FabricResponse::ResourceOffer { resources, runtimes: self.config.runtimes.clone() });
         offer.set(resource_offer::VERSION, &self.versions.next());
-        if kept_for > Span::ZERO {
-            offer.set(resource_offer::DATA, &(kept_for, self.has_data(allocation)));
+        if terms.kept_for > Span::ZERO {
+            offer.set(resource_offer::DATA, &(terms.kept_for, self.has_data(allocation)));
         }
+        if terms.becomes_overdue {
+            offer.mark(resource_offer::OVERDUE);
+        }
+        offer.set(resource_offer::LONGEST_GRACE, &self.config.grace);
         offer.mark(resource_offer::REMEMBERS_ENDS);
         offer.mark(resource_offer::KNOWS_STDIN);
         offer.mark(resource_offer::GIVES_ACCOUNTS);
@@ -188,25 +201,13 @@ impl Manager {
         ticket: Ticket,
         contract: ContractId,
         workload: Workload,
-        version: Option<Epoch>,
-    ) {
-        if let Err(refusal) = self.try_deploy(cx, ticket, contract, workload, version) {
-            cx.emit(response(ticket, plain(FabricResponse::Refused(refusal))));
-        }
-    }
-
-    fn try_deploy(
-        &mut self,
-        cx: &mut Context<'_>,
-        ticket: Ticket,
-        contract: ContractId,
-        workload: Workload,
+        options: DataOptions,
         version: Option<Epoch>,
     ) -> Result<(), Refusal> {
         let allocation = self.open_allocation(contract)?;
         check::well_formed(&workload)?;
         self.check_runtime(&workload)?;
-        let (most, grace) = (self.config.workloads_per_contract, self.config.grace);
+        let (most, grace) = (self.config.workloads_per_contract, self.config.usual_grace());
         let kept = self.data_beside(allocation, &workload.name);
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
@@ -226,9 +227,13 @@ impl Manager {
                 return Err(Refusal::new(Code::KeyReused, text));
             }
             hosted.deploy_version = hosted.deploy_version.max(version);
+            let (is_latest, volumes) = (hosted.deploy_version == version, hosted.data.state);
             match hosted.status.clone() {
-                Some(status) => self.reply_deployed(cx, ticket, status),
+                Some(status) => self.reply_deployed(cx, ticket, status, volumes),
                 None => Self::wait_for_status(cx, hosted, ticket),
+            }
+            if is_latest {
+                self.change_options(cx, &Instance { allocation, workload: name }, options);
             }
             return Ok(());
         }
@@ -238,23 +243,31 @@ impl Manager {
             let stopping = hosted_allocation.workloads.values().any(|hosted| hosted.stopping.is_some());
             if stopping { refusal.retry_after(grace.divided(10)) } else { refusal }
         })?;
-        let workload = Box::new(workload);
-        let mut hosted = HostedWorkload::new(workload.clone());
+        let mut hosted = HostedWorkload::new(Box::new(workload));
         hosted.deploy_version = version;
         hosted.waiting.push(ticket);
         hosted_allocation.workloads.insert(name.clone(), hosted);
         let instance = Instance { allocation, workload: name };
-        self.start_instance(cx, instance, workload, partition, abroad);
+        self.start_instance(cx, instance, options, partition, abroad);
         Ok(())
     }
 
     /// Responds to a Deploy with the instance's current status and a new version.
-    pub(crate) fn reply_deployed(&mut self, cx: &mut Context<'_>, ticket: Ticket, status: Status) {
+    pub(crate) fn reply_deployed(
+        &mut self,
+        cx: &mut Context<'_>,
+        ticket: Ticket,
+        status: Status,
+        volumes: Option<VolumeState>,
+    ) {
         let cause = status.cause();
         let mut answer = plain(FabricResponse::Deployed(status));
         answer.set(deployed::VERSION, &self.versions.next());
         if let Some(cause) = &cause {
             answer.set(deployed::CAUSE, cause);
+        }
+        if let Some(volumes) = &volumes {
+            answer.set(deployed::VOLUMES, volumes);
         }
         cx.emit(response(ticket, answer));
     }
@@ -298,7 +311,7 @@ impl Manager {
         contract: ContractId,
         workload: String,
         status: Status,
-        version: Option<Epoch>,
+        extensions: &Extensions,
     ) {
         if !self.peerings.contains_key(&contract) {
             cx.emit(refuse(ticket, Code::Closed, format!("contract {contract} has no peering on this node")));
@@ -306,7 +319,9 @@ impl Manager {
         }
         match self.replicas.named(Placement::Remote(contract), &workload) {
             Some(request) => {
-                self.handle_status(cx, request, status, version);
+                let (volumes, version) =
+                    (fabric_request::VOLUMES.read(extensions), fabric_request::VERSION.read(extensions));
+                self.handle_report(cx, request, status.read_cause(extensions), volumes, version);
                 cx.emit(response(ticket, plain(FabricResponse::Done)));
             }
             None => cx.emit(refuse(ticket, Code::NotFound, "no such workload is deployed under this contract")),
@@ -319,7 +334,7 @@ impl Manager {
             let refusal = Refusal::new(Code::Closed, "the provider has closed the peering");
             self.give_up(cx, contract, refusal);
         } else if let Ok(allocation) = self.open_allocation(contract) {
-            self.stop_all(cx, allocation, Keep::Data);
+            self.stop_all(cx, allocation, Keep::Wanted);
         }
         cx.emit(response(ticket, plain(FabricResponse::Done)));
     }

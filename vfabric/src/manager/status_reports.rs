@@ -8,7 +8,7 @@ use rear_proto::{
     Code, Trace,
     extensions::{
         Extended as _,
-        fabric_request::{CAUSE, VERSION},
+        fabric_request::{CAUSE, VERSION, VOLUMES},
     },
     fabric::FabricRequest,
 };
@@ -43,13 +43,16 @@ impl Manager {
         };
         let Some(hosted) = self.hosted(instance) else { return };
         let (true, None, Some(status)) = (hosted.unconfirmed, &hosted.stopping, hosted.status.clone()) else { return };
-        let before = hosted.push.pending.take();
+        let (before, volumes) = (hosted.push.pending.take(), hosted.data.state);
         self.pending_requests.forget(before);
         let cause = status.cause();
         let mut message = request_message(FabricRequest::Status { workload: instance.workload.clone(), status });
         message.set(VERSION, &self.versions.next());
         if let Some(cause) = &cause {
             message.set(CAUSE, cause);
+        }
+        if let Some(volumes) = &volumes {
+            message.set(VOLUMES, volumes);
         }
         let deadline = self.config.answer_within;
         let id =

@@ -7,7 +7,7 @@ use rear_proto::{
     Code, Epoch, Trace,
     extensions::{
         Extended as _,
-        fabric_request::{KEEP_DATA, VERSION},
+        fabric_request::{KEEP_DATA, VERSION, WANTED},
     },
     fabric::FabricRequest,
     local::Placement,
@@ -73,14 +73,28 @@ impl Manager {
         workload: String,
         keep: Keep,
     ) {
+        let until = cx.now + self.expected_grace(request).plus(BEYOND_GRACE);
         self.drop_replica(cx, request);
         self.forget_stopping(request);
-        let until = cx.now + self.config.grace.plus(BEYOND_GRACE);
         let undeploy_version = self.versions.next();
         let replica =
             StoppingReplica { on, workload, keep, undeploy_version, until, reported: false, attempt: Tries::default() };
         self.stopping_replicas.insert(request, replica);
         self.send_undeploy(cx, request);
+    }
+
+    /// Returns how long a replica may take to stop. A long grace period is worth waiting for only if its provider responds.
+    fn expected_grace(&self, request: RequestId) -> Span {
+        let granted = self.replicas.get(&request).and_then(|replica| {
+            let longest = match replica.on {
+                Placement::Local(_) => self.config.grace,
+                Placement::Remote(contract) => {
+                    self.peerings.get(&contract).filter(|peering| !peering.silence.is_reported)?.longest_grace?
+                }
+            };
+            Some(self.config.grace_of(&replica.workload, replica.options.lifetimes).min(longest))
+        });
+        granted.unwrap_or(Span::ZERO).max(self.config.usual_grace())
     }
 
     /// Notes that the orchestrator does not wait for this replica to stop.
@@ -110,8 +124,11 @@ impl Manager {
             Placement::Remote(contract) if self.peerings.contains_key(&contract) => {
                 let mut message = request_message(FabricRequest::Undeploy { workload });
                 message.set(VERSION, &undeploy_version);
-                if keep != Keep::Nothing {
+                if keep >= Keep::Data {
                     message.mark(KEEP_DATA);
+                }
+                if keep >= Keep::Wanted {
+                    message.mark(WANTED);
                 }
                 let deadline = self.config.answer_within;
                 let id = self.pending_requests.send(

@@ -31,9 +31,13 @@ fn version_1_records_round_trip() {
             cause,
             data: None,
             is_stopped: false,
+            is_paused: false,
+            volumes: BTreeSet::new(),
+            lifetimes: Lifetimes::Kubernetes,
+            resumes: false,
         };
-        // Later versions have the cause at the end, and then the data and whether it is stopped.
-        assert_eq!(hex::encode(record::encode(&again)), format!("0300{}000000", hex::encode(&bytes[2..])));
+        // Later versions have their fields at the end.
+        assert_eq!(hex::encode(record::encode(&again)), format!("0400{}00000000000000", hex::encode(&bytes[2..])));
     }
     let failed = workload::Status::Failed { reason: "exit 1".into() };
     let expected = [
@@ -45,7 +49,7 @@ fn version_1_records_round_trip() {
 }
 
 #[test]
-fn a_record_of_version_2_keeps_the_cause() {
+fn records_of_versions_2_and_3_keep_their_cause_and_data() {
     let text = VERSION_1.split("\n\n").nth(1).unwrap();
     let bytes = hex::decode(text.split_whitespace().collect::<String>()).unwrap();
     let failed: WorkloadRecord = record::decode(Table::Workloads, &bytes).unwrap();
@@ -56,6 +60,9 @@ fn a_record_of_version_2_keeps_the_cause() {
     assert_eq!(stored.end_after_restart().cause(), Some(Cause::Exited(1)));
     assert_eq!(stored, failed);
     let with_data = WorkloadRecord { data: Some(7), is_stopped: true, ..stored };
-    assert_eq!(record::encode(&with_data)[version_2.len()..], [1, 7, 1]);
+    assert_eq!(record::encode(&with_data)[version_2.len()..], [1, 7, 1, 0, 0, 0, 0]);
+    let version_3 = [&[3, 0], &version_2[2..], &[1, 7, 1]].concat();
+    assert_eq!(record::decode::<WorkloadRecord>(Table::Workloads, &version_3).unwrap(), with_data);
+    assert_eq!(with_data.keep(), Keep::Data);
     assert_eq!(record::decode::<WorkloadRecord>(Table::Workloads, &record::encode(&with_data)).unwrap(), with_data);
 }

@@ -9,6 +9,7 @@ use kernel::{
 use manager_messages::{FoundContract, Keep, ToContract, ToNetwork, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Code, Extensions, Refusal, Row, Table, Trace,
+    data::{DataReport, Deletion},
     fabric::{FabricRequest, FabricRequestMessage, FabricResponse, FabricResponseMessage},
     local::Placement,
     workload::{Image, LogLine, Port, Restart, Status, Workload},
@@ -23,6 +24,7 @@ pub const PEER: NodeId = NodeId([2; 32]);
 pub const CONTRACT: ContractId = ContractId([3; 16]);
 pub const ALLOCATION: AllocationId = AllocationId([4; 16]);
 pub const DIGEST: Digest = Digest([5; 32]);
+pub const DELETE: Keep = Keep::Nothing(Deletion::Owner);
 pub const WEB: RequestId = RequestId(7);
 pub const HERE: Placement = Placement::Local(ALLOCATION);
 pub const THERE: Placement = Placement::Remote(CONTRACT);
@@ -81,6 +83,8 @@ pub fn version(starts: u32, changes: u64) -> Extensions {
 pub struct ManagerTest {
     pub manager: Manager,
     pub now: Time,
+    /// The effects of the latest input.
+    pub effects: Vec<Effect>,
     ticket: u64,
     /// The number of the latest request or inquiry of each kind.
     latest: BTreeMap<&'static str, u64>,
@@ -99,7 +103,15 @@ impl ManagerTest {
         let mut out = Vec::new();
         manager.start(Time(0), 1, &mut out);
         assert!(matches!(&out[..], [Effect::Runtime(RuntimeCommand::Sweep { keep })] if keep.is_empty()), "{out:?}");
-        Self { manager, now: Time(1_000_000), ticket: 0, latest: BTreeMap::new(), rows: Vec::new(), config }
+        Self {
+            manager,
+            now: Time(1_000_000),
+            effects: Vec::new(),
+            ticket: 0,
+            latest: BTreeMap::new(),
+            rows: Vec::new(),
+            config,
+        }
     }
 
     /// Restarts the node with its stored rows.
@@ -247,6 +259,7 @@ impl ManagerTest {
         let found = test.looked_up(Some(signed()));
         test.on(found, &["did ProviderTold in Served(1)", "peered in Served(1)"]).on(
             Input::Manager(ToVfabric::Activated {
+                becomes_overdue: false,
                 allocation: ALLOCATION,
                 trace: Trace::Served(1),
                 kept_for: Span::ZERO,
@@ -269,7 +282,10 @@ impl ManagerTest {
     }
 
     fn describe_all(&mut self, out: &[Effect]) -> Vec<String> {
-        out.iter().map(|effect| self.describe(effect)).collect()
+        self.effects = out.to_vec();
+        // Terms go with every Deploy.
+        let out = out.iter().filter(|effect| !matches!(effect, Effect::Orchestrator(ToOrchestrator::Terms { .. })));
+        out.map(|effect| self.describe(effect)).collect()
     }
 
     fn describe(&mut self, effect: &Effect) -> String {
@@ -361,6 +377,10 @@ impl ManagerTest {
             }
             Effect::StepDone(trace, action) => format!("did {action:?} in {trace:?}"),
             Effect::Rear(ToRear::Silent { lasts, .. }) => format!("silent for {lasts}"),
+            Effect::Rear(ToRear::DataFound { .. }) => "data found".to_owned(),
+            Effect::Rear(ToRear::Written { bytes, .. }) => format!("written {bytes}"),
+            Effect::Runtime(RuntimeCommand::Adjust { options, .. }) => format!("allow {}", options.allowance),
+            Effect::Orchestrator(ToOrchestrator::Volumes { state, .. }) => format!("volumes {state:?}"),
             Effect::Rear(ToRear::Heard { .. }) => "heard".to_owned(),
             other => panic!("unexpected effect: {other:?}"),
         }
@@ -388,11 +408,16 @@ pub fn offer() -> FabricResponse {
 }
 
 pub fn deploy(on: Placement) -> Input {
-    Input::Manager(ToVfabric::Deploy { request: WEB, on, workload: Box::new(workload("web")) })
+    Input::Manager(ToVfabric::Deploy {
+        options: Default::default(),
+        request: WEB,
+        on,
+        workload: Box::new(workload("web")),
+    })
 }
 
 pub fn undeploy(on: Placement) -> Input {
-    Input::Manager(ToVfabric::Undeploy { request: WEB, on, workload: "web".to_owned(), keep: Keep::Nothing })
+    Input::Manager(ToVfabric::Undeploy { request: WEB, on, workload: "web".to_owned(), keep: DELETE })
 }
 
 pub fn status(name: &str, status: Status) -> Input {
@@ -403,12 +428,18 @@ pub fn gone(name: &str) -> Input {
     Input::Runtime(RuntimeEvent::Gone { instance: instance(name), data: None })
 }
 
+pub fn report(volumes: &[&str], bytes: u64) -> DataReport {
+    let mut report = DataReport::default();
+    (report.volumes, report.bytes) = (volumes.iter().map(|&name| name.to_owned()).collect(), bytes);
+    report
+}
+
 pub fn closed() -> Input {
     Input::Manager(ToVfabric::Closed { contract: CONTRACT })
 }
 
 pub fn clear() -> Input {
-    Input::Manager(ToVfabric::Clear { allocation: ALLOCATION, keep: Keep::Nothing })
+    Input::Manager(ToVfabric::Clear { allocation: ALLOCATION, keep: DELETE })
 }
 
 pub fn line(seq: u64) -> LogLine {

@@ -14,7 +14,10 @@ use rear_proto::{
     account::NamedAccount,
     pod::{Bundle, File, Mount, PodAnswer, PodCall, PodReport, Value, Variable, Volume, VolumeSource},
 };
-use runtime::{CallError, ConnectError, Driver, LogChunk, PodSpec, Spec, StartError, Stream, Usage};
+use runtime::{
+    BackendError, CallError, ConnectError, ContainerFiles, DataOptions, DataReport, Deletion, Driver, Halted, LogChunk,
+    PodOptions, PodSpec, Spec, StartError, Stream, Usage,
+};
 use tokio::sync::watch;
 use vfabric::messages::Instance;
 
@@ -97,10 +100,36 @@ impl Driver for AccountDriver {
         self.workloads.start_mounted(spec, mounts).await
     }
 
-    async fn start_pod(&self, mut pod: PodSpec) -> Result<(), StartError> {
+    async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
+        self.start_pod_with(pod, PodOptions::default()).await
+    }
+
+    async fn start_pod_with(&self, mut pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
         let accounts = self.accounts(&pod.id).await?;
         add_accounts(&mut pod, &accounts);
-        self.workloads.start_pod(pod).await
+        self.workloads.start_pod_with(pod, options).await
+    }
+
+    async fn adjust(&self, id: &str, options: DataOptions) {
+        self.workloads.adjust(id, options).await;
+    }
+
+    fn data(&self, id: &str) -> Option<DataReport> {
+        self.workloads.data(id)
+    }
+
+    async fn halt(&self, id: &str, grace: Duration, files: ContainerFiles) -> Result<Halted, BackendError> {
+        self.workloads.halt(id, grace, files).await
+    }
+
+    async fn delete_data(&self, id: &str, reason: Deletion) -> Result<(), BackendError> {
+        self.workloads.delete_data(id, reason).await
+    }
+
+    async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
+        let mut ids = self.workloads.with_data().await?;
+        ids.extend(self.sold.with_data().map(|instance| instance.to_string()));
+        Ok(ids)
     }
 
     async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {

@@ -21,7 +21,7 @@ use rear_proto::{
     flavour::Kind,
     workload::{Cause, Reason, Status},
 };
-use runtime::{ConnectError, Stream};
+use runtime::{ConnectError, DataReport, Deletion, Stream};
 use serde::{Deserialize, Serialize};
 use tokio::{net::TcpStream, time::timeout};
 use tokio_util::task::TaskTracker;
@@ -185,31 +185,32 @@ impl SoldServices {
     }
 
     /// Closes a sold service, and removes the account; returns `false` if the instance is no service. Reports the end only when
-    /// the account is gone, so that its seat stays taken until then. With `keeps_data`, an account that its buyer alone has used
-    /// stays, as the service has the buyer's data.
-    pub fn close(self: &Arc<Self>, instance: &Instance, keeps_data: bool) -> bool {
+    /// the account is gone, so that its seat stays taken until then. An account that its buyer alone has used holds the buyer's
+    /// data, and stays unless there is a reason for its `deletion`.
+    pub fn close(self: &Arc<Self>, instance: &Instance, deletion: Option<Deletion>) -> bool {
         let mut sales = self.sales();
         // After a restart, only the file tells of the service.
         if !sales.contains_key(instance) && !self.is_stored(instance) {
             return false;
         }
         let sale = sales.entry(instance.clone()).or_default();
-        if std::mem::replace(&mut sale.is_closing, true) && keeps_data {
+        if std::mem::replace(&mut sale.is_closing, true) && deletion.is_none() {
             return true;
         }
         sale.open = None;
         let (lock, this, instance) = (Arc::clone(&sale.lock), Arc::clone(self), instance.clone());
         self.tasks.spawn(async move {
             let _lock = lock.lock().await;
-            let keeps_data = keeps_data && this.has_own_account(instance.allocation);
+            let keeps_data = deletion.is_none() && this.has_own_account(instance.allocation);
             // The workloads of a contract share its account, so the end of a refused one must not remove it.
             let is_used =
                 this.sales().iter().any(|(other, sale)| other.allocation == instance.allocation && !sale.is_closing);
             if !keeps_data && !is_used {
+                tracing::info!(%instance, reason = ?deletion, "removing an account");
                 this.remove(instance.allocation).await;
             }
             this.sales().remove(&instance);
-            let data = keeps_data.then_some(0);
+            let data = keeps_data.then(DataReport::default);
             let _ = this.agent.send_event(Event::Runtime(RuntimeEvent::Gone { instance, data })).await;
         });
         true
@@ -226,13 +227,22 @@ impl SoldServices {
         stored.is_some_and(|it| it.account.is_some() && matches!(it.access.account, AccountSource::Commands { .. }))
     }
 
-    /// Removes the accounts of contracts that ended while the node was down.
+    /// Returns the instances that have a file with an account.
+    fn stored(&self) -> impl Iterator<Item = Instance> {
+        fs::read_dir(&self.folder).into_iter().flatten().flatten().filter_map(|entry| {
+            let allocation = entry.file_name().to_string_lossy().parse().ok()?;
+            Some(Instance { allocation, workload: read(&self.file(allocation)).ok()??.workload })
+        })
+    }
+
+    /// Returns the instances whose accounts hold data of their buyers.
+    pub(super) fn with_data(&self) -> impl Iterator<Item = Instance> {
+        self.stored().filter(|instance| self.has_own_account(instance.allocation))
+    }
+
+    /// Removes the shared and the unfinished accounts of contracts that ended while the node was down.
     pub(super) fn remove_leftovers(self: &Arc<Self>, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
-        for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
-            let Ok(allocation) = entry.file_name().to_string_lossy().parse() else { continue };
-            let Ok(Some(stored)) = read(&self.file(allocation)) else { continue };
-            let id = format!("{allocation}/{}", stored.workload);
-            let Some(instance) = Instance::parse(&id).filter(|_| is_gone(&id)) else { continue };
+        for instance in self.stored().filter(|it| is_gone(&it.to_string()) && !self.has_own_account(it.allocation)) {
             // One that is here already is closed by the agent's order.
             let is_new = {
                 let mut sales = self.sales();
@@ -241,7 +251,7 @@ impl SoldServices {
                 is_new
             };
             if is_new {
-                self.close(&instance, false);
+                self.close(&instance, None);
             }
         }
     }

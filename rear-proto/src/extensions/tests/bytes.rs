@@ -7,6 +7,7 @@ use kernel::{DomainKey, FederationId, FlavourId, Key, NodeId, Resources, Span};
 use crate::{
     Epoch, Extensions, Party,
     cause::Cause,
+    data::VolumeState,
     extensions::{Extension, declaration::ascend, list::*},
     flavour::Domain,
     operator::{Description, Quota, ZoneId},
@@ -101,6 +102,11 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(fabric_request::KEEP_DATA, (), 5, "");
     pin!(fabric_request::LIQO, "ab".to_owned(), 6, "6162");
     pin!(fabric_request::ACCOUNTS, vec![1, 2], 16, "0102");
+    pin!(fabric_request::WANTED, (), 28, "");
+    pin!(fabric_request::DATA_FLAGS, 9, 29, "09");
+    pin!(fabric_request::ALLOWANCE, 0x0102, 30, "0000000000000102");
+    pin!(fabric_request::VOLUMES, VolumeState::Missing, 31, "01");
+    pin!(deployed::VOLUMES, VolumeState::Present, 3, "00");
     pin!(deployed::VERSION, epoch, 1, "01000000 0200000000000000");
     pin!(deployed::CAUSE, Cause::Exited(3), 2, "02 06");
     pin!(resource_offer::VERSION, epoch, 1, "01000000 0200000000000000");
@@ -109,6 +115,8 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(resource_offer::GIVES_ACCOUNTS, (), 4, "");
     pin!(resource_offer::DATA, (Span(0x0102), true), 5, "0201000000000000 01");
     pin!(resource_offer::LIQO, vec![0, b'a'], 6, "00 61");
+    pin!(resource_offer::OVERDUE, (), 7, "");
+    pin!(resource_offer::LONGEST_GRACE, Span::millis(0x0102), 8, "0201000000000000");
     pin!(opening::RUN, 0x0102, 1, "02010000");
     pin!(opening::KEEPS, (), 2, "");
     pin!(opening::HOP, Key([0xfe; 16]), 3, &id);

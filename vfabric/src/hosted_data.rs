@@ -1,0 +1,59 @@
+//! What a provider knows about the data of a workload that it hosts.
+
+use std::collections::BTreeSet;
+
+use rear_proto::{
+    data::{DataOptions, DataReport, VolumeState},
+    workload::{Image, LogLine, Workload},
+};
+
+use crate::record::WorkloadRecord;
+
+#[derive(Debug, Default)]
+pub(crate) struct HostedData {
+    /// The options of its latest Deploy.
+    pub(crate) options: DataOptions,
+    /// The options that the runtime has; `None` if it wasn't started in this run of the node.
+    pub(crate) granted: Option<DataOptions>,
+    /// All persistent volumes that it has had here. One that disappears stays in the list, so that it is missed.
+    pub(crate) volumes: BTreeSet<String>,
+    pub(crate) state: Option<VolumeState>,
+    pub(crate) bytes: u64,
+    /// The last lines of a run that was stopped while its owner was away, until the runtime has them again.
+    pub(crate) unread_log: Vec<LogLine>,
+}
+
+impl HostedData {
+    pub(crate) fn restored(record: &WorkloadRecord) -> Self {
+        let mut options = DataOptions::default();
+        (options.lifetimes, options.resumes) = (record.lifetimes, record.resumes);
+        Self {
+            options,
+            granted: None,
+            volumes: record.volumes.clone(),
+            state: (!record.volumes.is_empty()).then_some(VolumeState::Present),
+            bytes: record.data.unwrap_or_default(),
+            unread_log: record.lines.iter().filter(|_| record.end.is_none()).cloned().map(Into::into).collect(),
+        }
+    }
+
+    /// Takes a report of the runtime; returns whether it names new volumes.
+    pub(crate) fn note(&mut self, report: DataReport) -> bool {
+        let known = self.volumes.len();
+        self.volumes.extend(report.volumes);
+        self.bytes = report.bytes;
+        self.volumes.len() > known
+    }
+
+    /// Returns the options with an allowance of at most `room`.
+    pub(crate) fn within(&self, room: u64) -> DataOptions {
+        let mut options = self.options;
+        options.allowance = options.allowance.min(room);
+        options
+    }
+}
+
+/// Returns whether a workload asks for persistent volumes or an account.
+pub(crate) fn declares_data(workload: &Workload) -> bool {
+    matches!(workload.image, Image::Service { .. }) || workload.image.keeps_data()
+}

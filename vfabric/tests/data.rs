@@ -1,0 +1,228 @@
+//! The data of workloads, tested through the manager's inputs and effects.
+
+use kernel::Span;
+use manager_messages::{Keep, LeftData, ToOrchestrator, ToRear, ToVfabric};
+use rear_proto::{
+    Extensions,
+    data::{DataOptions, DataReport, Deletion, Lifetimes, PodOptions, VolumeState},
+    extensions::{fabric_request, resource_offer},
+    fabric::{FabricRequest, FabricResponse},
+    local::Placement,
+    pod::{Container, Pod},
+    workload::{Image, Restart, Status, Workload},
+};
+use vfabric::{
+    Config, Effect, Input,
+    messages::{RuntimeCommand, RuntimeEvent},
+};
+
+use crate::common::*;
+
+/// Returns a value from the first effect of the latest input that matches a pattern.
+macro_rules! effect {
+    ($test:expr, $pattern:pat => $value:expr) => {
+        $test.effects.iter().find_map(|effect| if let $pattern = effect { Some($value) } else { None })
+    };
+}
+
+fn with_containers() -> Config {
+    Config { runtimes: vec!["oci".to_owned()], ..config() }
+}
+
+/// A pod that declares no volumes.
+fn pod(grace_seconds: Option<u32>) -> Workload {
+    let pod = Pod::single(Container { name: "web".to_owned(), image: "web".to_owned(), ..Container::default() });
+    Workload { image: Image::Pod(Pod { grace_seconds, ..pod }.to_json()), ..workload("web") }
+}
+
+fn docker(allowance: u64) -> DataOptions {
+    let mut options = DataOptions::default();
+    (options.lifetimes, options.allowance) = (Lifetimes::Docker, allowance);
+    options
+}
+
+fn deploy_with(on: Placement, workload: Workload, options: DataOptions) -> Input {
+    Input::Manager(ToVfabric::Deploy { request: WEB, on, workload: Box::new(workload), options })
+}
+
+fn clear_with(keep: Keep) -> Input {
+    Input::Manager(ToVfabric::Clear { allocation: ALLOCATION, keep })
+}
+
+fn data(report: DataReport) -> Input {
+    Input::Runtime(RuntimeEvent::Data { instance: instance("web"), report })
+}
+
+fn gone_with(volumes: &[&str]) -> Input {
+    Input::Runtime(RuntimeEvent::Gone { instance: instance("web"), data: Some(report(volumes, 9)) })
+}
+
+fn started(test: &ManagerTest) -> Option<PodOptions> {
+    effect!(test, Effect::Runtime(RuntimeCommand::Start { options, .. }) => (**options).clone())
+}
+
+fn stopped(test: &ManagerTest) -> Option<Keep> {
+    effect!(test, Effect::Runtime(RuntimeCommand::Stop { keep, .. }) => *keep)
+}
+
+fn left(test: &ManagerTest) -> Option<LeftData> {
+    effect!(test, Effect::Rear(ToRear::Cleared { left, .. }) => *left).unwrap()
+}
+
+/// A provider that runs a customer's pod, whose image has these volumes.
+fn hosting(volumes: &[&str]) -> ManagerTest {
+    let (mut test, mut extensions) = (ManagerTest::provider_with(with_containers()), Extensions::new());
+    docker(0).write(&mut extensions);
+    let deploy = test.request_input(FabricRequest::Deploy(pod(None)), extensions);
+    for input in [deploy, data(report(volumes, 0)), status("web", Status::Running)] {
+        test.effects_of(input);
+    }
+    test
+}
+
+#[test]
+fn end_of_a_contract_deletes_nothing_and_only_volumes_are_wanted() {
+    for (volumes, is_wanted) in [(&["a"][..], true), (&[], false)] {
+        let mut test = hosting(volumes);
+        assert_eq!(stopped(test.on(closed(), &["stop web in 10s"])), Some(Keep::All));
+        assert_eq!(
+            left(test.on(gone_with(volumes), &["store web", "cleared"])),
+            Some(LeftData { bytes: 9, is_wanted })
+        );
+        let expiry = Keep::Nothing(Deletion::Expired);
+        assert_eq!(stopped(test.on(clear_with(expiry), &["stop web in 10s"])), Some(expiry));
+        assert_eq!(left(test.on(gone("web"), &["delete web", "cleared"])), None);
+    }
+}
+
+#[test]
+fn deletion_during_a_stop_follows_it() {
+    let mut test = hosting(&["a"]);
+    test.on(closed(), &["stop web in 10s"]).on(clear(), &[]).on(gone_with(&["a"]), &["stop web in 0s"]);
+    assert_eq!(stopped(&test), Some(DELETE));
+    test.on(gone("web"), &["delete web", "cleared"]);
+}
+
+#[test]
+fn owners_decision_outlasts_the_contract_and_a_restart() {
+    for (flags, keep) in [(&[5][..], Keep::Data), (&[5, 28], Keep::Wanted)] {
+        let mut test = hosting(&["a"]);
+        let flags = flags.iter().map(|number| (*number, Vec::new())).collect();
+        test.receives_with(FabricRequest::Undeploy { workload: "web".to_owned() }, flags, &["stop web in 10s"]);
+        test.effects_of(gone_with(&["a"]));
+        assert_eq!(stopped(test.restart().on(clear_with(Keep::All), &["stop web in 10s"])), Some(keep));
+        test.effects_of(gone_with(&["a"]));
+        assert_eq!(left(&test).unwrap().is_wanted, keep == Keep::Wanted);
+    }
+}
+
+#[test]
+fn volumes_that_have_disappeared_are_still_expected() {
+    for end in [gone_with(&["a"]), gone("web")] {
+        let mut test = hosting(&["a", "b"]);
+        test.effects_of(closed());
+        test.effects_of(end);
+        test.restart().effects_of(deploy_with(HERE, pod(None), docker(0)));
+        assert_eq!(started(&test).unwrap().volumes, report(&["a", "b"], 0).volumes);
+    }
+}
+
+#[test]
+fn customer_learns_of_missing_volumes_although_the_status_is_the_same() {
+    let (mut provider, mut missing) = (hosting(&["a"]), report(&[], 0));
+    missing.is_missing = true;
+    provider.on(data(missing), &["send Status web Running"]);
+    let message = effect!(provider, Effect::Send { message, .. } => (**message).clone()).unwrap();
+
+    let mut consumer = ManagerTest::consumer();
+    consumer.on(deploy_with(THERE, pod(None), docker(0)), &["send Deploy web"]);
+    let report = consumer.request_input(message.request.clone(), message.extensions);
+    assert_eq!(consumer.effects_of(report)[..2], ["volumes Missing", "status 7 Running"]);
+    let mut outdated = version(0, 1);
+    fabric_request::VOLUMES.write(&mut outdated, &VolumeState::Present);
+    consumer.receives_with(message.request, outdated, &["reply 2 done"]);
+}
+
+#[test]
+fn unknown_data_is_stored_reported_once_and_kept() {
+    let stored = || Input::Runtime(RuntimeEvent::Stored { instances: vec![instance("web")] });
+    hosting(&["a"]).on(stored(), &[]);
+    let mut test = ManagerTest::with(with_containers());
+    test.on(stored(), &["store web", "data found"]).restart().on(stored(), &[]);
+    assert_eq!(stopped(test.on(clear_with(Keep::All), &["stop web in 10s"])), Some(Keep::Wanted));
+    test.effects_of(gone_with(&["a"]));
+    assert_eq!(left(&test), Some(LeftData { bytes: 9, is_wanted: true }));
+    assert_eq!(test.manager.kept_on(ALLOCATION).collect::<Vec<_>>(), ["web"]);
+}
+
+#[test]
+fn allowance_follows_the_owner_and_the_room_without_a_restart() {
+    let room = |bytes| Input::Manager(ToVfabric::Room { allocation: ALLOCATION, bytes });
+    ManagerTest::with(with_containers())
+        .on(
+            deploy_with(HERE, pod(None), docker(500)),
+            &["store web", "start web within cpu 1, memory 64Mi", "written 0"],
+        )
+        .on(room(900), &[])
+        .on(deploy_with(HERE, pod(None), docker(1000)), &["allow 900"])
+        .on(data(report(&[], 100)), &[])
+        .on(data(report(&[], 10_000_000)), &["written 10000000"])
+        .on(room(300), &["allow 300"]);
+}
+
+#[test]
+fn workload_that_resumes_runs_again_after_a_restart_of_its_node() {
+    for resumes in [true, false] {
+        let (mut test, mut options) = (ManagerTest::with(with_containers()), docker(0));
+        options.resumes = resumes;
+        let deploy = || deploy_with(HERE, Workload { restart: Restart::Never, ..pod(None) }, options);
+        test.effects_of(deploy());
+        test.restart().effects_of(deploy());
+        assert_eq!(started(&test).is_some(), resumes);
+    }
+}
+
+#[test]
+fn log_of_a_workload_that_ended_with_its_contract_awaits_the_owner() {
+    for restart in [Restart::OnFailure, Restart::Never] {
+        let job = Workload { restart, ports: Vec::new(), ..pod(None) };
+        let mut test = ManagerTest::provider_with(with_containers());
+        test.effects_of_request(FabricRequest::Deploy(job.clone()));
+        let lines = Input::Runtime(RuntimeEvent::LastLines { instance: instance("web"), lines: vec![line(4)] });
+        for input in [status("web", Status::Running), closed(), lines, gone("web"), clear_with(Keep::All)] {
+            test.effects_of(input);
+        }
+        test.restart().effects_of(deploy_with(HERE, job, DataOptions::default()));
+        let lines = match restart {
+            Restart::Never => {
+                effect!(test, Effect::Orchestrator(ToOrchestrator::LastLines { lines, .. }) => lines.clone())
+            }
+            Restart::Always | Restart::OnFailure => started(&test).map(|options| options.earlier_log),
+        };
+        assert_eq!(lines, Some(vec![line(4)]), "{restart:?}");
+    }
+}
+
+#[test]
+fn grace_periods_of_minutes_are_honoured_up_to_the_limit() {
+    for (asked, granted) in [(None, 30), (Some(300), 300), (Some(3600), 600)] {
+        let (mut test, granted) = (ManagerTest::with(with_containers()), Span::secs(granted));
+        test.effects_of(deploy_with(HERE, pod(asked), DataOptions::default()));
+        test.on(clear_with(Keep::All), &[&format!("stop web in {granted}")]).quiet_for(granted);
+    }
+}
+
+#[test]
+fn consumer_reports_the_limit_and_waits_for_a_long_stop() {
+    let (mut test, mut extensions, limit) = (ManagerTest::new(), Extensions::new(), Span::secs(120));
+    resource_offer::LONGEST_GRACE.write(&mut extensions, &limit);
+    test.effects_of(peer());
+    test.responds_with("ResourceRequest", offer(), extensions, &["did ConsumerTold in Own(1)", "peered in Own(1)"]);
+    test.on(deploy_with(THERE, pod(Some(300)), docker(0)), &["send Deploy web"]);
+    let reported = effect!(test, Effect::Orchestrator(ToOrchestrator::Terms { longest_grace, .. }) => *longest_grace);
+    assert_eq!(reported, Some(Some(limit)));
+    test.responds("Deploy", FabricResponse::Deployed(Status::Starting), &["status 7 Starting"]);
+    test.effects_of(undeploy(THERE));
+    assert!(!test.advance(limit).contains(&"undeployed 7".to_owned()));
+    assert!(test.advance(Span::secs(5)).contains(&"undeployed 7".to_owned()));
+}
