@@ -93,6 +93,7 @@ impl Agent {
         self.managers.library.start(now, starts);
         self.deliver(now, started, &mut batch);
         self.announce_identity(now, Vec::new());
+        self.managers.link_data();
         let started = routed(route::rear, |out| self.managers.rear.start(now, starts, out));
         self.deliver(now, started, &mut batch);
         let started = routed(route::discovery, |out| self.managers.discovery.start(now, starts, out));

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{ContractId, Digest, DomainKey, FlavourId, Key, NodeId, QueryId, Resource, Resources, Time};
+use kernel::{ContractId, Digest, DomainKey, FlavourId, Key, NodeId, Quantity, QueryId, Resource, Resources, Time};
 use rear::Status;
 use rear_proto::{local::Side, operator::ZoneId};
 
@@ -26,6 +26,7 @@ pub struct Violation {
 ///
 /// So the taken part of a flavour never grows beyond the flavour's base, and a partner's part of a zone never grows
 /// beyond its quota. Either may stay beyond it, because an operator can reduce base and quota below earlier grants.
+/// The storage of kept data, and of orders that return to it, is exempt.
 #[derive(Debug, Default)]
 pub struct Grants {
     taken: BTreeMap<FlavourId, Resources>,
@@ -40,12 +41,13 @@ impl Grants {
     pub fn check(&mut self, managers: &Managers) -> Result<(), Violation> {
         let mut taken = BTreeMap::new();
         for book in managers.rear.books() {
+            let granted = without_storage(&book.taken, book.for_data);
             // Capacity taken before the first check is accepted.
-            let before = self.taken.get(&book.flavour).copied().unwrap_or(book.taken);
-            if let Some(over) = new_excess(&book.base, &before, &book.taken) {
+            let before = self.taken.get(&book.flavour).copied().unwrap_or(granted);
+            if let Some(over) = new_excess(&book.base, &before, &granted) {
                 return Err(Violation { number: 1, what: format!("flavour {}: {over}", book.flavour) });
             }
-            taken.insert(book.flavour, book.taken);
+            taken.insert(book.flavour, granted);
         }
         self.taken = taken;
         self.check_quotas(managers)
@@ -55,7 +57,8 @@ impl Grants {
         let (federation, mut all) = (&managers.federation, BTreeMap::new());
         for (partner, link) in federation.interconnect().links() {
             for (zone, _) in federation.interconnect().zones() {
-                let used = federation.taken(partner, zone);
+                let used =
+                    without_storage(&federation.taken(partner, zone), federation.returned_storage(partner, zone));
                 if used.is_zero() {
                     continue;
                 }
@@ -70,6 +73,10 @@ impl Grants {
         self.used = all;
         Ok(())
     }
+}
+
+const fn without_storage(all: &Resources, exempt: Quantity) -> Resources {
+    Resources { storage: all.storage.saturating_sub(exempt), ..*all }
 }
 
 /// Describes the first resource that exceeds `most` and has grown since `before`.

@@ -1,6 +1,7 @@
 //! The list of a node's managers, and the calls that reach each of them.
 
 use kernel::{ClockCorrection, Manager as _, Rng, Time, Wake};
+use manager_messages::Customer;
 use rear_proto::{RecordError, Table, local::NodeIdentity};
 
 use crate::{
@@ -96,11 +97,22 @@ managers! {
 }
 
 impl Managers {
-    /// Returns the name of a workload that may lose the data of its volumes if this node is drained: its contract keeps none, or
-    /// there is no room for kept data.
+    /// Returns the name of a workload that would lose the data of its volumes if this node were drained, because it keeps none.
     pub fn endangered_by_drain(&self) -> Option<String> {
-        let first = self.vfabric.with_data().find(|instance| !self.rear.keeps_after_drain(&instance.allocation));
+        let first = self.vfabric.with_data().find(|instance| !self.rear.keeps_data(&instance.allocation));
         first.map(|instance| instance.workload)
+    }
+
+    /// Before REAR and Contract start: gives each what the rows of the other say about data.
+    pub(crate) fn link_data(&mut self) {
+        let Self { rear, contract, federation, .. } = self;
+        rear.complete_sales(|buyer, id| {
+            let is_abroad = id.is_some_and(|id| contract.is_abroad(&id));
+            let relayed = if is_abroad { Customer::Foreign } else { Customer::Domain };
+            (federation.customer_behind(&buyer, id).unwrap_or(relayed), id.and_then(|id| contract.data_name(&id)))
+        });
+        rear.restore_places(|id| contract.remote_data(id));
+        rear.data_names().for_each(|(name, allocation)| contract.restore_data_name(name, allocation));
     }
 
     /// Creates all managers with empty state.
@@ -108,6 +120,7 @@ impl Managers {
         let me = identity.signer.id();
         (config.orchestrator.lease, config.vfabric.lease) = (config.contract.lease, config.contract.lease);
         config.orchestrator.keep_data = config.rear.keep_data;
+        config.orchestrator.becomes_overdue = config.rear.becomes_overdue();
         Self {
             orchestrator: orchestrator::Manager::new(config.orchestrator, me),
             rear: rear::Manager::new(config.rear, me, identity.domain),

@@ -133,7 +133,9 @@ pub(crate) fn discovery(effect: discovery::Effect, out: &mut Vec<Destination>) {
         E::Resolved { allocation: order, quota_order: Some(quota_order), route } => {
             ToFederation::TakeQuota { order, quota_order, route }.into()
         }
-        E::Resolved { allocation, quota_order: None, route } => ToContract::Resolved { allocation, route }.into(),
+        E::Resolved { allocation, quota_order: None, route } => {
+            ToContract::Resolved { allocation, route, share: None }.into()
+        }
         E::TestAddresses(member) => Destination::Output(Output::TestAddresses(member)),
         E::PullCommandDone { ticket, result } => {
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Followed) })
@@ -250,6 +252,7 @@ pub(crate) fn vfabric(effect: vfabric::Effect, out: &mut Vec<Destination>) {
 pub(crate) fn federation(effect: federation::Effect, out: &mut Vec<Destination>) {
     use federation::Effect as E;
     let last = match effect {
+        E::Rear(message) => message.into(),
         E::Discovery(message) => message.into(),
         E::Contract(message) => message.into(),
         E::SendRequest { request_id, to, request, deadline } => Destination::SendRequest {

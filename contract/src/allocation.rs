@@ -1,5 +1,7 @@
 //! The ids of allocations. Each is derived from its order, so it stays the same after a restart.
 
+use std::collections::BTreeMap;
+
 use kernel::{AllocationId, Span};
 use rear_proto::Order;
 
@@ -10,13 +12,41 @@ pub(crate) fn node(order: &OrderName) -> AllocationId {
     AllocationId::derive("tombolo node 1", &[order.buyer.as_bytes(), order.key.as_bytes()])
 }
 
-/// Returns the id of the allocation that an order gets at the seller. If the seller grants a time without contact, `away`, the buyer
-/// can come back to its data. The channel key then names the allocation: a later order with the same key, by any path, leads to it
-/// again. The order alone doesn't tell: a seller may have granted it before its upgrade.
-pub(crate) fn granted(order: &Order, away: Option<Span>) -> AllocationId {
+/// Returns the name of an order's data. A later order with the same channel key, by any path, has the same name.
+pub(crate) fn data_name(order: &Order) -> AllocationId {
+    AllocationId::derive("tombolo node 2", &[&order.tunnel_key])
+}
+
+/// Returns the id of a new allocation at the seller, which grants `away` without contact. Volumes are named after it, so
+/// contracts without that time keep the ids that all versions give them.
+fn granted(order: &Order, away: Option<Span>) -> AllocationId {
     match away {
-        Some(_) => AllocationId::derive("tombolo node 2", &[&order.tunnel_key]),
+        Some(_) => data_name(order),
         None => node(&OrderName { buyer: order.buyer, key: order.key }),
+    }
+}
+
+/// The allocations at this seller, by the names of their data. REAR stores them.
+#[derive(Debug, Default)]
+pub(crate) struct DataNames(BTreeMap<AllocationId, AllocationId>);
+
+impl DataNames {
+    pub(crate) fn note(&mut self, name: AllocationId, allocation: Option<AllocationId>) {
+        match allocation {
+            Some(allocation) => self.0.insert(name, allocation),
+            None => self.0.remove(&name),
+        };
+    }
+
+    /// Returns the existing allocation that an order leads to. Data that was found after a restore has its id as its name.
+    pub(crate) fn find(&self, order: &Order) -> Option<AllocationId> {
+        let of_key = |key| node(&OrderName { buyer: order.buyer, key });
+        [of_key(order.key), data_name(order), of_key(order.channel())].iter().find_map(|name| self.0.get(name)).copied()
+    }
+
+    /// Returns the allocation of an order, existing or new.
+    pub(crate) fn allocation(&self, order: &Order, away: Option<Span>) -> AllocationId {
+        self.find(order).unwrap_or_else(|| granted(order, away))
     }
 }
 

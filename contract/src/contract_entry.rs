@@ -12,7 +12,7 @@ use rear_proto::{
 };
 
 use crate::{
-    allocation::{forwarding, granted, virtual_node},
+    allocation::{DataNames, forwarding, virtual_node},
     record::{ContractRecord, OrderName},
 };
 use renewals::PendingRenewal;
@@ -133,11 +133,11 @@ impl ContractEntry {
     }
 
     /// Returns the id of its allocation on this side.
-    pub(crate) fn allocation(&self) -> AllocationId {
+    pub(crate) fn allocation(&self, names: &DataNames) -> AllocationId {
         match self.record.side {
             Side::Consumer => virtual_node(&self.name()),
             Side::Provider if self.record.link.is_some() => forwarding(&self.name()),
-            Side::Provider => granted(&self.order, self.away),
+            Side::Provider => names.allocation(&self.order, self.away),
         }
     }
 
@@ -161,7 +161,7 @@ impl ContractEntry {
     pub(crate) fn bought(&self) -> BoughtContract {
         BoughtContract {
             id: self.id,
-            allocation: self.allocation(),
+            allocation: virtual_node(&self.name()),
             seller: self.order.seller,
             partition: self.order.partition,
             price: self.price,
@@ -169,14 +169,13 @@ impl ContractEntry {
     }
 
     /// Returns the summary of a sold contract for Virtual Fabric.
-    pub(crate) fn sold(&self) -> FoundContract {
+    pub(crate) fn sold(&self, names: &DataNames) -> FoundContract {
         FoundContract {
             id: self.id,
-            allocation: self.allocation(),
+            allocation: self.allocation(names),
             customer: self.order.buyer,
             partition: self.order.partition,
             abroad: self.record.abroad,
-            returns: self.away.is_some(),
         }
     }
 }

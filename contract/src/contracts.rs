@@ -9,7 +9,6 @@ use kernel::{
     ClockCorrection, ContractId, NodeId, Rebase as _, Span, Ticket, Time,
     planted::{self, Bug},
 };
-use manager_messages::FoundContract;
 use rear_proto::{Renewal, Row, Signed, flavour::Party, local::Side};
 
 use crate::{contract_entry::ContractEntry, record::End};
@@ -50,9 +49,9 @@ impl Contracts {
     }
 
     /// Finds a live contract that this node sold to a customer. Relayed contracts do not count.
-    pub(crate) fn sold_to(&self, customer: &NodeId, id: &ContractId) -> Option<FoundContract> {
+    pub(crate) fn sold_to(&self, customer: &NodeId, id: &ContractId) -> Option<&ContractEntry> {
         let sold = self.live(id).filter(|it| it.record.side == Side::Provider && it.record.link.is_none())?;
-        (sold.order.buyer == *customer).then(|| sold.sold())
+        (sold.order.buyer == *customer).then_some(sold)
     }
 
     /// Adds a live contract.

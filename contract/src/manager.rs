@@ -48,6 +48,7 @@ use rear_proto::{
 };
 
 use crate::{
+    allocation::DataNames,
     config::{Config, HOUR},
     contracts::Contracts,
     holds::Holds,
@@ -86,6 +87,7 @@ pub struct Manager {
     no_expiry_before: Time,
 
     pub(crate) sales: Sales,
+    data_names: DataNames,
     pub(crate) own_orders: OwnOrders,
     pub(crate) holds: Holds,
     pub(crate) contracts: Contracts,
@@ -124,6 +126,7 @@ impl Manager {
             started: Time::default(),
             no_expiry_before: Time::default(),
             sales: Sales::default(),
+            data_names: DataNames::default(),
             own_orders: OwnOrders::default(),
             holds: Holds::default(),
             contracts: Contracts::default(),
@@ -275,7 +278,8 @@ impl Manager {
                 self.look_up(cx, inquiry, contract, &customer, trace);
             }
             ToContract::Activated { contract } => self.activated(cx, contract),
-            ToContract::Resolved { allocation, route } => self.resolved(cx, allocation, route),
+            ToContract::DataAt { name, allocation } => self.data_names.note(name, allocation),
+            ToContract::Resolved { allocation, route, share } => self.resolved(cx, allocation, route, share),
             ToContract::Partners(partners) => {
                 self.partners = partners;
             }

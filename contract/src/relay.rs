@@ -18,10 +18,15 @@ use kernel::{
     planted::{self, Bug},
     rebase,
 };
-use manager_messages::{NextHop, ToNetwork};
+use manager_messages::{NextHop, Share, ToNetwork};
 use rear_proto::{
     Code, Endorsement, Order, Purchase, Refusal, RenewalRequest, Signed, Signer, Trace, away,
-    membership::Credentials,
+    extensions::{
+        Extended as _,
+        order::{RETURNS, SHARE},
+    },
+    local::Caller,
+    membership::{Credentials, Role},
     price::{Margin, Rate},
 };
 
@@ -89,7 +94,7 @@ pub(crate) fn key(front: &OrderName, me: &NodeId, next: &NodeId) -> Key {
 /// Returns a relay's own order for the order that it forwards. It depends on nothing but that order and the route.
 pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
     let name = OrderName { buyer: front.buyer, key: front.key };
-    Order {
+    let mut order = Order {
         key: key(&name, &me, &next_hop.seller.node),
         buyer: me,
         seller: next_hop.seller.node,
@@ -107,7 +112,22 @@ pub(crate) fn order(front: &Order, me: NodeId, next_hop: &NextHop) -> Order {
             None,
             Some(front.renewal()).filter(|renewal| *renewal != front.term),
         ),
+    };
+    if front.returns() {
+        order.set(RETURNS, &());
     }
+    order
+}
+
+/// Tells a provider of this domain the terms of the partner behind an order.
+pub(crate) fn add_share(order: &mut Order, Share { partner, zone, storage, is_loan }: Share) {
+    order.set(SHARE, &(partner, zone, storage, is_loan));
+}
+
+/// Returns these terms. Only the domain's own supernodes may state them.
+pub(crate) fn share_of(order: &Order, caller: &Caller) -> Option<Share> {
+    let (partner, zone, storage, is_loan) = order.get(SHARE)?;
+    matches!(caller, Caller::Member(Role::Supernode)).then_some(Share { partner, zone, storage, is_loan })
 }
 
 /// Returns the endorsement that a relay passes on with a tunnel key. Within a domain, a supernode's endorsement is

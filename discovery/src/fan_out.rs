@@ -20,6 +20,7 @@ pub(crate) struct DiscoveryRequest {
     pub(crate) ceiling: Option<Rate>,
     pub(crate) k: usize,
     pub(crate) exclude: Vec<FlavourId>,
+    pub(crate) with_data: Option<FlavourId>,
     pub(crate) trace: Trace,
 }
 
@@ -30,6 +31,8 @@ pub(crate) struct ListQuery {
     pub(crate) viewer: Viewer,
     pub(crate) selector: Selector,
     pub(crate) exclude: BTreeSet<FlavourId>,
+    /// The origin or the id of the offer that has the buyer's data; no number of others replaces it.
+    pub(crate) with_data: Option<FlavourId>,
     /// Number of further nodes that the query may pass.
     pub(crate) hops_left: u8,
 }
@@ -203,7 +206,7 @@ impl FanOut {
         let over = open == 0 || self.deadline <= now;
         let (done, rest) = std::mem::take(&mut self.waiters)
             .into_iter()
-            .partition(|waiter| over || (self.answers > 0 && waiter.has_enough()));
+            .partition(|waiter| over || (self.answers > 0 && self.query.with_data.is_none() && waiter.has_enough()));
         self.waiters = rest;
         let silent = if self.deadline <= now { self.silent.saturating_add(open) } else { self.silent };
         let early = open > 0 && self.deadline > now;

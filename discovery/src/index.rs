@@ -118,6 +118,13 @@ impl Offer {
     pub(crate) fn key(&self) -> OfferKey {
         (self.flavour.provider.node, self.flavour.id)
     }
+
+    /// Returns whether this is its origin, or its id for any viewer.
+    pub(crate) fn is_named(&self, name: FlavourId) -> bool {
+        [Some(self.flavour.origin), Some(self.flavour.id), self.aliases.inward, self.aliases.outward]
+            .contains(&Some(name))
+            || self.aliases.zoned.iter().any(|(_, id)| *id == name)
+    }
 }
 
 impl Index {

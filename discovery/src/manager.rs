@@ -213,8 +213,9 @@ impl Manager {
         };
         match pick {
             OfferQuery::Matching(selector) => self.on_paths(now, selector, k, fresh),
-            OfferQuery::Origin(origin, selector) => {
-                self.on_paths(now, selector, k, |offer| offer.flavour.origin == *origin && fresh(offer))
+            OfferQuery::WithData(name) => {
+                let named = self.index.all(OfferScope::Others).filter(|offer| offer.is_named(*name));
+                self.candidates_on_paths(now, named.filter(|it| fresh(it) && self.has_path(it)).take(k).collect())
             }
             // The caller named this flavour, so it may try it even if its provider seems unreachable.
             OfferQuery::Flavour(id, provider) => {
@@ -388,12 +389,12 @@ impl Manager {
                 self.max_age = max_age;
                 cx.emit(found(request, self.find(now, &pick, k, max_age)));
             }
-            ToDiscovery::Discover { request: number, selector, ceiling, k, exclude, trace } => {
-                let request = DiscoveryRequest { selector, ceiling, k, exclude, trace };
+            ToDiscovery::Discover { request: number, selector, ceiling, k, exclude, with_data, trace } => {
+                let request = DiscoveryRequest { selector, ceiling, k, exclude, with_data, trace };
                 self.discover(cx, LocalCaller::Rear(number), request);
             }
-            ToDiscovery::Resolve { allocation, flavour, partition, caller } => {
-                self.resolve(cx, allocation, flavour, partition, caller);
+            ToDiscovery::Resolve { allocation, flavour, partition, returns, caller } => {
+                self.resolve(cx, allocation, flavour, partition, returns, caller);
             }
             ToDiscovery::Path { node, news } => self.handle_path_news(now, node, news),
             ToDiscovery::Zones(zones) => self.set_zones(now, zones),
@@ -450,7 +451,14 @@ impl kernel::Manager for Manager {
                 }
             }
             Input::Discover { ticket, selector, k, explain } => {
-                let request = DiscoveryRequest { selector, ceiling: None, k, exclude: Vec::new(), trace: Trace::None };
+                let request = DiscoveryRequest {
+                    selector,
+                    ceiling: None,
+                    k,
+                    exclude: Vec::new(),
+                    with_data: None,
+                    trace: Trace::None,
+                };
                 self.discover(cx, LocalCaller::Operator { ticket, explain }, request);
             }
             Input::PeerRequest { ticket, from, caller, request, trace } => match *request {

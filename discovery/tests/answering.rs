@@ -4,7 +4,12 @@ use crate::common::*;
 use discovery::{Config, Effect, Input};
 use kernel::{FlavourId, Span};
 use manager_messages::ToDiscovery;
-use rear_proto::Response;
+use rear_proto::{
+    Response,
+    extensions::{Extended as _, list_flavours::WITH_DATA},
+    local::Caller,
+    message::List,
+};
 
 fn stocked() -> World {
     let mut world = world();
@@ -113,4 +118,30 @@ fn response_fits_its_frame() {
     };
     assert!(listed.partial && listed.flavours.len() > 50);
     assert!(rear_proto::wire::codec::encode(answer).len() < rear_proto::wire::frame::MAX_ANSWER as usize);
+}
+
+#[test]
+fn the_offer_with_the_data_comes_first_even_if_it_is_sold_out() {
+    let (mut world, sold) = (stocked(), at_epoch(offer(1, 1, 0, 8), 2));
+    world.own(sold.clone());
+    for (query, name) in [(1, sold.origin), (2, sold.id)] {
+        let mut list = list(query, "cpu>=1", 2);
+        list.set(WITH_DATA, &name);
+        assert_eq!(words(&world.list_from_member(2, list)), ["8", "9", "list [1 2] partial"]);
+    }
+}
+
+#[test]
+fn a_query_for_data_reaches_the_partners_and_shows_no_hidden_offer() {
+    let (mut world, own) = (supernode(Config::default()), offer(1, 1, 4, 8));
+    world.own(own.clone());
+    world.up_partner(5, BETA);
+    let naming = |query, name| {
+        let mut list = List { limit: 1, ..wide(query, "cpu>=1", 2) };
+        list.set(WITH_DATA, &name);
+        list
+    };
+    let sent = requests(&world.list_from_member(2, naming(1, FlavourId([9; 16]))));
+    assert_eq!(sent[0].2.get(WITH_DATA), Some(FlavourId([9; 16])));
+    assert_eq!(listed(&world.list_from(2, 5, Caller::Partner { domain: BETA, on: true }, naming(2, own.origin))), []);
 }

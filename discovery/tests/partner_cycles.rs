@@ -228,7 +228,13 @@ fn order_is_resolved_hop_by_hop() {
         let (domain, manager) = ring.nodes.get_mut(&at).unwrap();
         manager.handle(
             now,
-            Input::Manager(ToDiscovery::Resolve { allocation, flavour: id, partition: Default::default(), caller }),
+            Input::Manager(ToDiscovery::Resolve {
+                allocation,
+                flavour: id,
+                partition: Default::default(),
+                returns: false,
+                caller,
+            }),
             &mut out,
         );
         caller = Caller::Partner { domain: key(*domain), on: true };

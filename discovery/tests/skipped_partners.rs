@@ -17,7 +17,15 @@ use rear_proto::{
 
 /// Returns REAR's request to search other nodes.
 const fn discover(request: RequestId, selector: Selector, ceiling: Option<Rate>, exclude: Vec<FlavourId>) -> Input {
-    Input::Manager(ToDiscovery::Discover { request, selector, ceiling, k: 4, exclude, trace: Trace::None })
+    Input::Manager(ToDiscovery::Discover {
+        request,
+        selector,
+        ceiling,
+        k: 4,
+        exclude,
+        with_data: None,
+        trace: Trace::None,
+    })
 }
 
 #[test]

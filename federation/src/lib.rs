@@ -48,6 +48,7 @@ pub use clocks::ClockProblem;
 pub use config::Config;
 pub use manager::{
     Duplicate, IntroducedDomain, Loan, Manager, NetworkAccess, NetworkCaller, PartnerRequestView, Status, is_node_name,
+    loan_zone,
 };
 pub use messages::{Effect, Input};
 pub use record::{owner, owner_role};

@@ -32,6 +32,7 @@ mod replication;
 mod request_places;
 mod requests;
 mod restore;
+mod shares;
 mod status;
 mod waiting;
 mod zone_commands;
@@ -70,6 +71,7 @@ pub use loans::Loan;
 pub use names::is_node_name;
 pub use networks::{NetworkAccess, NetworkCaller};
 pub use partner_requests::PartnerRequestView;
+pub use shares::loan_zone;
 pub use status::Status;
 
 use connections::KeptConnection;

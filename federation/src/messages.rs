@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kernel::{AllocationId, Digest, NodeId, OutgoingRequestId, Span, Ticket, Time};
-use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation};
+use manager_messages::{Partner, ToContract, ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Refusal, Request, Response, Row,
     flavour::{Domain, Party},
@@ -174,6 +174,8 @@ pub enum Effect {
     Discovery(ToDiscovery),
     /// A message to Contract.
     Contract(ToContract),
+    /// A message to REAR.
+    Rear(ToRear),
     /// Sends a request to another node.
     SendRequest {
         /// The request's number; it comes back with the response.

@@ -3,10 +3,10 @@
 //!
 //! The rest of a quota is derived from its use, and never stored.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::planted::{self, Bug};
-use kernel::{AllocationId, ContractId, DomainKey, Resource, Resources, Span, Time};
+use kernel::{AllocationId, ContractId, DomainKey, Quantity, Resource, Resources, Span, Time};
 use manager_messages::QuotaOrder;
 use rear_proto::{
     Code, Refusal,
@@ -33,6 +33,8 @@ pub(crate) struct QuotaTable {
     recent: VecDeque<(Time, AllocationId)>,
     /// The orders that are unused after their firm time, by partner and zone.
     unused: UnusedSales<(DomainKey, ZoneId)>,
+    /// The orders since the start whose storage their provider has checked instead, because they return to data.
+    returning: BTreeSet<AllocationId>,
 }
 
 kernel::rebase!(QuotaTable: recent);
@@ -51,6 +53,7 @@ impl QuotaTable {
 
     pub(crate) fn remove(&mut self, order: &AllocationId) -> Option<QuotaUse> {
         self.unused.remove(order);
+        self.returning.remove(order);
         self.by_order.remove(order)
     }
 
@@ -88,6 +91,13 @@ impl QuotaTable {
         self.taken(partner, zone).saturating_sub(&self.unused.yielding(&(partner, zone.clone())))
     }
 
+    /// Returns the storage of a partner's orders in a zone that have returned to their data.
+    pub(crate) fn returned(&self, partner: DomainKey, zone: &ZoneId) -> Quantity {
+        let uses = self.returning.iter().filter_map(|order| self.by_order.get(order));
+        let own = uses.filter(|it| it.partner == partner && it.zone == *zone);
+        own.fold(Quantity::ZERO, |sum, it| sum.saturating_add(it.partition.storage))
+    }
+
     /// Takes an order's part of a quota, and removes the unused orders that it displaces; returns both. Repeating it changes
     /// nothing. `overlaps` returns whether a zone shares nodes with the order's zone.
     ///
@@ -101,21 +111,21 @@ impl QuotaTable {
         quota: &Quota,
         overlaps: impl Fn(&ZoneId) -> bool,
     ) -> Result<(QuotaUse, Vec<(AllocationId, UnusedSale)>), Refusal> {
-        let QuotaOrder { partner, zone, partition, free } = quota_order;
+        let QuotaOrder { partner, zone, partition, free, returns } = quota_order;
+        let checked = if returns { Resources { storage: Quantity::ZERO, ..partition } } else { partition };
         while self.recent.front().is_some_and(|(since, _)| *since + REPORT_DELAY <= now) {
             self.recent.pop_front();
         }
         let before = self.by_order.remove(&order);
         let taken = self.kept(partner, &zone);
-        let refusal = if taken.checked_add(&partition).is_none_or(|sum| quota.limit.holds(&sum).is_err())
-            && !planted::is(Bug::ExceedQuota)
-        {
+        let left = quota.limit.saturating_sub(&taken);
+        let refusal = if left.holds(&checked).is_err() && !planted::is(Bug::ExceedQuota) {
             let text = format!("quota exceeded in zone {zone}: the limit is {}, and {taken} is in use", quota.limits());
             Some(Refusal::new(Code::QuotaExceeded, text))
         } else {
             let lately = self.recently_taken(overlaps);
             let guaranteed = quota.guaranteed.saturating_sub(&taken);
-            free.filter(|free| !fits(&partition, &guaranteed, free, &lately)).map(|free| {
+            free.filter(|free| !fits(&checked, &guaranteed, free, &lately)).map(|free| {
                 let left = free.saturating_sub(&lately);
                 let text =
                     format!("not enough free capacity in zone {zone}: {left} is left after other partners' guarantees");
@@ -126,13 +136,13 @@ impl QuotaTable {
             self.by_order.extend(before.map(|before| (order, before)));
             return Err(refusal);
         }
-        let left = quota.limit.saturating_sub(&taken);
-        let displaced = self.unused.displaced(&(partner, zone.clone()), &left, &partition, None).unwrap_or_default();
+        let displaced = self.unused.displaced(&(partner, zone.clone()), &left, &checked, None).unwrap_or_default();
         for (order, _) in &displaced {
             self.remove(order);
         }
         let quota_use = QuotaUse { partner, zone, partition, contract: before.and_then(|before| before.contract) };
         self.by_order.insert(order, quota_use.clone());
+        self.returning.extend(returns.then_some(order));
         self.recent.push_back((now, order));
         Ok((quota_use, displaced))
     }

@@ -72,7 +72,7 @@ kinds! {
     Schedules = "schedules", stops_work: false;
     /// A provider has long been silent.
     Silence = "silence", stops_work: false;
-    /// Data was removed early.
+    /// Kept data is overdue, has no known owner, or exceeds its limits.
     Data = "data", stops_work: false;
     /// A GPU is faulty, or an offer has GPUs that the machine can't supply.
     Gpus = "gpus", stops_work: false;

@@ -71,7 +71,13 @@ pub(crate) trait Orders {
 impl Orders for Net {
     /// Places an order of alpha for one of beta's zones.
     fn order(&mut self, number: u8, zone: u8, cpu: u64) -> Result<(), Refusal> {
-        let quota_order = QuotaOrder { partner: key("alpha"), zone: zone_id(zone), partition: cores(cpu), free: None };
+        let quota_order = QuotaOrder {
+            partner: key("alpha"),
+            zone: zone_id(zone),
+            partition: cores(cpu),
+            free: None,
+            returns: false,
+        };
         let (order, route) = (AllocationId([number; 16]), Ok(OrderRoute::Here(kernel::FlavourId([1; 16]))));
         self.input(BETA, Input::Manager(ToFederation::TakeQuota { order, quota_order: Box::new(quota_order), route }));
         self.quota_results.pop().unwrap().2
@@ -124,6 +130,22 @@ fn zone_opens_once_shared_and_registered() {
 }
 
 #[test]
+fn an_order_that_returns_to_data_may_exceed_only_the_quota_of_storage() {
+    let mut limited = quota(4, 0);
+    limited.limit.storage = Quantity::bytes(1);
+    let mut net = sharing(Some(limited));
+    for (number, cpu, returns, passes) in [(1, 1, false, false), (2, 5, true, false), (3, 1, true, true)] {
+        let partition = kernel::Resources { storage: Quantity::bytes(2), ..cores(cpu) };
+        let quota_order =
+            Box::new(QuotaOrder { partner: key("alpha"), zone: zone_id(1), partition, free: None, returns });
+        let (order, route) = (AllocationId([number; 16]), Ok(OrderRoute::Here(kernel::FlavourId([1; 16]))));
+        net.input(BETA, Input::Manager(ToFederation::TakeQuota { order, quota_order, route }));
+        assert_eq!(net.quota_results.pop().unwrap().2.is_ok(), passes, "{number}");
+    }
+    assert_eq!(net.order(4, 1, 1), Ok(()), "it needs no storage");
+}
+
+#[test]
 fn quota_is_enforced_and_returned() {
     let mut net = sharing(Some(quota(4, 0)));
     assert_eq!(net.order(1, 1, 3), Ok(()));
@@ -161,7 +183,13 @@ fn guaranteed_capacity_is_kept_for_its_partner() {
     let with_memory = |cpu: u64, bytes: u64| Resources { memory: Quantity::bytes(bytes), ..cores(cpu) };
     let mut order = |number: u8, partner: &str, cpu: u64, free: Option<u64>| {
         let free = free.map(|free| with_memory(free, 1000));
-        let quota_order = QuotaOrder { partner: key(partner), zone: zone_id(1), partition: with_memory(cpu, 10), free };
+        let quota_order = QuotaOrder {
+            partner: key(partner),
+            zone: zone_id(1),
+            partition: with_memory(cpu, 10),
+            free,
+            returns: false,
+        };
         let (order, route) = (AllocationId([number; 16]), Ok(OrderRoute::Here(kernel::FlavourId([1; 16]))));
         net.input(BETA, Input::Manager(ToFederation::TakeQuota { order, quota_order: Box::new(quota_order), route }));
         net.quota_results.pop().unwrap().2.map_err(|refusal| refusal.code())

@@ -54,6 +54,11 @@ impl Order {
         self.get(order::CHANNEL).unwrap_or(self.key)
     }
 
+    /// Returns whether the buyer says that it comes back to the data of an earlier order. Only the provider can check that.
+    pub fn returns(&self) -> bool {
+        self.has(order::CHANNEL) || self.has(order::RETURNS)
+    }
+
     /// Returns the term of each renewal.
     pub fn renewal(&self) -> Span {
         self.get(order::RENEWAL).filter(is_set).unwrap_or(self.term)

@@ -6,12 +6,17 @@
 //!     ▲                                              └──its data is left──► Kept ──its time is over──► Released
 //!     └───────────────────── a later order of the same user ─────────────────┘
 //! ```
-//! A kept allocation takes only storage.
+//! A kept allocation takes only the bytes of its data.
 //! An allocation of type Forwarding takes no capacity and has no workloads: it is freed as soon as it is closed.
 
-use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Time};
-use rear_proto::{Epoch, Record, price::Rate, wire::codec};
+mod record;
+
+use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Quantity, Resources, Span, Time};
+use manager_messages::{Customer, Share};
+use rear_proto::{Epoch, data::Deletion, price::Rate};
 use serde::{Deserialize, Serialize};
+
+use crate::config::Config;
 
 /// An allocation, as stored and shown.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,12 +29,44 @@ pub struct Allocation {
     pub contract: Option<ContractId>,
     /// The allocated amount.
     pub resources: Resources,
-    /// Whether its user can come back to the data here by a later order.
-    pub returns: bool,
     /// The data that is here without a user, or was until the user came back.
     pub kept: Option<KeptData>,
     /// Its GPUs on this machine, by their names for the container engine.
     pub devices: Vec<String>,
+    pub custody: Custody,
+}
+
+/// The terms for the data of an allocation of this node's capacity. They outlast its contracts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Custody {
+    /// The name by which orders of other nodes find the data.
+    pub name: Option<AllocationId>,
+    /// The owner of the data, if it is known.
+    pub customer: Option<Customer>,
+    /// The longest time that the owner was told.
+    pub kept_for: Span,
+    /// Whether the owner was told that the data becomes overdue after that time.
+    pub becomes_overdue: bool,
+    /// The storage that a returning owner always gets: the most that it has had before.
+    pub assured: Quantity,
+    /// The reason for which the data is being deleted.
+    pub deletion: Option<Deletion>,
+    /// The latest restore of this node that these terms take into account.
+    pub restore: Option<Key>,
+}
+
+/// The terms for data that the present settings give.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Promise {
+    kept_for: Span,
+    becomes_overdue: bool,
+    restore: Option<Key>,
+}
+
+impl Promise {
+    pub(crate) fn of(config: &Config) -> Self {
+        Self { kept_for: config.keep_data, becomes_overdue: config.becomes_overdue(), restore: config.restore }
+    }
 }
 
 /// Data that stays after a contract or an intent.
@@ -37,16 +74,28 @@ pub struct Allocation {
 pub struct KeptData {
     /// Since when nobody uses it.
     pub since: Time,
-    /// How long it stays; zero once it is being removed. Only the time in which this node runs counts.
+    /// The rest of its time. Only the time in which this node runs counts.
     pub left: Span,
     /// Its bytes, as far as they are known.
     pub bytes: u64,
+    pub expiry: Expiry,
+}
+
+/// What happens to kept data at the end of its time; a later variant protects it better.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Expiry {
+    /// It is deleted.
+    Deletion,
+    /// It becomes overdue.
+    Overdue,
+    /// It has no time, since nobody knows what its owner was told.
+    Never,
 }
 
 kernel::rebase!(KeptData: since);
 kernel::rebase!(Allocation: kept);
 
-/// The four types of allocation.
+/// The types of allocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     /// This node provides capacity to a buyer.
@@ -76,6 +125,11 @@ pub enum Role {
         /// The request that uses it.
         origin: Key,
     },
+    /// This node has data that its ledger doesn't explain.
+    Found {
+        /// The own flavour whose storage it takes.
+        flavour: Option<FlavourId>,
+    },
 }
 
 /// The status of an allocation.
@@ -91,59 +145,51 @@ pub enum Status {
     Kept,
 }
 
-impl Record for Allocation {
-    const VERSION: u16 = 4;
+impl Allocation {
+    /// Creates an inactive allocation without a contract.
+    pub(crate) fn new(id: AllocationId, role: Role, resources: Resources) -> Self {
+        let (status, custody) = (Status::Inactive, Custody::default());
+        Self { id, role, status, contract: None, resources, kept: None, devices: Vec::new(), custody }
+    }
 
-    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
-        match version {
-            1 => v1::read(bytes),
-            2 => {
-                let lacking = codec::encode(&(false, None::<KeptData>, Vec::<String>::new()));
-                let decoded = codec::decode::<Self>(&[bytes, &lacking].concat()).map_err(|error| error.to_string())?;
-                // This node's own intents come back to their data.
-                Ok(Self { returns: matches!(decoded.role, Role::Local { .. }), ..decoded })
-            }
-            3 => codec::decode(&[bytes, &codec::encode(&Vec::<String>::new())].concat())
-                .map_err(|error| error.to_string()),
-            _ => Err(format!("unknown version {version}")),
+    /// Sets the terms that its owner is told from now on. They never become worse.
+    pub(crate) fn promise(&mut self, promise: Promise) {
+        let is_borrowed = self.share().is_some_and(|share| share.is_loan) && self.is_free();
+        let custody = &mut self.custody;
+        custody.becomes_overdue |=
+            promise.becomes_overdue && (is_borrowed || custody.customer == Some(Customer::Domain));
+        custody.kept_for = custody.kept_for.max(promise.kept_for);
+        custody.restore = promise.restore;
+    }
+
+    /// Returns whether it is sold for nothing. An empty partition doesn't tell, since it has no price in any offer.
+    pub(crate) fn is_free(&self) -> bool {
+        matches!(self.role, Role::Node { price, .. } if price.amount.0 == 0) && !self.resources.is_zero()
+    }
+
+    /// Returns whether its data belongs to this node's own intents.
+    pub const fn is_local(&self) -> bool {
+        matches!(self.role, Role::Local { .. })
+    }
+
+    /// Returns the terms of its customer, if that is a partner that has ordered in a zone.
+    pub const fn share(&self) -> Option<&Share> {
+        match &self.custody.customer {
+            Some(Customer::Partner(share)) => Some(share),
+            Some(Customer::Domain | Customer::Foreign) | None => None,
         }
     }
 }
 
-/// Version 1, in which Forwarding had no seller. No such row was ever written.
-mod v1 {
-    use super::{AllocationId, ContractId, Deserialize, Epoch, FlavourId, Key, NodeId, Rate, Resources, Status, codec};
-
-    #[derive(Deserialize)]
-    struct Allocation {
-        id: AllocationId,
-        role: Role,
-        status: Status,
-        contract: Option<ContractId>,
-        resources: Resources,
+impl KeptData {
+    /// Returns whether its time is over, and it stays until somebody deletes it.
+    pub fn is_overdue(&self) -> bool {
+        self.expiry == Expiry::Overdue && self.left == Span::ZERO
     }
 
-    #[derive(Deserialize)]
-    enum Role {
-        Node { flavour: FlavourId, buyer: NodeId, price: Rate, granted: Epoch },
-        VirtualNode { key: Key, seller: NodeId, price: Rate, origin: Option<Key> },
-        Forwarding { buyer: NodeId },
-        Local { flavour: FlavourId, origin: Key },
-    }
-
-    pub(super) fn read(bytes: &[u8]) -> Result<super::Allocation, String> {
-        let Allocation { id, role, status, contract, resources } =
-            codec::decode(bytes).map_err(|error| error.to_string())?;
-        let role = match role {
-            Role::Node { flavour, buyer, price, granted } => super::Role::Node { flavour, buyer, price, granted },
-            Role::VirtualNode { key, seller, price, origin } => super::Role::VirtualNode { key, seller, price, origin },
-            Role::Local { flavour, origin } => super::Role::Local { flavour, origin },
-            Role::Forwarding { buyer } => {
-                return Err(format!("allocation {id} forwards for {buyer}, but has no seller"));
-            }
-        };
-        let returns = matches!(role, super::Role::Local { .. });
-        Ok(super::Allocation { id, role, status, contract, resources, returns, kept: None, devices: Vec::new() })
+    /// Returns whether its time is still running.
+    pub(crate) fn is_timed(&self) -> bool {
+        self.expiry != Expiry::Never && !self.is_overdue()
     }
 }
 
@@ -152,7 +198,7 @@ impl Role {
     pub const fn buyer(&self) -> Option<NodeId> {
         match self {
             Self::Node { buyer, .. } => Some(*buyer),
-            Self::VirtualNode { .. } | Self::Forwarding { .. } | Self::Local { .. } => None,
+            Self::VirtualNode { .. } | Self::Forwarding { .. } | Self::Local { .. } | Self::Found { .. } => None,
         }
     }
 
@@ -163,6 +209,7 @@ impl Role {
             Self::VirtualNode { .. } => "VirtualNode",
             Self::Forwarding { .. } => "Forwarding",
             Self::Local { .. } => "Local",
+            Self::Found { .. } => "Found",
         }
     }
 
@@ -170,6 +217,7 @@ impl Role {
     pub const fn flavour(&self) -> Option<FlavourId> {
         match self {
             Self::Node { flavour, .. } | Self::Local { flavour, .. } => Some(*flavour),
+            Self::Found { flavour } => *flavour,
             Self::VirtualNode { .. } | Self::Forwarding { .. } => None,
         }
     }

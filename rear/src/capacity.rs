@@ -11,6 +11,7 @@
 
 mod devices;
 mod engine_disk;
+mod storage;
 mod unused;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -19,7 +20,7 @@ use kernel::{
     AllocationId, ClockCorrection, FlavourId, Key, NodeId, Quantity, Resources,
     planted::{self, Bug},
 };
-use manager_messages::ToDiscovery;
+use manager_messages::{Customer, ToContract, ToDiscovery};
 use rear_proto::{
     Code, Epoch, Flavour, RecordError, Refusal, Row, Table, Trace,
     flavour::{Domain, Party},
@@ -33,8 +34,10 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use self::storage::Excess;
 use crate::{
-    allocation::{Allocation, KeptData, Role, Status},
+    allocation::{Allocation, Custody, KeptData, Promise, Role, Status},
+    config::Config,
     messages::{Context, Effect},
     offer::{Access, Offer},
 };
@@ -52,6 +55,13 @@ pub(crate) struct Capacity {
     parts: BTreeSet<(FlavourId, AllocationId)>,
     /// The allocations that are unused after their firm time; Contract names them again after a restart.
     unused: UnusedSales<FlavourId>,
+    /// The allocations that may write beyond their storage; the Virtual Fabric names them again after a restart.
+    writers: BTreeMap<AllocationId, storage::Writer>,
+    /// Whether the room of writers may have changed since they were told.
+    is_room_stale: bool,
+    /// The part of an offer's storage that kept data may take, in per cent.
+    kept_storage: u64,
+    promise: Promise,
     /// The GPUs of this machine; `None` if offers are not checked against them.
     devices: Option<Vec<Device>>,
     /// Whether nothing is offered for now, not even to this node's own intents.
@@ -129,9 +139,9 @@ pub fn configured_offers<'a>(rows: impl IntoIterator<Item = &'a [u8]>) -> Result
 
 /// The party that takes capacity.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Consumer {
+pub(crate) enum Consumer<'a> {
     /// Another node: needs a valid partition and a price within its ceiling.
-    Remote { buyer: NodeId, ceiling: Rate, returns: bool },
+    Remote { buyer: NodeId, ceiling: Rate, name: AllocationId, customer: &'a Customer },
     /// This node: any amount that fits, without a price.
     Local { origin: Key },
 }
@@ -153,14 +163,16 @@ pub struct Account {
     pub epoch: Epoch,
     /// Its total capacity.
     pub base: Resources,
-    /// Capacity that is allocated and not freed. Exceeds `base` only after the operator has reduced that.
+    /// Capacity that is allocated and not freed. Exceeds `base` only by `for_data`, or after the operator has reduced that.
     pub taken: Resources,
+    /// The storage in it that belongs to kept data, or to owners who have returned to theirs.
+    pub for_data: Quantity,
     /// Capacity that is available, with that of unused sales that yield.
     pub available: Resources,
 }
 
 impl Capacity {
-    pub(crate) fn new(me: NodeId, domain: Domain, released_shown: usize, devices: Option<Vec<Device>>) -> Self {
+    pub(crate) fn new(me: NodeId, domain: Domain, config: &Config) -> Self {
         Self {
             me,
             domain,
@@ -169,11 +181,15 @@ impl Capacity {
             allocations: BTreeMap::new(),
             parts: BTreeSet::new(),
             unused: UnusedSales::default(),
-            devices,
+            writers: BTreeMap::new(),
+            is_room_stale: false,
+            promise: Promise::of(config),
+            kept_storage: config.kept_storage.min(100),
+            devices: config.gpus.clone(),
             draining: false,
             is_engine_full: false,
             released: VecDeque::new(),
-            released_shown,
+            released_shown: config.released_shown,
             epoch: Epoch::default(),
         }
     }
@@ -182,7 +198,13 @@ impl Capacity {
 
     /// Returns the current state of an own flavour, if it is offered.
     pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
-        let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining && !self.lacks_disk(own))?;
+        let flavour = self.unpaused(id)?;
+        if self.is_paused(id) { self.paused(flavour) } else { Some(flavour) }
+    }
+
+    /// Returns the same as if the disk had room.
+    fn unpaused(&self, id: &FlavourId) -> Option<Flavour> {
+        let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining)?;
         let Some(devices) = self.devices_for(&own.offer) else {
             return Some(self.as_flavour(id, &own.offer, own.epoch));
         };
@@ -259,6 +281,7 @@ impl Capacity {
                 epoch: own.epoch,
                 base,
                 taken: self.taken(id),
+                for_data: self.for_data(id),
                 available: self.available(id, &base),
             }
         })
@@ -284,15 +307,23 @@ impl Capacity {
     }
 
     fn available(&self, id: &FlavourId, base: &Resources) -> Resources {
-        base.saturating_sub(&self.taken(id).saturating_sub(&self.unused.yielding(id)))
+        base.saturating_sub(&self.used(id))
+    }
+
+    /// Returns the capacity of a flavour that no new order can have.
+    fn used(&self, id: &FlavourId) -> Resources {
+        let firm = self.taken(id).saturating_sub(&self.unused.yielding(id));
+        Resources { storage: firm.storage.saturating_add(self.unreserved_of(id)), ..firm }
+    }
+
+    fn parts_of(&self, id: &FlavourId) -> impl Iterator<Item = &Allocation> {
+        let all = (*id, AllocationId([0; 16]))..=(*id, AllocationId([0xff; 16]));
+        self.parts.range(all).filter_map(|(_, allocation)| self.allocations.get(allocation))
     }
 
     /// Returns the capacity of a flavour that is allocated and not freed.
     fn taken(&self, id: &FlavourId) -> Resources {
-        let first = (*id, AllocationId([0; 16]));
-        let last = (*id, AllocationId([0xff; 16]));
-        let parts = self.parts.range(first..=last).filter_map(|(_, allocation)| self.allocations.get(allocation));
-        let parts = parts.filter(|part| part.status != Status::Kept || !planted::is(Bug::SellKept));
+        let parts = self.parts_of(id).filter(|part| part.status != Status::Kept || !planted::is(Bug::SellKept));
         parts.fold(Resources::default(), |sum, part| sum.saturating_add(&part.resources))
     }
 
@@ -303,14 +334,14 @@ impl Capacity {
     ///
     /// # Errors
     /// `NotFound`; for other nodes also `BelowMinimum`, `NotAStep`, `TooLarge`, `PriceTooLow` and `CurrencyMismatch`;
-    /// `Unavailable`; `Closed` or `KeyReused` if the id was used before.
+    /// `Unavailable`; `QuotaExceeded`; `Closed` or `KeyReused` if the id was used before.
     pub(crate) fn take(
         &mut self,
         cx: &mut Context<'_>,
         id: AllocationId,
         flavour: FlavourId,
         part: Resources,
-        consumer: Consumer,
+        consumer: Consumer<'_>,
         trace: Trace,
     ) -> Result<Grant, Refusal> {
         let kept = match self.allocations.get(&id) {
@@ -318,16 +349,19 @@ impl Capacity {
             Some(old) => return repeated_grant(old, flavour, &part, consumer),
             None => None,
         };
-        let kept_here = kept.as_ref().filter(|kept| kept.role.flavour() == Some(flavour));
-        let own_storage = kept_here.map(|kept| kept.resources).unwrap_or_default();
-        if self.own.get(&flavour).is_some_and(|own| !own.withdrawn && self.lacks_disk(own)) {
+        if kept.is_none() && self.is_paused(&flavour) {
             return Err(Refusal::new(Code::Unavailable, format!("flavour {flavour}: its disk is nearly full")));
         }
         let offered = self
-            .flavour(&flavour)
+            .unpaused(&flavour)
             .ok_or_else(|| Refusal::new(Code::NotFound, format!("flavour {flavour} is not offered here")))?;
+        // An empty partition runs nothing, but lets an owner delete its data while all capacity is sold.
+        if matches!(consumer, Consumer::Remote { .. }) && !(kept.is_some() && part.is_zero()) {
+            partition::check(&offered, &part)?;
+        }
         let price = price_for(&offered, &part, consumer)?;
-        let available = offered.available.saturating_add(&own_storage);
+        let storage = self.storage_for(&offered, part.storage, consumer, kept.as_ref())?;
+        let available = Resources { storage, ..offered.available };
         if let Err(shortage) = available.holds(&part)
             && !planted::is(Bug::SkipHoldCheck)
         {
@@ -339,7 +373,14 @@ impl Capacity {
             Consumer::Remote { buyer, .. } => (Role::Node { flavour, buyer, price, granted: epoch }, Status::Inactive),
             Consumer::Local { origin } => (Role::Local { flavour, origin }, Status::Active),
         };
-        let returns = matches!(consumer, Consumer::Local { .. } | Consumer::Remote { returns: true, .. });
+        let (name, customer) = match consumer {
+            Consumer::Remote { name, customer, .. } => (Some(name), Some(customer.clone())),
+            Consumer::Local { .. } => (None, Some(Customer::Domain)),
+        };
+        let before =
+            kept.as_ref().map(|it| Custody { assured: it.custody.assured.max(part.storage), ..it.custody.clone() });
+        let custody = Custody { name, customer, ..before.unwrap_or_default() };
+        cx.emit_all(name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: Some(id) })));
         if matches!(consumer, Consumer::Remote { .. }) {
             report_step(cx, trace, Action::FlavourReduced);
         }
@@ -351,7 +392,9 @@ impl Capacity {
         let kept = kept.and_then(|kept| kept.kept).filter(|_| status == Status::Inactive);
         let devices = self.choose_devices(&flavour, part.gpu);
         let has_devices = !devices.is_empty();
-        self.put(cx, Allocation { id, role, status, contract: None, resources: part, returns, kept, devices });
+        let mut allocation = Allocation { id, role, status, contract: None, resources: part, kept, devices, custody };
+        allocation.promise(self.promise);
+        self.put(cx, allocation);
         if let Some(earlier) = earlier {
             self.changed(cx, earlier);
         }
@@ -366,6 +409,8 @@ impl Capacity {
     pub(crate) fn free(&mut self, cx: &mut Context<'_>, id: &AllocationId) -> Option<Allocation> {
         let mut freed = self.allocations.remove(id)?;
         self.unused.remove(id);
+        self.writers.remove(id);
+        cx.emit_all(freed.custody.name.map(|name| Effect::Contract(ToContract::DataAt { name, allocation: None })));
         cx.emit(Effect::Keep(Row::drop(Table::Allocations, id.as_bytes())));
         if let Some(flavour) = freed.role.flavour() {
             self.parts.remove(&(flavour, *id));
@@ -386,11 +431,17 @@ impl Capacity {
     /// Reduces an allocation to the storage that its data takes.
     pub(crate) fn keep(&mut self, cx: &mut Context<'_>, id: &AllocationId, kept: KeptData) {
         let Some(allocation) = self.allocations.get(id).cloned() else { return };
-        let (flavour, storage) = (allocation.role.flavour(), allocation.resources.storage);
+        self.writers.remove(id);
+        let (flavour, storage) = (allocation.role.flavour(), Quantity::bytes(kept.bytes));
+        let assured = allocation.custody.assured.max(allocation.resources.storage);
+        let custody = Custody { assured, ..allocation.custody };
         let resources = Resources { storage, ..Resources::default() };
         let (status, kept) = (Status::Kept, Some(kept));
         let had_devices = !allocation.devices.is_empty();
-        self.put(cx, Allocation { status, contract: None, resources, kept, devices: Vec::new(), ..allocation });
+        self.put(
+            cx,
+            Allocation { status, contract: None, resources, kept, devices: Vec::new(), custody, ..allocation },
+        );
         if had_devices {
             self.announce_gpus(cx, flavour);
         }
@@ -412,6 +463,16 @@ impl Capacity {
     pub(crate) fn put(&mut self, cx: &mut Context<'_>, allocation: Allocation) {
         cx.emit(Effect::Keep(Row::put(Table::Allocations, allocation.id.as_bytes(), &allocation)));
         self.restore_allocation(allocation);
+    }
+
+    /// Changes an allocation, and stores it if that makes a difference.
+    pub(crate) fn update(&mut self, cx: &mut Context<'_>, id: &AllocationId, change: impl FnOnce(&mut Allocation)) {
+        let Some(before) = self.allocations.get(id) else { return };
+        let mut allocation = before.clone();
+        change(&mut allocation);
+        if allocation != *before {
+            self.put(cx, allocation);
+        }
     }
 
     /// Sets an allocation's status without storing it: after a restart no allocation is active.
@@ -533,12 +594,13 @@ impl Capacity {
     }
 
     fn announce(&mut self, cx: &mut Context<'_>, id: FlavourId, epoch: Epoch) {
+        self.is_room_stale = true;
         if let Some(own) = self.own.get_mut(&id) {
             own.epoch = epoch;
         }
         if let Some(flavour) = self.flavour(&id) {
             cx.emit(Effect::Discovery(ToDiscovery::OwnChanged(Box::new(flavour))));
-        } else if self.own.get(&id).is_some_and(|own| own.offer.needs_devices()) {
+        } else if self.is_paused(&id) || self.own.get(&id).is_some_and(|own| own.offer.needs_devices()) {
             cx.emit(Effect::Discovery(ToDiscovery::OwnGone(id)));
         }
     }
@@ -563,15 +625,14 @@ pub(crate) fn report_step(cx: &mut Context<'_>, trace: Trace, action: Action) {
     }
 }
 
-/// Checks the partition and the ceiling, and returns the price.
-fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer) -> Result<Rate, Refusal> {
+/// Checks the ceiling, and returns the price.
+fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer<'_>) -> Result<Rate, Refusal> {
     let price = flavour.price_of(part).ok_or_else(|| {
         Refusal::new(Code::TooLarge, format!("flavour {}: the price of {part} is too large", flavour.id))
     });
     match consumer {
         Consumer::Local { .. } => price,
         Consumer::Remote { ceiling, .. } => {
-            partition::check(flavour, part)?;
             let price = price?;
             match price.within(&ceiling) {
                 Some(true) => Ok(price),
@@ -590,7 +651,7 @@ fn price_for(flavour: &Flavour, part: &Resources, consumer: Consumer) -> Result<
 }
 
 /// Answers a repeated request.
-fn repeated_grant(old: &Allocation, of: FlavourId, part: &Resources, consumer: Consumer) -> Result<Grant, Refusal> {
+fn repeated_grant(old: &Allocation, of: FlavourId, part: &Resources, consumer: Consumer<'_>) -> Result<Grant, Refusal> {
     match (&old.role, consumer) {
         _ if old.status == Status::Released => {
             Err(Refusal::new(Code::Closed, format!("allocation {} has been released", old.id)))

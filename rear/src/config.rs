@@ -1,10 +1,13 @@
 //! Settings of the REAR Manager.
 
-use kernel::Span;
+use kernel::{Key, Span};
 use rear_proto::gpu::Device;
 use serde::{Deserialize, Serialize};
 
 use crate::offer::{BadOffer, Offer};
+
+/// A week is enough to notice that an application was deleted by mistake.
+const KEEP_DATA: Span = Span::secs(7 * 86_400);
 
 kernel::settings! {
     /// Settings of the REAR Manager: capacity, and the choice between candidates.
@@ -31,12 +34,13 @@ kernel::settings! {
         /// Contracts and intents claim their allocations right after the start, so this is only a safety margin.
         pub settle: Span,
         /// How long the data of a customer stays after its contract, and that of this node's own intents after their end; 0s
-        /// removes it at once.
+        /// deletes it at once. Unless this is set, data of applications that still exist becomes overdue instead of expiring, in
+        /// this domain and under a free loan.
         ///
-        /// A week is enough for a holiday. The time in which this node is off doesn't count.
+        /// The time in which this node is off doesn't count.
         pub keep_data: Span,
-        /// The part of an offer's storage that such data may take, in per cent. Beyond it, the data of the customer that keeps the
-        /// most goes first, and of that the oldest.
+        /// The part of an offer's storage that such data may take, in per cent. Beyond it, the customers that keep the most get no
+        /// new volumes.
         pub kept_storage: u64,
         /// Number of released allocations that are still shown.
         ///
@@ -54,6 +58,12 @@ kernel::settings! {
         /// The GPUs of this machine at the start; `None` to believe the offers, as simulations do.
         #[serde(skip)]
         pub gpus: Option<Vec<Device>>,
+        /// Whether data may become overdue; by default, only while the time for keeping it is the usual one.
+        #[serde(skip)]
+        pub overdue: Option<bool>,
+        /// Identifies the latest restore of this node from a backup.
+        #[serde(skip)]
+        pub restore: Option<Key>,
     }
 
     /// Weights of the criteria for ranking candidates; only their proportions matter.
@@ -80,13 +90,15 @@ impl Default for Config {
             tolerance_percent: 1,
             ranking: Weights::default(),
             settle: Span::secs(5),
-            keep_data: Span::secs(7 * 86_400),
+            keep_data: KEEP_DATA,
             kept_storage: 50,
             released_shown: 256,
             peers_rated: 4096,
             rating_kept_every: Span::secs(60),
             offers: Vec::new(),
             gpus: None,
+            overdue: None,
+            restore: None,
         }
     }
 }
@@ -99,6 +111,11 @@ impl Default for Weights {
 }
 
 impl Config {
+    /// Returns whether the data of this domain and of borrowers becomes overdue instead of expiring.
+    pub fn becomes_overdue(&self) -> bool {
+        self.keep_data > Span::ZERO && self.overdue.unwrap_or(self.keep_data == KEEP_DATA)
+    }
+
     /// Checks every offer, and that all names are unique.
     ///
     /// # Errors

@@ -35,10 +35,10 @@ mod setbacks;
 #[cfg(test)]
 mod tests;
 
-pub use allocation::{Allocation, KeptData, Role, Status};
-pub use capacity::{Account, configured_offers};
+pub use allocation::{Allocation, Custody, Expiry, KeptData, Role, Status};
+pub use capacity::{Account, Excess, configured_offers};
 pub use config::{Config, Weights};
-pub use manager::{EarlyRemoval, Manager};
+pub use manager::Manager;
 pub use messages::{Effect, Input};
 pub use rank::{Ranked, Why};
 pub use rating::Rating;

@@ -12,17 +12,19 @@ mod forward;
 mod gpus;
 mod operator_orders;
 mod provide;
+mod recovery;
 mod release;
+mod returning;
 mod virtual_node;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, ClockCorrection, ContractId, DomainKey, FlavourId, Key, NodeId, Rebase as _, RequestId, Span, Ticket,
-    Time, Wake,
+    AllocationId, ClockCorrection, ContractId, DomainKey, FlavourId, Key, NodeId, Rebase as _, RequestId, Ticket, Time,
+    Wake,
     planted::{self, Bug},
 };
-use manager_messages::{Keep, PeerOutcome, ToRear, ToVfabric};
+use manager_messages::{PeerOutcome, RemoteData, Share, ToRear};
 use rear_proto::{
     Flavour, RecordError, Selector, Table,
     flavour::Domain,
@@ -31,7 +33,6 @@ use rear_proto::{
     record,
 };
 
-pub use self::custody::EarlyRemoval;
 use crate::{
     allocation::{Allocation, Role, Status},
     capacity::{Account, Capacity, Consumer},
@@ -76,12 +77,12 @@ pub struct Manager {
     pub(crate) failing_gpus: BTreeMap<AllocationId, u32>,
     /// After a start: virtual nodes and relayed allocations that no contract has confirmed yet.
     pub(crate) unconfirmed: BTreeSet<AllocationId>,
-    /// When the time of the kept data was last counted; `None` without such data.
-    pub(crate) custody_counted: Option<Time>,
-    /// Whether the disk is nearly full, so that kept data has to go.
-    pub(crate) is_disk_full: bool,
-    /// The latest removal of kept data before its time.
-    pub(crate) removed_early: Option<EarlyRemoval>,
+    /// After a start: where the data of bought contracts is.
+    pub(crate) places: BTreeMap<ContractId, RemoteData>,
+    /// `None` without kept data whose time is running.
+    pub(crate) custody_step: Option<custody::Step>,
+    /// At a supernode: the terms of its partners.
+    pub(crate) shares: Option<Vec<Share>>,
     /// After a start: when to give back unclaimed allocations.
     pub(crate) settles_at: Option<Time>,
     /// Recently removed nodes, oldest first; candidates of them that were found earlier are not ordered.
@@ -97,7 +98,7 @@ impl Manager {
         Self {
             me,
             starts: 0,
-            capacity: Capacity::new(me, domain, config.released_shown, config.gpus.clone()),
+            capacity: Capacity::new(me, domain, &config),
             ratings: Ratings::new(&config),
             setbacks: Setbacks::default(),
             config,
@@ -112,9 +113,9 @@ impl Manager {
             evicting: BTreeMap::new(),
             failing_gpus: BTreeMap::new(),
             unconfirmed: BTreeSet::new(),
-            custody_counted: None,
-            is_disk_full: false,
-            removed_early: None,
+            places: BTreeMap::new(),
+            custody_step: None,
+            shares: None,
             settles_at: None,
             removed: VecDeque::new(),
             avoided: BTreeMap::new(),
@@ -152,8 +153,7 @@ impl Manager {
 
     /// Starts the manager: announces own flavours, and reconciles the stored allocations.
     ///
-    /// Released allocations are freed at once: their workloads are gone, because each driver removes all workloads
-    /// without a live contract before the node accepts connections. All others keep their capacity, as inactive.
+    /// Released allocations are cleared again. All others keep their capacity, and sales become inactive.
     /// Virtual nodes, local uses and relayed allocations have to be claimed within [`Config::settle`].
     pub fn start(&mut self, now: Time, starts: u32, out: &mut Vec<Effect>) {
         let cx = &mut Context::new(now, out);
@@ -164,32 +164,20 @@ impl Manager {
         let stored: Vec<Allocation> = self.capacity.live_allocations().cloned().collect();
         for allocation in stored {
             match (&allocation.role, allocation.status) {
-                (Role::Node { .. } | Role::Local { .. }, Status::Released) if self.keeps_data(&allocation) => {
-                    let is_removed = allocation.kept.is_some_and(|kept| kept.left == Span::ZERO);
-                    let keep = if is_removed { Keep::Nothing } else { Keep::All };
-                    cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep }));
-                }
-                (Role::Node { .. }, Status::Released) => {
-                    // The Virtual Fabric may have stored how workloads ended there.
-                    cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep: Keep::Nothing }));
-                    self.freed(cx, allocation.id);
-                }
-                (Role::Local { .. }, Status::Released) => {
-                    cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: allocation.id, keep: Keep::Nothing }));
-                    self.capacity.free(cx, &allocation.id);
-                }
                 (Role::Node { .. } | Role::Local { .. }, Status::Kept) if planted::is(Bug::ForgetKept) => {
                     self.freed(cx, allocation.id);
                 }
-                (_, Status::Kept) => self.custody_counted = Some(now),
                 (Role::VirtualNode { .. } | Role::Forwarding { .. }, _) => {
                     self.unconfirmed.insert(allocation.id);
                     self.capacity.set_status(&allocation.id, Status::Inactive);
                 }
-                (Role::Node { .. }, _) => {
+                (Role::Node { .. }, Status::Active) => {
                     self.capacity.set_status(&allocation.id, Status::Inactive);
+                    self.resume_custody(cx, &allocation);
                 }
-                (Role::Local { .. }, Status::Inactive | Status::Active) => {}
+                (Role::Node { .. } | Role::Local { .. } | Role::Found { .. }, _) => {
+                    self.resume_custody(cx, &allocation)
+                }
             }
         }
         self.settles_at = Some(now + self.config.settle);
@@ -212,8 +200,7 @@ impl Manager {
     pub fn sold(&self, allocation: &AllocationId) -> Option<(ContractId, Option<&Offer>)> {
         let allocation = self.capacity.allocation(allocation)?;
         let flavour = allocation.role.flavour()?;
-        let is_local = matches!(allocation.role, Role::Local { .. });
-        let has_none = is_local || allocation.kept.is_some() && allocation.status != Status::Inactive;
+        let has_none = allocation.is_local() || allocation.kept.is_some() && allocation.status != Status::Inactive;
         let contract = allocation.contract.or_else(|| has_none.then_some(ContractId(allocation.id.0)))?;
         Some((contract, self.capacity.own(&flavour).map(|own| &own.offer)))
     }
@@ -292,8 +279,8 @@ impl Manager {
             ToRear::Found { request, candidates } => self.found(cx, request, candidates),
             ToRear::Discovered { request, partial: _, silent } => self.discovered(cx, request, silent),
 
-            ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, returns, trace } => {
-                let consumer = Consumer::Remote { buyer, ceiling, returns };
+            ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, name, customer, trace } => {
+                let consumer = Consumer::Remote { buyer, ceiling, name, customer: &customer };
                 self.reserve(cx, allocation, flavour, partition, consumer, trace);
             }
             ToRear::Bind { allocation, contract } => self.bind(cx, allocation, contract),
@@ -324,7 +311,10 @@ impl Manager {
             ToRear::Silent { allocation, lasts } => self.silent(cx, allocation, lasts),
             ToRear::Heard { allocation } => self.heard(cx, allocation),
             ToRear::Cleared { allocation, left } => self.cleared(cx, allocation, left),
+            ToRear::DataFound { allocation } => self.data_found(cx, allocation),
+            ToRear::Written { allocation, bytes } => self.capacity.written(cx, allocation, bytes),
             ToRear::Idle { allocation } => self.end_idle(cx, allocation),
+            ToRear::Shares(shares) => self.capacity.apply_shares(cx, self.shares.insert(shares)),
             ToRear::MemberGone { node, removed } => self.member_gone(node, removed),
         }
     }
@@ -351,13 +341,17 @@ impl kernel::Manager for Manager {
             Input::OperatorRelease { ticket, id, deletes_data } => {
                 self.release_for_operator(cx, ticket, id, deletes_data);
             }
-            Input::Storage { ok } => self.disk_changed(cx, !ok),
-            Input::EngineDisk { has_room } => self.capacity.engine_disk_changed(cx, has_room),
+            Input::Storage { ok } => self.disk_changed(cx, ok),
+            Input::EngineDisk { has_room } => {
+                self.capacity.engine_disk_changed(cx, has_room);
+                self.disk_changed(cx, has_room);
+            }
             Input::Gpus(devices) => self.gpus_found(cx, devices),
 
             Input::Named { domain, addresses } => self.capacity.name(cx, domain, addresses),
             Input::RoundTrip { peer, span } => self.ratings.note_round_trip(cx, peer, span),
         }
+        self.capacity.report_room(cx);
     }
 
     fn clock_set(&mut self, set: &ClockCorrection, out: &mut Vec<Effect>) {
@@ -366,8 +360,7 @@ impl kernel::Manager for Manager {
         self.operator_orders.rebase(set);
         self.setbacks.rebase(set);
         self.settles_at.rebase(set);
-        self.custody_counted.rebase(set);
-        self.removed_early.rebase(set);
+        self.custody_step.rebase(set);
         self.capacity.rebase_times(cx, set);
         self.ratings.rebase_times(cx, set);
     }
@@ -387,6 +380,7 @@ impl kernel::Manager for Manager {
         }
         if self.settles_at.is_some_and(|at| at <= now) {
             self.settles_at = None;
+            self.places.clear();
             self.free_unclaimed(cx);
         }
     }

@@ -108,7 +108,7 @@ pub(crate) struct Search {
     pub(crate) away: Span,
     /// The data that it needs: only offers with this origin are suitable.
     pub(crate) data: Option<RemoteData>,
-    /// The storage for it, which its provider has reserved.
+    /// The storage for it, which its provider grants even if it has none left for others.
     pub(crate) storage: Quantity,
     pub(crate) ceiling: Option<Rate>,
     /// Candidates to try, best first.
@@ -285,7 +285,7 @@ impl Search {
     /// Returns the query for its candidates.
     pub(crate) fn query(&self) -> OfferQuery {
         match self.data {
-            Some(data) => OfferQuery::Origin(data.origin, self.selector.clone()),
+            Some(data) => OfferQuery::WithData(data.origin),
             None => OfferQuery::Matching(self.selector.clone()),
         }
     }

@@ -14,13 +14,16 @@ mod ranking;
 mod relay;
 mod restart;
 mod rows;
+mod storage;
 
 use std::collections::BTreeMap;
 
 use kernel::{
     AllocationId, ContractId, DomainKey, FlavourId, Key, Manager as _, NodeId, RequestId, Resources, Span, Ticket, Time,
 };
-use manager_messages::{BoughtContract, OrderPlan, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{
+    BoughtContract, Customer, OrderPlan, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric,
+};
 use rear_proto::{
     Epoch, Flavour, Mode, Refusal, Table, Trace,
     flavour::{K8Slice, Kind, Party, Policies, Properties},
@@ -198,7 +201,8 @@ pub(super) fn reserve(number: u8, part: Resources, ceiling: &str) -> Input {
         partition: part,
         ceiling: rate(ceiling),
         trace: Trace::Served(5),
-        returns: false,
+        name: allocation(number),
+        customer: Box::new(Customer::Domain),
     })
 }
 
@@ -251,7 +255,9 @@ pub(super) fn placed_order(out: &[Effect]) -> OrderPlan {
 pub(super) fn describe(out: &[Effect]) -> String {
     let words = out.iter().filter_map(|effect| {
         Some(match effect {
-            Effect::Keep(_) | Effect::Discovery(ToDiscovery::OwnChanged(_)) => return None,
+            Effect::Keep(_)
+            | Effect::Discovery(ToDiscovery::OwnChanged(_))
+            | Effect::Contract(ToContract::DataAt { .. }) => return None,
             Effect::StepDone(_, action) => format!("{action:?}"),
             Effect::Discovery(ToDiscovery::OwnGone(_)) => "OwnGone".to_owned(),
             Effect::Discovery(ToDiscovery::Find { .. }) => "Find".to_owned(),

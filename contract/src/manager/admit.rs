@@ -48,7 +48,10 @@ impl Manager {
             return Err(Refusal::new(Code::NotAMember, text));
         }
         self.check_clock(now, reserve.now)?;
-        self.check_storage()?;
+        // Owners can always reach their data: deleting it may be the way to free the disk.
+        if !order.returns() || self.data_names.find(order).is_none() {
+            self.check_storage()?;
+        }
         Ok((order, endorser != self.domain))
     }
 

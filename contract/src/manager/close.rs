@@ -59,7 +59,7 @@ impl Manager {
 
     /// Looks up a contract that this node sold to a customer, for Virtual Fabric.
     pub(crate) fn look_up(&self, cx: &mut Context<'_>, inquiry: u64, id: ContractId, customer: &NodeId, trace: Trace) {
-        let found = self.contracts.sold_to(customer, &id);
+        let found = self.contracts.sold_to(customer, &id).map(|entry| entry.sold(&self.data_names));
         if found.is_some() {
             cx.emit(Effect::StepDone(trace, Action::ContractFound));
         }

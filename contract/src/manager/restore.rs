@@ -4,7 +4,7 @@
 //! response to the seller's first KEEPALIVE.
 
 use kernel::{
-    ContractId, Manager as _, Time,
+    AllocationId, ContractId, Manager as _, Time,
     planted::{self, Bug},
 };
 use manager_messages::{ToRear, ToVfabric};
@@ -14,7 +14,7 @@ use rear_proto::{
 
 use super::Manager;
 use crate::{
-    allocation::{forwarding, granted},
+    allocation::forwarding,
     contract_entry::ContractEntry,
     messages::{Context, Effect},
     own_orders::{OwnOrder, Stage},
@@ -70,6 +70,11 @@ impl Manager {
         Ok(())
     }
 
+    /// Restores the name of an allocation's data, before [`start`](Self::start).
+    pub fn restore_data_name(&mut self, name: AllocationId, allocation: AllocationId) {
+        self.data_names.note(name, Some(allocation));
+    }
+
     /// Starts the manager. Each live contract gets one fresh lease for its other party to respond and its peering to
     /// reopen.
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
@@ -101,9 +106,10 @@ impl Manager {
         let (name, side, peer) = (entry.name(), entry.record.side, entry.record.peer.clone());
         let order = entry.record.contract.claimed().map(|contract| contract.order.clone());
         let Some(order) = order else { return };
+        let allocation = entry.allocation(&self.data_names);
         match side {
             Side::Provider => {
-                let (allocation, relay) = (entry.allocation(), self.restored_relay(&entry));
+                let relay = self.restored_relay(&entry);
                 let is_for_others = !entry.order.is_for_itself();
                 let sale = Sale { order: order.digest(), allocation, phase: Phase::Live(id), relay, is_for_others };
                 if entry.record.was_active {
@@ -143,7 +149,7 @@ impl Manager {
         cx.emit(Effect::Network(router));
         match side {
             Side::Provider => {
-                cx.emit(Effect::Rear(ToRear::Bind { allocation: bought.allocation, contract: id }));
+                cx.emit(Effect::Rear(ToRear::Bind { allocation, contract: id }));
                 cx.emit(Effect::Vfabric(ToVfabric::Restored { contract: id, customer: name.buyer }));
             }
             Side::Consumer => cx.emit(Effect::Rear(ToRear::Restored { key: name.key, contract: bought })),
@@ -184,7 +190,8 @@ impl Manager {
         match side {
             Side::Provider => {
                 let relay = hold.link.map(|link| BackOrder::restored(link.other.key, &link, true));
-                let allocation = if relay.is_some() { forwarding(&name) } else { granted(&order, away) };
+                let allocation =
+                    if relay.is_some() { forwarding(&name) } else { self.data_names.allocation(&order, away) };
                 let firm_until =
                     hold.reserved.claimed().and_then(|it| Some(lapses - it.purchase_within + it.firm_for()?));
                 let is_for_others = !order.is_for_itself();

@@ -4,7 +4,7 @@ use kernel::{
     AllocationId, ContractId, FlavourId, NodeId, Span, Ticket,
     planted::{self, Bug},
 };
-use manager_messages::{ToDiscovery, ToFederation, ToRear};
+use manager_messages::{Customer, Share, ToDiscovery, ToFederation, ToRear};
 use rear_proto::{
     Code, Contract, Endorsement, Mode, Order, Party, Refusal, Reserved, Response, Signed, Trace, away,
     extensions::{Extended as _, reserve::AGE},
@@ -19,13 +19,14 @@ use rear_proto::{
 
 use super::{Manager, admit::orders_for_others};
 use crate::{
-    allocation::{granted, node},
+    allocation::{data_name, node},
     config::MAX_DEADLINE,
     contract_entry::ContractEntry,
     messages::{Context, Effect},
     pending_releases::Notify,
     record::{ContractRecord, HoldRecord, OrderName},
     refusals::{order_closed, refuse},
+    relay,
     sales::{ContractDraft, PendingReserve, Phase, Sale, check_age},
     timers::Expiry,
     waiters::Waiters,
@@ -63,6 +64,7 @@ impl Manager {
             return refuse(cx, ticket, refusal);
         }
         let (allocation, flavour, partition) = (node(&name), order.flavour, order.partition);
+        let returns = order.returns() || self.data_names.find(order).is_some();
         let deadline = reserve.deadline.min(MAX_DEADLINE);
         let resolving = self.role == Role::Supernode;
         let pending = PendingReserve {
@@ -82,19 +84,30 @@ impl Manager {
         let phase = Phase::Requested(Box::new(pending));
         self.sales.add_pending(name, Sale { order, allocation, phase, relay: None, is_for_others });
         if resolving {
-            cx.emit(Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, partition, caller }));
+            cx.emit(Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, partition, returns, caller }));
         } else {
-            self.request_capacity(cx, &name, flavour);
+            self.request_capacity(cx, &name, flavour, None);
         }
     }
 
     /// Requests the ordered capacity from REAR. `flavour` is the flavour's id on this node.
-    pub(crate) fn request_capacity(&mut self, cx: &mut Context<'_>, name: &OrderName, flavour: FlavourId) {
+    pub(crate) fn request_capacity(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: &OrderName,
+        flavour: FlavourId,
+        share: Option<Share>,
+    ) {
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get(name) else { return };
         let Some(order) = pending.order.claimed() else { return };
         let away = Some(self.away_for(order)).filter(|away| *away > Span::ZERO);
-        let (partition, ceiling, allocation, returns) =
-            (order.partition, order.ceiling, granted(order, away), away.is_some());
+        let (partition, ceiling) = (order.partition, order.ceiling);
+        let (allocation, data) = (self.data_names.allocation(order, away), data_name(order));
+        let customer = Box::new(match share.or_else(|| relay::share_of(order, &pending.caller)) {
+            Some(share) => Customer::Partner(share),
+            None if pending.abroad => Customer::Foreign,
+            None => Customer::Domain,
+        });
         let (trace, buyer) = (pending.trace, name.buyer);
         if let Some(earlier) = self.sales.set_allocation(name, allocation) {
             // The buyer has lost contact through its earlier contract, and comes back by another path.
@@ -102,7 +115,16 @@ impl Manager {
         }
         self.yield_to_members(cx, name);
         cx.emit(Effect::StepDone(trace, Action::ContractDrawn));
-        cx.emit(Effect::Rear(ToRear::Reserve { allocation, buyer, flavour, partition, ceiling, returns, trace }));
+        cx.emit(Effect::Rear(ToRear::Reserve {
+            allocation,
+            buyer,
+            flavour,
+            partition,
+            ceiling,
+            name: data,
+            customer,
+            trace,
+        }));
     }
 
     /// Returns the time without contact that this node grants for a new order.

@@ -1,10 +1,11 @@
 //! Tables and counts for other crates.
 
 use kernel::{AllocationId, ContractId, Time};
+use manager_messages::RemoteData;
 
 use super::Manager;
 use crate::{
-    allocation::node,
+    allocation::{data_name, node},
     timers::Expiry,
     view::{ContractView, ReservationView},
 };
@@ -35,6 +36,17 @@ impl Manager {
     /// Returns whether the other end of a contract's channel is in another domain.
     pub fn is_abroad(&self, contract: &ContractId) -> bool {
         self.contracts.get(contract).is_some_and(|entry| entry.record.abroad)
+    }
+
+    /// Returns the name by which later orders find the data of a sold contract.
+    pub fn data_name(&self, contract: &ContractId) -> Option<AllocationId> {
+        self.contracts.get(contract).map(|entry| data_name(&entry.order))
+    }
+
+    /// Returns the way to the data of a bought contract. Orders have no origin, so the offer's id takes its place.
+    pub fn remote_data(&self, contract: &ContractId) -> Option<RemoteData> {
+        let order = &self.contracts.get(contract)?.order;
+        Some(RemoteData { origin: order.flavour, channel: order.channel() })
     }
 
     /// Returns the orders that still exist here, by the id that an allocation of type Node has for them, even at a

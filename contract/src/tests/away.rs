@@ -178,6 +178,26 @@ fn an_allocation_keeps_its_id_when_its_seller_is_upgraded() {
 }
 
 #[test]
+fn a_later_order_leads_to_the_allocation_with_its_data_even_on_a_full_disk() {
+    let reserved = |world: &World| world.nodes[P].grants.keys().copied().collect::<Vec<_>>();
+    let (mut world, first) = (World::new(Config::default()), plan(P, Span::ZERO));
+    let later = OrderPlan { key: kernel::Key([2; 16]), channel: Some(first.key), ..plan(P, HOUR) };
+    world.buy(first);
+    world.deliver_all();
+    let (name, allocation) = (world.nodes[P].manager.data_name(&world.live(P)[0].id).unwrap(), reserved(&world)[0]);
+    assert_ne!(name, allocation);
+    world.input(P, Input::Manager(ToContract::DataAt { name, allocation: Some(allocation) }));
+    world.end(1);
+    world.deliver_all();
+    world.free();
+
+    world.input(P, Input::Storage { ok: false });
+    world.buy(later);
+    world.deliver_all();
+    assert_eq!((world.live(P).len(), reserved(&world)), (1, vec![allocation]));
+}
+
+#[test]
 fn a_relay_grants_at_most_its_own_limits() {
     for mode in [Mode::Direct, Mode::Hold] {
         let mut world = chain();

@@ -442,8 +442,8 @@ fn late_discovery_response_has_no_effect() {
     world.deliver_all();
     assert_eq!(world.ends(1), []);
     let route = Err(rear_proto::Refusal::from(Code::NotFound));
-    world.input(SC, Input::Manager(ToContract::Resolved { allocation, route: route.clone() }));
-    world.input(SC, Input::Manager(ToContract::Resolved { allocation, route }));
+    world.input(SC, Input::Manager(ToContract::Resolved { allocation, route: route.clone(), share: None }));
+    world.input(SC, Input::Manager(ToContract::Resolved { allocation, route, share: None }));
     world.deliver_all();
     assert_eq!(world.ends(1), [EndReason::Released]);
     world.check_chain();

@@ -168,10 +168,14 @@ impl World {
                 Effect::Rear(ToRear::Reserve { allocation, partition, ceiling, .. }) => {
                     Some(self.reserve(node, allocation, &partition, &ceiling))
                 }
-                Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, partition: _, caller: _ })
+                Effect::Discovery(ToDiscovery::Resolve { allocation, flavour, .. })
                     if !self.nodes[node].discovery_hangs =>
                 {
-                    Some(Input::Manager(ToContract::Resolved { allocation, route: Ok(self.route(node, flavour)) }))
+                    Some(Input::Manager(ToContract::Resolved {
+                        allocation,
+                        route: Ok(self.route(node, flavour)),
+                        share: None,
+                    }))
                 }
                 Effect::Rear(ToRear::Forward { allocation, .. }) => {
                     let grant = Grant { cores: 0, contract: None, closed: None, forwarding: Some(false) };

@@ -246,7 +246,11 @@ impl Manager {
         let (mut asked, mut skipped) = (Vec::new(), SkippedPartners::default());
         let domains: Vec<DomainKey> = self.visibility.partners_on().map(|partner| partner.domain.key).collect();
         for domain in domains.into_iter().filter(|domain| query.viewer != Viewer::Partner(*domain)) {
-            let excluded = self.supernodes_without_match(now, domain, &wanted, doubted);
+            let excluded = match query.with_data {
+                // A digest shows only free capacity, and the offer with the data may have none.
+                Some(_) => BTreeSet::new(),
+                None => self.supernodes_without_match(now, domain, &wanted, doubted),
+            };
             let group = Endpoints::Partner(domain);
             match self.endpoints.best(group, &excluded, &mut self.rng) {
                 Some(party) => {

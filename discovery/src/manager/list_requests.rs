@@ -8,7 +8,10 @@ use kernel::{
 };
 use rear_proto::{
     Action, Code, Flavour, Refusal, Response, Selector, Trace,
-    extensions::{Extended as _, list_flavours::ONLY},
+    extensions::{
+        Extended as _,
+        list_flavours::{ONLY, WITH_DATA},
+    },
     limits::{MAX_DEADLINE, MAX_HOPS},
     local::Caller,
     membership::Role,
@@ -97,7 +100,8 @@ impl Manager {
         cx.emit(Effect::StepDone(trace, Action::OffersLookedUp));
         let most = self.max_offers(&list);
         let own = self.visible_matches(cx.now, viewer, from, &list, &[OfferScope::Own]);
-        let needs_more = self.visibility.is_supernode() && list.scope != Scope::Own && own.0.len() < most;
+        let needs_more =
+            self.visibility.is_supernode() && list.scope != Scope::Own && (own.0.len() < most || list.has(WITH_DATA));
         let pending = Pending { from, viewer, list, tickets: vec![(ticket, trace)] };
         if !needs_more {
             return self.respond(cx, pending, own, None);
@@ -105,7 +109,8 @@ impl Manager {
         cx.emit(Effect::StepDone(trace, Action::AdvertisedLookedUp));
         let matches = self.visible_matches(cx.now, viewer, from, &pending.list, scopes(&pending.list));
         let foreign = self.index.count(OfferScope::Foreign);
-        let found = if pending.list.exclude.len() < MANY_EXCLUDED { matches.0.len() } else { 0 };
+        let any_will_do = pending.list.exclude.len() < MANY_EXCLUDED && !pending.list.has(WITH_DATA);
+        let found = if any_will_do { matches.0.len() } else { 0 };
         if found < most && self.forward_query(cx, found, &pending, trace) {
             return;
         }
@@ -134,7 +139,13 @@ impl Manager {
         }
         let hops_left = list.hops_left.min(MAX_HOPS as u8) - 1;
         let exclude = list.exclude.iter().copied().collect();
-        let query = ListQuery { viewer: *viewer, selector: list.selector.clone(), exclude, hops_left };
+        let query = ListQuery {
+            viewer: *viewer,
+            selector: list.selector.clone(),
+            exclude,
+            with_data: list.get(WITH_DATA),
+            hops_left,
+        };
         // Just after a start, partners may not be connected yet, and their offers are unknown.
         let may_wait = self.deferred.is_open(now) && self.visibility.partners_on().next().is_some();
         if self.joinable(now, &query, list.limit).is_none() {
@@ -211,7 +222,13 @@ impl Manager {
         let search =
             Search { viewer, scopes, selector: &list.selector, sender: Some(from), most: self.max_offers(list) };
         let (hits, more) = self.search_for(now, &search, |id| excluded.contains(id) || is_other(id));
-        (hits.into_iter().map(|hit| hit.view()).collect(), more)
+        let named = list.get(WITH_DATA).map(|name| self.named_offers(now, &search, name)).unwrap_or_default();
+        let mut ids = BTreeSet::new();
+        let all = named.into_iter().chain(hits.into_iter().map(|hit| hit.view()));
+        let mut offers: Vec<_> = all.filter(|offer| !excluded.contains(&offer.id) && ids.insert(offer.id)).collect();
+        let more = more || offers.len() > search.most;
+        offers.truncate(search.most);
+        (offers, more)
     }
 
     /// Returns whether the index contains no match for a query.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use kernel::{FlavourId, NodeId, QueryId, Span, Time};
 use rear_proto::{
     Extensions, Request, Trace,
+    extensions::{Extended as _, list_flavours::WITH_DATA},
     flavour::Party,
     limits::MAX_EXCLUDED,
     message::{List, Scope},
@@ -106,6 +107,7 @@ impl Manager {
         let mut excluded = fan_out.asked.clone();
         if let Group::Partner(domain) = group
             && fan_out.trusts_digests
+            && fan_out.query.with_data.is_none()
         {
             let wanted =
                 answering::filters_for_partners(&fan_out.query.selector, fan_out.query.viewer, &self.visibility);
@@ -137,9 +139,9 @@ impl Manager {
             Group::Neighbour | Group::Catalogue => (Scope::Own, 0),
             Group::Supernode | Group::Partner(_) => (Scope::Partners, fan_out.query.hops_left),
         };
-        let ListQuery { selector, exclude, .. } = self.query_for(&fan_out.query, group);
+        let ListQuery { selector, exclude, with_data, .. } = self.query_for(&fan_out.query, group);
         let deadline: Span = cx.now.until(fan_out.deadline);
-        let list = List {
+        let mut list = List {
             query,
             selector,
             limit: fan_out.limit,
@@ -150,6 +152,9 @@ impl Manager {
             deadline,
             extensions: Extensions::new(),
         };
+        if let Some(name) = with_data {
+            list.set(WITH_DATA, &name);
+        }
         let request_id = self.next_request_id();
         self.requests.insert(request_id, (id, to.node));
         self.partner_queries.sent += u64::from(matches!(group, Group::Partner(_)));

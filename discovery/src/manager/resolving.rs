@@ -1,6 +1,6 @@
 //! Resolves the flavour id of an order to this node or to the next seller.
 
-use kernel::{AllocationId, DomainKey, FlavourId, Resources, Time};
+use kernel::{AllocationId, DomainKey, FlavourId, Quantity, Resources, Time};
 use manager_messages::{NextHop, OrderRoute, QuotaOrder};
 use rear_proto::{Code, Refusal, local::Caller, operator::ZoneId, price::Margin};
 
@@ -28,18 +28,20 @@ impl Manager {
         allocation: AllocationId,
         flavour: FlavourId,
         partition: Resources,
+        returns: bool,
         caller: Caller,
     ) {
+        let checked = if returns { Resources { storage: Quantity::ZERO, ..partition } } else { partition };
         let mut quota_order = None;
         let route = match caller {
             Caller::Member(_) => self.route_for_member(cx.now, flavour),
             Caller::Partner { domain, on: true } => match self.route_for_partner(cx.now, flavour, domain) {
                 Some(Found { route, zone: Some(zone), most }) => {
-                    quota_order = Some(Box::new(QuotaOrder { partner: domain, free: most, zone, partition }));
+                    quota_order = Some(Box::new(QuotaOrder { partner: domain, free: most, zone, partition, returns }));
                     Some(route)
                 }
                 // This order counts against no quota, so the amount is checked here.
-                Some(Found { most: Some(most), .. }) if most.holds(&partition).is_err() => {
+                Some(Found { most: Some(most), .. }) if most.holds(&checked).is_err() => {
                     let text = format!("only {most} of flavour {flavour} is available: other partners have guarantees");
                     let route = Err(Refusal::new(Code::Unavailable, text));
                     return cx.emit(Effect::Resolved { allocation, quota_order, route });

@@ -124,6 +124,19 @@ impl Manager {
         (shortlist(hits, most, |hit| self.index.seller_of(hit.visible.offer)), more)
     }
 
+    /// Returns the offers that the viewer knows by this origin or id, whether they match the selector or not.
+    pub(super) fn named_offers(&self, now: Time, search: &Search<'_>, name: FlavourId) -> Vec<Arc<Flavour>> {
+        let filter = self.viewer_filter(now, search.viewer).read_by(search.sender.map(|node| (node, &self.addresses)));
+        let is_usable = |provider: &NodeId| search.sender != Some(*provider) && !self.endpoints.is_down(provider);
+        let offers = search.scopes.iter().flat_map(|scope| self.index.all(*scope));
+        offers
+            .filter(|offer| offer.is_named(name) && is_usable(&offer.flavour.provider.node))
+            .filter_map(|offer| filter.visible_flavour(self.index.scope_of(offer), offer))
+            .filter(|visible| visible.origin == name || visible.id == name)
+            .take(search.most)
+            .collect()
+    }
+
     /// Returns the number of nodes to the owner and the latency.
     fn distance(&self, scope: OfferScope, offer: &Offer) -> (u8, u32) {
         let hops = match scope {

@@ -281,6 +281,7 @@ impl World {
             allocation,
             flavour: id,
             partition: Default::default(),
+            returns: false,
             caller,
         }));
         match effects.as_slice() {
@@ -305,6 +306,7 @@ impl World {
             ceiling: None,
             k,
             exclude,
+            with_data: None,
             trace: Trace::Own(request),
         }))
     }

@@ -64,6 +64,11 @@ impl PartnerLink {
         self.ours.get(FOR_FEDERATIONS).unwrap_or_default()
     }
 
+    /// Returns whether the partner has a zone only as a member of a federation, and not by name.
+    pub(crate) fn has_only_as_member(&self, zone: &ZoneId) -> bool {
+        self.federation_zones().get(zone) == Some(&Origin::Federation)
+    }
+
     /// Changes the origin of a zone that the partner has as a member; ignores other zones.
     pub(super) fn set_origin(&mut self, zone: &ZoneId, origin: Origin) {
         let mut marked = self.federation_zones();

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::planted::{self, Bug};
 use kernel::{AllocationId, Digest, DomainKey, FederationId, NodeId, OutgoingRequestId, Ticket, Time};
-use manager_messages::OpenZone;
+use manager_messages::{OpenZone, Share};
 use rear_proto::{
     Code, Epoch, Refusal, Request, Response, Table,
     operator::{Quota, Statement, ZoneGrant, ZoneId, ZoneRequestNumber},
@@ -36,6 +36,8 @@ pub(super) struct LinkState {
     pub(super) waiting: Vec<WaitingOperator>,
     /// The visible zones, as last sent to Discovery.
     pub(super) visible_zones: Option<Arc<[OpenZone]>>,
+    /// The terms of partners, as last sent to REAR.
+    pub(super) shares: Vec<Share>,
 }
 
 kernel::rebase!(LinkState: quota_uses, deliveries, waiting);

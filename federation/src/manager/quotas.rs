@@ -26,6 +26,11 @@ impl Manager {
         self.links.quota_uses.taken(*partner, zone)
     }
 
+    /// Returns the storage in that use which may exceed the quota, because its orders have returned to their data.
+    pub fn returned_storage(&self, partner: &DomainKey, zone: &ZoneId) -> kernel::Quantity {
+        self.links.quota_uses.returned(*partner, zone)
+    }
+
     /// Handles a partner's order for a zone: takes its part of the quota, or refuses the order.
     pub(super) fn take_quota(
         &mut self,
@@ -35,6 +40,7 @@ impl Manager {
         route: Result<OrderRoute, Refusal>,
     ) {
         let now = cx.now;
+        let share = self.share_of(quota_order.partner, &quota_order.zone);
         let route = route.and_then(|route| {
             let quota =
                 self.quota(&quota_order.partner, &quota_order.zone).ok_or_else(|| Refusal::from(Code::NotShared))?;
@@ -51,7 +57,7 @@ impl Manager {
         if route.is_ok() {
             self.update_visible_zones(cx);
         }
-        cx.emit(Effect::Contract(ToContract::Resolved { allocation: order, route }));
+        cx.emit(Effect::Contract(ToContract::Resolved { allocation: order, route, share }));
     }
 
     /// Notes that an order is still unused after its firm time. If it yields, the partner sees its part of the quota as free.
@@ -115,6 +121,7 @@ impl Manager {
         if self.role != rear_proto::membership::Role::Supernode {
             return;
         }
+        self.update_shares(cx);
         let (interconnect, quota_uses) = (&self.links.interconnect, &self.links.quota_uses);
         let own = interconnect.zones().filter(|(_, zone)| !self.is_fenced(&zone.nodes));
         let zones = own.filter_map(|(id, zone)| {

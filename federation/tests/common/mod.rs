@@ -301,7 +301,8 @@ impl Net {
                 Effect::Partners(partners) => self.nodes.get_mut(&n).unwrap().partners = partners.to_vec(),
                 Effect::Discovery(ToDiscovery::Secret(secret)) => self.nodes.get_mut(&n).unwrap().secret = Some(secret),
                 Effect::Discovery(ToDiscovery::Zones(zones)) => self.nodes.get_mut(&n).unwrap().zones = zones.to_vec(),
-                Effect::Contract(ToContract::Resolved { allocation: order, route }) => {
+                Effect::Rear(_) => {}
+                Effect::Contract(ToContract::Resolved { allocation: order, route, .. }) => {
                     self.quota_results.push((n, order, route.map(|_| ())))
                 }
                 Effect::Contract(ToContract::MemberGone { node }) => {

@@ -66,6 +66,4 @@ pub struct FoundContract {
     pub partition: Resources,
     /// Whether the consumer is in another domain, which must not learn this node's identity.
     pub abroad: bool,
-    /// Whether a later order of the consumer can lead to the same allocation, and to the data there.
-    pub returns: bool,
 }

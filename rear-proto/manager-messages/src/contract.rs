@@ -7,7 +7,11 @@ use rear_proto::{
     flavour::Epoch, membership::Credentials, message::EndReason, price::Rate, refusal::Refusal, story::Trace,
 };
 
-use crate::{buying::OrderPlan, offers::OrderRoute, partners::Partner};
+use crate::{
+    buying::OrderPlan,
+    offers::OrderRoute,
+    partners::{Partner, Share},
+};
 
 /// All messages to the Contract Manager from other managers.
 #[derive(Debug, Clone)]
@@ -65,6 +69,13 @@ pub enum ToContract {
         /// The allocation.
         allocation: AllocationId,
     },
+    /// Orders that name this data lead to this allocation from now on.
+    DataAt {
+        /// The name of the data.
+        name: AllocationId,
+        /// The allocation; `None` once it is gone.
+        allocation: Option<AllocationId>,
+    },
     // -- from Discovery, as a relay ------------------------------------------------------------------
     /// The response to `Resolve`: where an order must go.
     Resolved {
@@ -72,6 +83,8 @@ pub enum ToContract {
         allocation: AllocationId,
         /// The destination.
         route: Result<OrderRoute, Refusal>,
+        /// The buyer's terms, if it is a partner that orders in a zone.
+        share: Option<Share>,
     },
     // -- from the Virtual Fabric ---------------------------------------------------------------------
     /// As a provider: look up this customer's signed contract.

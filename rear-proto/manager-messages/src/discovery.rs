@@ -48,6 +48,8 @@ pub enum ToDiscovery {
         k: usize,
         /// Flavours that have refused already.
         exclude: Vec<FlavourId>,
+        /// The origin or the id of the offer that has the request's data; it is found even if it doesn't match.
+        with_data: Option<FlavourId>,
         /// The story that this belongs to.
         trace: Trace,
     },
@@ -60,6 +62,8 @@ pub enum ToDiscovery {
         flavour: FlavourId,
         /// The part of the flavour.
         partition: Resources,
+        /// Whether the order claims to return to data.
+        returns: bool,
         /// The node that placed the order.
         caller: Caller,
     },

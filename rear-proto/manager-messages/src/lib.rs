@@ -32,6 +32,6 @@ pub use federation::ToFederation;
 pub use network::ToNetwork;
 pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};
 pub use orchestrator::ToOrchestrator;
-pub use partners::{OpenZone, Partner, QuotaOrder, ZoneTerms};
+pub use partners::{Customer, OpenZone, Partner, QuotaOrder, Share, ZoneTerms};
 pub use rear::ToRear;
 pub use vfabric::ToVfabric;

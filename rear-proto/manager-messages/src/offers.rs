@@ -10,8 +10,8 @@ pub enum OfferQuery {
     Matching(Selector),
     /// This flavour, from any provider or from a given one.
     Flavour(FlavourId, Option<NodeId>),
-    /// The offers with this origin that match a selector: all paths to one offer.
-    Origin(FlavourId, Selector),
+    /// All paths to the offer with this origin or id, however little of it is available.
+    WithData(FlavourId),
 }
 
 /// Where an order for a flavour must go.

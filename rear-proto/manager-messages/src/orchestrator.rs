@@ -83,6 +83,13 @@ pub enum ToOrchestrator {
         /// The status.
         status: Status,
     },
+    /// The first response to `Adopt` on another node, even if the contract has ended meanwhile.
+    Place {
+        /// The replica's request.
+        request: RequestId,
+        /// Where a later order finds the data of that contract.
+        place: DataPlace,
+    },
     /// The state of a replica's persistent volumes has changed; sent before the status that goes with it. Providers before
     /// version 0.4 don't report it.
     Volumes {

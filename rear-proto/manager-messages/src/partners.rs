@@ -7,6 +7,7 @@ use rear_proto::{
     flavour::{Domain, Party},
     operator::{Nodes, ZoneId},
 };
+use serde::{Deserialize, Serialize};
 
 /// A partner, with the data that other managers need.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,4 +57,37 @@ pub struct QuotaOrder {
     pub partition: Resources,
     /// The most that the partner can have at the order's destination; `None` if no other partner has a guarantee there.
     pub free: Option<Resources>,
+    /// Whether it claims to return to data. Its storage is then checked by the provider, which knows the data.
+    pub returns: bool,
+}
+
+/// The party for which a provider runs workloads and keeps data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Customer {
+    /// The provider itself, or another node of its domain.
+    Domain,
+    /// A partner that has ordered in a zone.
+    Partner(Share),
+    /// Any other buyer from another domain.
+    Foreign,
+}
+
+/// A partner's terms in a zone, as far as they concern data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Share {
+    /// The partner.
+    pub partner: DomainKey,
+    /// The zone.
+    pub zone: ZoneId,
+    /// The most bytes that it may have there.
+    pub storage: u64,
+    /// Whether the zone is a machine that was lent to this partner.
+    pub is_loan: bool,
+}
+
+impl Share {
+    /// Returns whether both are of the same partner and zone, whatever their terms.
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.partner == other.partner && self.zone == other.zone
+    }
 }

@@ -15,6 +15,7 @@ use crate::{
     buying::BoughtContract,
     data::{DataTerms, LeftData, RemoteData},
     offers::PeerOutcome,
+    partners::{Customer, Share},
 };
 
 /// All messages to the REAR Manager from other managers.
@@ -130,8 +131,10 @@ pub enum ToRear {
         partition: Resources,
         /// The highest acceptable price.
         ceiling: Rate,
-        /// Whether a later order of the buyer can lead to the same allocation, so that its data stays for a while.
-        returns: bool,
+        /// The name by which later orders find its data; derived from the buyer's channel key.
+        name: AllocationId,
+        /// The party behind the buyer.
+        customer: Box<Customer>,
         /// The story that this belongs to.
         trace: Trace,
     },
@@ -278,6 +281,8 @@ pub enum ToRear {
         allocation: AllocationId,
     },
     // -- from Federation -----------------------------------------------------------------------------
+    /// At a supernode, after each change: the terms of all partners in the zones that are shared with them.
+    Shares(Vec<Share>),
     /// A node is no longer a member of the domain or of a partner; place no more orders with it.
     MemberGone {
         /// The node.

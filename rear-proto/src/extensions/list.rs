@@ -113,6 +113,8 @@ extensions! {
     list_flavours: List, "LIST_FLAVOURS" {
         /// A flavour's id, 16 bytes: return only that one. A malformed id matches no flavour.
         ONLY: FlavourId = 1, encoded();
+        /// The origin or the id of the offer that has the sender's data, 16 bytes: return it first, even if it doesn't match.
+        WITH_DATA: FlavourId = 2, encoded();
     }
     reserve: Reserve, "RESERVE" {
         /// In a repeat: milliseconds since the first try, 8 bytes. A relay that has restarted counts from the first try, as the
@@ -132,6 +134,11 @@ extensions! {
         RENEWAL: Span = 3, MILLIS;
         /// Empty: the buyer orders for itself, not as a relay.
         OWN: () = 4, FLAG;
+        /// From a relay, empty: the order returns to the data of an earlier one.
+        RETURNS: () = 5, FLAG;
+        /// From a supernode to a member of its domain: the partner that has ordered, its zone, its limit of storage there in bytes,
+        /// and whether the zone is lent to it.
+        SHARE: (DomainKey, ZoneId, u64, bool) = 6, encoded();
     }
     hold: Reserved, "a hold" {
         /// The time without contact that the seller will grant, in milliseconds, 8 bytes.

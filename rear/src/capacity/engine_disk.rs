@@ -2,10 +2,11 @@
 //!
 //! Contracts go on, and kept data stays: the driver for containers frees the space.
 
-use manager_messages::ToDiscovery;
+use kernel::{FlavourId, Resources};
+use rear_proto::Flavour;
 
-use super::{Capacity, OwnFlavour};
-use crate::messages::{Context, Effect};
+use super::Capacity;
+use crate::messages::Context;
 
 impl Capacity {
     /// Pauses these offers, or announces them again.
@@ -15,16 +16,18 @@ impl Capacity {
         }
         let offered = self.own.iter().filter(|(_, own)| !own.withdrawn && own.offer.runs_containers());
         for id in offered.map(|(id, _)| *id).collect::<Vec<_>>() {
-            if has_room {
-                self.changed(cx, id);
-            } else {
-                cx.emit(Effect::Discovery(ToDiscovery::OwnGone(id)));
-            }
+            self.changed(cx, id);
         }
     }
 
-    pub(super) fn lacks_disk(&self, own: &OwnFlavour) -> bool {
-        self.is_engine_full && own.offer.runs_containers()
+    pub(super) fn is_paused(&self, id: &FlavourId) -> bool {
+        self.is_engine_full && self.own.get(id).is_some_and(|own| !own.withdrawn && own.offer.runs_containers())
+    }
+
+    /// Returns a paused offer as others see it. One with kept data stays, with nothing available, so that the owners find it.
+    pub(super) fn paused(&self, flavour: Flavour) -> Option<Flavour> {
+        let has_data = self.parts_of(&flavour.id).any(|allocation| allocation.kept.is_some());
+        has_data.then(|| Flavour { available: Resources::default(), ..flavour })
     }
 }
 

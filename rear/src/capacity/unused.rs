@@ -14,7 +14,7 @@ impl Capacity {
     /// Notes that a sale is still unused after its firm time.
     pub(crate) fn mark_unused(&mut self, cx: &mut Context<'_>, sale: UnusedSale) {
         let id = sale.allocation;
-        // Displacing an allocation would remove the data that its buyer comes back to.
+        // Displacing an allocation would lose track of the data that its buyer comes back to.
         let allocation = self.allocations.get(&id).filter(|it| it.status == Status::Inactive && it.kept.is_none());
         let Some((flavour, part)) = allocation.and_then(|it| Some((it.role.flavour()?, it.resources))) else { return };
         let Some(whole) = self.own.get(&flavour).map(|own| self.base(&own.offer)) else { return };
@@ -40,7 +40,7 @@ impl Capacity {
         flavour: FlavourId,
         available: &Resources,
         part: &Resources,
-        consumer: Consumer,
+        consumer: Consumer<'_>,
     ) -> Result<(), Refusal> {
         let buyer = match consumer {
             Consumer::Remote { buyer, .. } => Some(buyer),

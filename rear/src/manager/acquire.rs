@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kernel::{
-    AllocationId, FlavourId, Key, NodeId, Quantity, RequestId, Resource, Resources, Span, Time,
+    AllocationId, FlavourId, Key, NodeId, RequestId, Resource, Resources, Span, Time,
     planted::{self, Bug},
 };
 use manager_messages::{OfferQuery, OrderPlan, RemoteData, ToContract, ToDiscovery, ToOrchestrator};
@@ -12,9 +12,8 @@ use rear_proto::{
     flavour::{Flavour, Partitionable, Party},
     limits::MAX_LIST,
     local::Candidate,
-    partition,
     price::Rate,
-    selector::{Filter, Match},
+    selector::Filter,
     story::Action,
 };
 
@@ -129,7 +128,7 @@ impl Manager {
         request.report_once(cx, Action::CandidatesLookedUp);
         let storage = selector.need().storage;
         if data.is_some() {
-            // Its provider has reserved the storage, and may have none left for others.
+            // Its provider may have no storage left for others.
             selector.filters.retain(|filter| !matches!(filter, Filter::Amount(Resource::Storage, _)));
         }
         let mut search = Search::new(selector, mode, term, away, ceiling);
@@ -162,12 +161,13 @@ impl Manager {
         let finding = |request: &&Request| request.stage == Stage::Finding;
         let Some(request) = self.requests.get(&id).filter(finding) else { return };
         let (Some(search), origin) = (request.search.as_ref(), request.origin) else { return };
-        let (data, storage) = (search.data, search.storage);
         let (candidates, mut detours) = self.split_detours(candidates);
-        let attempts: Vec<_> = self
-            .ranked(&search.selector, candidates)
+        let ranked = match search.data {
+            Some(_) => self.paths_to_data(search, candidates),
+            None => self.ranked(&search.selector, candidates),
+        };
+        let attempts: Vec<_> = ranked
             .into_iter()
-            .filter_map(|ranked| if data.is_some() { with_storage(ranked, storage) } else { Some(ranked) })
             .map(|Ranked { candidate, fit, .. }| {
                 let is_of_domain = self.capacity.is_of_domain(&candidate.flavour);
                 let detours = detours.remove(&(candidate.flavour.owner, candidate.flavour.id)).unwrap_or_default();
@@ -268,12 +268,21 @@ impl Manager {
             search.rounds += 1;
             search.has_tried = false;
             let (selector, ceiling, exclude) = (search.selector.clone(), search.ceiling, search.excluded());
-            // No query names an origin, so the offer with the data may be the last one.
+            // Earlier versions ignore `with_data`, so that offer may be their last one.
+            let with_data = search.data.map(|data| data.origin);
             let k = if search.data.is_some() { MAX_LIST as usize } else { self.config.candidates };
             request.stage = Stage::Discovering;
             request.report_once(cx, Action::SelectorBuilt);
             let trace = request.trace;
-            cx.emit(Effect::Discovery(ToDiscovery::Discover { request: id, selector, ceiling, k, exclude, trace }));
+            cx.emit(Effect::Discovery(ToDiscovery::Discover {
+                request: id,
+                selector,
+                ceiling,
+                k,
+                exclude,
+                with_data,
+                trace,
+            }));
         } else if request.origin.is_some_and(|origin| self.avoided.remove(&origin).is_some()) {
             // There is no other offer, so those that have failed before get another chance.
             let (pick, tried) = (search.query(), search.tried.len());
@@ -419,14 +428,6 @@ impl Manager {
             .allocation(id)
             .is_some_and(|a| matches!(a.role, Role::VirtualNode { .. }) && a.status != Status::Released)
     }
-}
-
-/// Adds the storage for kept data to the partition of a candidate; `None` if the offer never has that much.
-fn with_storage(ranked: Ranked, storage: Quantity) -> Option<Ranked> {
-    let flavour = &ranked.candidate.flavour;
-    let partition = partition::covering(flavour, &Resources { storage, ..ranked.fit.partition }).ok()?;
-    let price = flavour.price_of(&partition)?;
-    Some(Ranked { fit: Match { partition, price }, ..ranked })
 }
 
 /// Returns the lower of two ceilings; with different currencies the first, so that prices in the other one are too

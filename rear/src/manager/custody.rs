@@ -1,108 +1,112 @@
-//! Data that stays after a contract, or after an intent of this node, until its user comes back or its time is over.
+//! Data that stays after a contract, or after an intent of this node, until its owner comes back or somebody deletes it.
 //!
 //! ```text
 //! Released ── Cleared, with data left ──► Kept ──┬─ an order for the same allocation ──► Inactive, with the data
-//!                                                ├─ its time is over, or there is no room ──► Released ── Clear ──► freed
-//!                                                └─ the operator's command ────────────────────▲
+//!                                                ├─ its time is over ──┬──► overdue: still Kept
+//!                                                │                     ▼
+//!                                                └─ a command ──► `delete_data` ──► Released ── Cleared ──► freed
 //! ```
 //! Only the time in which this node runs counts: it is subtracted in steps.
 
-use std::collections::BTreeMap;
-
-use kernel::{AllocationId, FlavourId, Key, NodeId, Quantity, Resources, Span, Ticket, Time};
-use manager_messages::{Keep, ToContract};
-use rear_proto::{Code, Refusal, Selector, Trace};
+use kernel::{
+    AllocationId, Key, Span, Ticket, Time,
+    planted::{self, Bug, Mutation},
+};
+use manager_messages::{Keep, LeftData, ToContract, ToVfabric};
+use rear_proto::{Code, Flavour, Refusal, Selector, Trace, data::Deletion, selector::Filter};
 
 use super::Manager;
 use crate::{
-    allocation::{Allocation, KeptData, Role, Status},
-    capacity::Consumer,
+    allocation::{Allocation, Expiry, KeptData, Status},
+    capacity::{Consumer, Excess},
     messages::{Context, Effect},
-    offer::AccountSource,
+    offer::{Access, AccountSource},
 };
 
 /// Number of steps in which the time of kept data passes.
 const STEPS: u64 = 100;
-/// Shortest step, and the pause between two removals while the disk is nearly full.
+/// Each step stores a row for all kept data.
 const SHORTEST_STEP: Span = Span::secs(1);
-const FULL_DISK_PAUSE: Span = Span::secs(30);
-/// Maximum number of kept allocations; results of jobs take no storage.
-const MAX_KEPT: usize = 4096;
 
-/// A removal of kept data before its time, for lack of room.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct EarlyRemoval {
-    /// Its time.
-    pub at: Time,
-    /// The allocation that had the data.
-    pub allocation: AllocationId,
-    /// The buyer, or this node for its own intents.
-    pub customer: NodeId,
-    /// Number of such removals since the start of this node.
-    pub count: u32,
+/// The present step in the time of kept data.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Step {
+    began: Time,
+    length: Span,
 }
 
-kernel::rebase!(EarlyRemoval: at);
+kernel::rebase!(Step: began);
 
 impl Manager {
+    /// Returns the allocations of which only data is left.
+    pub fn kept(&self) -> impl Iterator<Item = &Allocation> {
+        self.capacity.kept()
+    }
+
+    /// Returns the limits on kept data that have been passed.
+    pub fn excesses(&self) -> impl Iterator<Item = Excess> {
+        self.capacity.excesses()
+    }
+
     /// Returns whether the data of an allocation stays after its end.
-    pub(crate) fn keeps_data(&self, allocation: &Allocation) -> bool {
-        allocation.returns && self.config.keep_data > Span::ZERO
+    pub fn keeps_data(&self, id: &AllocationId) -> bool {
+        self.capacity.allocation(id).is_none_or(|it| it.custody.kept_for > Span::ZERO || it.kept.is_some())
     }
 
-    /// Returns how long the data of an allocation stays after its end. The buyers of a service share its data if they share an
-    /// account.
-    pub(crate) fn kept_for(&self, id: &AllocationId) -> Span {
-        let Some(allocation) = self.capacity.allocation(id).filter(|it| self.keeps_data(it)) else { return Span::ZERO };
-        let own = allocation.role.flavour().and_then(|flavour| self.capacity.own(&flavour));
-        let is_shared = |access: &crate::offer::Access| !matches!(access.account, AccountSource::Commands { .. });
-        let shares_data = own.and_then(|own| own.offer.access.as_ref()).is_some_and(is_shared);
-        if shares_data { Span::ZERO } else { self.config.keep_data }
+    /// Orders the deletion of an allocation's data; nothing else in REAR does. Its storage is free once the data is gone.
+    pub(super) fn delete_data(&mut self, cx: &mut Context<'_>, id: AllocationId, reason: Deletion) {
+        self.clear(cx, id, Keep::Nothing(reason));
     }
 
-    /// Returns whether the data of an allocation would certainly stay if all allocations ended now.
-    pub fn keeps_after_drain(&self, id: &AllocationId) -> bool {
-        let Some(allocation) = self.capacity.allocation(id) else { return true };
-        let has_room = |flavour| !self.is_disk_full && !self.exceeds_share(flavour, |it| self.keeps_data(it));
-        self.keeps_data(allocation) && allocation.role.flavour().is_none_or(has_room)
+    /// Ends the use of an allocation of this node's capacity. Its data stays for the time that its owner was told.
+    pub(crate) fn release_allocation(&mut self, cx: &mut Context<'_>, id: AllocationId, keep: Keep) {
+        let Some(allocation) = self.capacity.allocation(&id) else { return };
+        let terms = allocation.share().zip(self.shares.as_ref());
+        let is_unshared = terms.is_some_and(|(share, all)| !all.iter().any(|other| other.is_same(share)));
+        let is_mistaken = planted::is(Bug::DropAtEnd) || is_unshared && Mutation::DeleteAtLoanEnd.is_active();
+        if self.keeps_data(&id) && !is_mistaken {
+            self.clear(cx, id, keep);
+        } else {
+            self.delete_data(cx, id, Deletion::Expired);
+        }
     }
 
-    /// Returns when the time of the kept data is counted next.
-    pub(crate) fn custody_due(&self) -> Option<Time> {
-        let pause = if self.is_disk_full { self.step().min(FULL_DISK_PAUSE) } else { self.step() };
-        self.custody_counted.map(|counted| counted + pause)
+    fn clear(&mut self, cx: &mut Context<'_>, id: AllocationId, keep: Keep) {
+        self.capacity.update(cx, &id, |it| (it.status, it.custody.deletion) = (Status::Released, keep.deletion()));
+        cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: id, keep }));
     }
 
-    fn step(&self) -> Span {
-        self.config.keep_data.divided(STEPS).max(SHORTEST_STEP)
+    /// Returns how long the data of an allocation stays, and whether it then becomes overdue. The buyers of a service have no
+    /// data of their own if they share an account.
+    pub(super) fn terms(&self, id: &AllocationId) -> (Span, bool) {
+        let is_shared = |access: &Access| !matches!(access.account, AccountSource::Commands { .. });
+        let access = |it: &Allocation| self.capacity.own(&it.role.flavour()?)?.offer.access.as_ref();
+        let allocation = self.capacity.allocation(id).filter(|it| !access(it).is_some_and(is_shared));
+        allocation.map_or((Span::ZERO, false), |it| (it.custody.kept_for, it.custody.becomes_overdue))
     }
 
     /// Keeps the data of an allocation whose workloads are gone, and frees the rest.
-    pub(crate) fn keep_data(&mut self, cx: &mut Context<'_>, id: AllocationId, bytes: u64) {
-        let Some(Allocation { role, kept, .. }) = self.capacity.allocation(&id).cloned() else { return };
-        // If nobody has used it since, its time goes on.
-        let kept = kept.unwrap_or(KeptData { since: cx.now, left: self.config.keep_data, bytes });
+    pub(super) fn keep_data(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: AllocationId,
+        LeftData { bytes, is_wanted }: LeftData,
+    ) {
+        let Some(Allocation { kept, custody, .. }) = self.capacity.allocation(&id) else { return };
+        let expiry = if is_wanted && custody.becomes_overdue { Expiry::Overdue } else { Expiry::Deletion };
+        let kept = match *kept {
+            // Nobody has used it since, so its time goes on.
+            Some(kept) => KeptData { bytes, expiry: kept.expiry.max(expiry), ..kept },
+            None => KeptData { since: cx.now, left: custody.kept_for, bytes, expiry },
+        };
         self.capacity.keep(cx, &id, kept);
-        self.custody_counted.get_or_insert(cx.now);
-        match role {
-            Role::Local { .. } => self.local_freed(cx, id),
-            Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } => self.report_freed(cx, id),
-        }
-        self.limit_kept(cx);
+        self.plan_step(cx.now, &id);
     }
 
     /// Ends the contract of an idle worker, if its results then stay for the customer.
     pub(crate) fn end_idle(&self, cx: &mut Context<'_>, id: AllocationId) {
-        if self.kept_for(&id) > Span::ZERO && self.keeps_after_drain(&id) {
+        if self.terms(&id).0 > Span::ZERO {
             cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
-        }
-    }
-
-    /// Notes that the user of kept data is back.
-    pub(crate) fn user_returned(&mut self, cx: &mut Context<'_>, id: AllocationId) {
-        if let Some(allocation) = self.capacity.allocation(&id).filter(|allocation| allocation.kept.is_some()).cloned()
-        {
-            self.capacity.put(cx, Allocation { kept: None, ..allocation });
         }
     }
 
@@ -118,107 +122,60 @@ impl Manager {
         origin: Key,
         trace: Trace,
     ) -> Result<(), Refusal> {
-        let kept = self.capacity.allocation(&id);
-        let Some(flavour) = kept.and_then(|kept| kept.role.flavour()) else {
+        let unavailable = |text: &str| Refusal::new(Code::Unavailable, text);
+        let Some(kept) = self.capacity.allocation(&id) else {
             return Err(Refusal::new(Code::NotFound, "this node no longer has the data"));
         };
-        if kept.is_some_and(|kept| kept.status != Status::Kept) {
-            return Err(Refusal::new(Code::Unavailable, "the workload with the data is still stopping"));
+        if kept.status != Status::Kept {
+            return Err(unavailable("the workload with the data is still stopping"));
         }
+        // The offer of found data is only a guess.
+        let suits = |it: &Flavour| selector.failed(it, Some(0)).iter().all(|it| matches!(it, Filter::Amount(..)));
+        let known = kept.role.flavour().filter(|_| kept.is_local());
+        let flavour = known.or_else(|| self.capacity.flavours().find(suits).map(|it| it.id));
+        let flavour = flavour.ok_or_else(|| unavailable("no offer of this node can run the workload"))?;
         let taken = self.capacity.take(cx, id, flavour, selector.need(), Consumer::Local { origin }, trace);
-        taken.map(drop).map_err(|refusal| Refusal::new(Code::Unavailable, refusal.text()))
+        taken.map(drop).map_err(|refusal| unavailable(&refusal.text()))
     }
 
-    /// Subtracts the time since the last count from that of all kept data, and removes the data whose time is over.
+    /// Returns when the time of the kept data is counted next.
+    pub(crate) fn custody_due(&self) -> Option<Time> {
+        self.custody_step.map(|step| step.began + step.length)
+    }
+
+    /// Makes sure that the next count comes soon enough for the data of an allocation.
+    pub(super) fn plan_step(&mut self, now: Time, id: &AllocationId) {
+        let timed = self.capacity.allocation(id).filter(|it| it.kept.is_some_and(|kept| kept.is_timed()));
+        let Some(length) = timed.map(|it| it.custody.kept_for.divided(STEPS).max(SHORTEST_STEP)) else { return };
+        let step = self.custody_step.get_or_insert(Step { began: now, length });
+        step.length = step.length.min(now.since(step.began).plus(length));
+    }
+
+    /// Subtracts a step from the time of all kept data, and deletes the data that expires. A machine that has slept counts a
+    /// single step, too.
     pub(crate) fn count_custody(&mut self, cx: &mut Context<'_>) {
-        let now = cx.now;
-        // A machine that has slept counts a single step.
-        let step = self.step().min(now.since(self.custody_counted.unwrap_or(now)));
-        let kept: Vec<Allocation> = self.kept().cloned().collect();
-        for allocation in kept {
-            let Some(data) = allocation.kept else { continue };
-            let left = data.left.minus(step.min(now.since(data.since)));
-            if left == Span::ZERO {
-                self.remove_data(cx, allocation.id);
+        let Some(step) = self.custody_step.take() else { return };
+        let timed: Vec<_> = self.kept().filter_map(|it| Some((it.id, it.kept.filter(KeptData::is_timed)?))).collect();
+        for (id, data) in timed {
+            let left = data.left.minus(step.length.min(cx.now.since(data.since)));
+            if left == Span::ZERO && data.expiry == Expiry::Deletion {
+                self.delete_data(cx, id, Deletion::Expired);
             } else {
-                self.capacity.put(cx, Allocation { kept: Some(KeptData { left, ..data }), ..allocation });
+                self.capacity.update(cx, &id, |it| it.kept = Some(KeptData { left, ..data }));
+                self.plan_step(cx.now, &id);
             }
         }
-        if self.is_disk_full {
-            self.remove_first(cx, takes_storage);
-        }
-        let is_any = self.kept().next().is_some();
-        self.custody_counted = is_any.then_some(now);
     }
 
-    /// Removes kept data while the disk is nearly full.
-    pub(crate) fn disk_changed(&mut self, cx: &mut Context<'_>, is_full: bool) {
-        self.is_disk_full = is_full;
-        if is_full {
-            self.count_custody(cx);
+    /// A full disk is no reason for a deletion; only the planted mistake takes it for one.
+    pub(crate) fn disk_changed(&mut self, cx: &mut Context<'_>, has_room: bool) {
+        let first = self.kept().next().map(|it| it.id);
+        if let Some(id) = first.filter(|_| !has_room && Mutation::DeleteOnFullDisk.is_active()) {
+            self.delete_data(cx, id, Deletion::Expired);
         }
     }
 
-    /// Returns the latest removal of data before its time.
-    pub const fn removed_early(&self) -> Option<EarlyRemoval> {
-        self.removed_early
-    }
-
-    /// Returns the allocations of which only data is left.
-    pub fn kept(&self) -> impl Iterator<Item = &Allocation> {
-        self.capacity.live_allocations().filter(|allocation| allocation.status == Status::Kept)
-    }
-
-    /// Removes kept data beyond the part of each offer that it may take.
-    fn limit_kept(&mut self, cx: &mut Context<'_>) {
-        while self.kept().count() > MAX_KEPT && self.remove_first(cx, |_| true) {}
-        for flavour in self.capacity.books().map(|book| book.flavour).collect::<Vec<_>>() {
-            let is_meant = |it: &Allocation| it.role.flavour() == Some(flavour) && takes_storage(it);
-            while self.exceeds_share(flavour, |it| it.status == Status::Kept) && self.remove_first(cx, is_meant) {}
-        }
-    }
-
-    /// Returns whether the allocations of an offer that `is_kept` selects take more storage than kept data may. A single one may
-    /// take all.
-    fn exceeds_share(&self, flavour: FlavourId, is_kept: impl Fn(&Allocation) -> bool) -> bool {
-        let Some(own) = self.capacity.own(&flavour).filter(|own| !own.withdrawn) else { return false };
-        let most = own.offer.base.storage.nanos() * u128::from(self.config.kept_storage.min(100)) / 100;
-        let is_meant = |it: &&Allocation| it.role.flavour() == Some(flavour) && takes_storage(it) && is_kept(it);
-        let sizes: Vec<_> = self.living().filter(is_meant).map(|it| it.resources.storage.nanos()).collect();
-        sizes.len() > 1 && sizes.iter().sum::<u128>() > most
-    }
-
-    /// Removes the oldest data of the customer that keeps the most, so that no customer can push out that of the others; returns
-    /// whether `is_meant` has selected any.
-    fn remove_first(&mut self, cx: &mut Context<'_>, is_meant: impl Fn(&Allocation) -> bool) -> bool {
-        let mut all: BTreeMap<NodeId, (Quantity, Vec<(Time, AllocationId)>)> = BTreeMap::new();
-        for allocation in self.kept().filter(|allocation| is_meant(allocation)) {
-            let customer = allocation.role.buyer().unwrap_or(self.me);
-            let (storage, ids) = all.entry(customer).or_default();
-            let total = Resources { storage: *storage, ..Resources::default() }.saturating_add(&allocation.resources);
-            *storage = total.storage;
-            ids.extend(allocation.kept.map(|kept| (kept.since, allocation.id)));
-        }
-        let most = all.into_iter().max_by_key(|(_, (storage, ids))| (*storage, ids.len()));
-        let oldest = most.and_then(|(customer, (_, ids))| Some((customer, ids.into_iter().min()?.1)));
-        let Some((customer, allocation)) = oldest else { return false };
-        let count = self.removed_early.map_or(0, |before| before.count).saturating_add(1);
-        self.removed_early = Some(EarlyRemoval { at: cx.now, allocation, customer, count });
-        self.remove_data(cx, allocation);
-        true
-    }
-
-    /// Removes kept data; its storage is free once it is gone.
-    fn remove_data(&mut self, cx: &mut Context<'_>, id: AllocationId) {
-        if let Some(allocation) = self.capacity.allocation(&id).cloned() {
-            // After a restart, this tells a removal from the end of a contract.
-            let kept = allocation.kept.map(|kept| KeptData { left: Span::ZERO, ..kept });
-            self.capacity.put(cx, Allocation { kept, ..allocation });
-        }
-        self.release_allocation(cx, id, Keep::Nothing);
-    }
-
-    /// Removes kept data for the operator; responds once it is gone.
+    /// Deletes kept data for the administrator; responds once it is gone.
     pub(crate) fn remove_for_operator(
         &mut self,
         cx: &mut Context<'_>,
@@ -231,11 +188,6 @@ impl Manager {
             return cx.emit(Effect::Respond { ticket, result: Err(Refusal::new(Code::Unavailable, text)) });
         }
         self.evicting.entry(id).or_default().push(ticket);
-        self.remove_data(cx, id);
+        self.delete_data(cx, id, Deletion::Administrator);
     }
-}
-
-/// Returns whether the removal of an allocation's data frees storage; results of jobs and accounts take none.
-fn takes_storage(allocation: &Allocation) -> bool {
-    allocation.resources.storage > Quantity::ZERO
 }

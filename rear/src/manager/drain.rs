@@ -47,7 +47,8 @@ impl Manager {
                 self.evicting.insert(id, Vec::new());
                 cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
             }
-            Some(Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. }) | None => {}
+            Some(Role::Node { .. } | Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. })
+            | None => {}
         }
     }
 }
@@ -56,6 +57,6 @@ impl Manager {
 const fn is_here(allocation: &Allocation) -> bool {
     match allocation.role {
         Role::Local { .. } | Role::Node { .. } => !matches!(allocation.status, Status::Kept),
-        Role::VirtualNode { .. } | Role::Forwarding { .. } => false,
+        Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. } => false,
     }
 }

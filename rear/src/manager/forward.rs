@@ -27,19 +27,7 @@ impl Manager {
     ) {
         self.unconfirmed.remove(&id);
         if self.capacity.allocation(&id).is_none() {
-            let role = Role::Forwarding { buyer, seller };
-            let status = Status::Inactive;
-            let allocation = Allocation {
-                id,
-                role,
-                status,
-                contract: None,
-                resources,
-                returns: false,
-                kept: None,
-                devices: Vec::new(),
-            };
-            self.capacity.put(cx, allocation);
+            self.capacity.put(cx, Allocation::new(id, Role::Forwarding { buyer, seller }, resources));
         }
     }
 

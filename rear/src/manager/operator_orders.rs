@@ -243,6 +243,7 @@ impl Manager {
                 // The response follows when the capacity is free; Contract informs the buyer.
                 return self.evict(cx, ticket, id);
             }
+            Some(Role::Found { .. }) => return self.remove_for_operator(cx, ticket, id, deletes_data),
             Some(Role::VirtualNode { .. }) | None => {
                 Refusal::new(Code::NotFound, format!("no reservation, contract or allocation has the id {hex} here"))
             }

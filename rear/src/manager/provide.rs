@@ -10,7 +10,7 @@ use kernel::{
     AllocationId, ContractId, FlavourId, Resources, Ticket,
     planted::{self, Bug},
 };
-use manager_messages::{Keep, ToContract, ToVfabric};
+use manager_messages::{Customer, Keep, LeftData, ToContract, ToVfabric};
 use rear_proto::{Code, Refusal, Trace, story::Action};
 
 use super::Manager;
@@ -50,9 +50,13 @@ impl Manager {
         allocation: AllocationId,
         flavour: FlavourId,
         partition: Resources,
-        consumer: Consumer,
+        consumer: Consumer<'_>,
         trace: Trace,
     ) {
+        if let Consumer::Remote { customer: Customer::Partner(share), .. } = consumer {
+            // Behind a supernode, only orders bring news of a changed limit.
+            self.capacity.apply_shares(cx, std::slice::from_ref(share));
+        }
         match self.capacity.take(cx, allocation, flavour, partition, consumer, trace) {
             Ok(grant) => {
                 if !grant.repeated {
@@ -69,7 +73,7 @@ impl Manager {
         let (buyer, seller) = match allocation.role {
             Role::Node { buyer, .. } => (buyer, None),
             Role::Forwarding { buyer, seller } => (buyer, Some(seller)),
-            Role::VirtualNode { .. } | Role::Local { .. } => return,
+            Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => return,
         };
         self.unconfirmed.remove(&id);
         if allocation.contract == Some(contract) || allocation.status == Status::Released {
@@ -89,7 +93,7 @@ impl Manager {
             return;
         };
         match allocation.role {
-            Role::VirtualNode { .. } | Role::Local { .. } => {}
+            Role::VirtualNode { .. } | Role::Local { .. } | Role::Found { .. } => {}
             Role::Node { .. } if matches!(allocation.status, Status::Released | Status::Kept) => {}
             Role::Node { .. }
                 if (allocation.contract.is_some() || allocation.kept.is_some()) && !planted::is(Bug::FreeEarly) =>
@@ -101,32 +105,26 @@ impl Manager {
         }
     }
 
-    /// Marks an allocation of an own flavour as released, and requests the removal of its workloads, except for the parts that
-    /// `keep` names.
-    pub(crate) fn release_allocation(&mut self, cx: &mut Context<'_>, id: AllocationId, keep: Keep) {
-        if let Some(allocation) = self.capacity.allocation(&id).cloned() {
-            let keeps = self.keeps_data(&allocation) && !planted::is(Bug::DropAtEnd);
-            let keep = if keeps { keep } else { Keep::Nothing };
-            self.capacity.put(cx, Allocation { status: Status::Released, ..allocation });
-            cx.emit(Effect::Vfabric(ToVfabric::Clear { allocation: id, keep }));
-        }
-    }
-
     /// Frees a released allocation after its workloads are gone. If it was not released, the Virtual Fabric removed
     /// them for reasons of its own, and will report again after `Clear`.
-    pub(crate) fn cleared(&mut self, cx: &mut Context<'_>, id: AllocationId, left: Option<u64>) {
+    pub(crate) fn cleared(&mut self, cx: &mut Context<'_>, id: AllocationId, left: Option<LeftData>) {
         let Some(allocation) = self.capacity.allocation(&id).filter(|a| a.status == Status::Released) else { return };
-        if let Some(bytes) = left.filter(|_| self.keeps_data(allocation)) {
-            return self.keep_data(cx, id, bytes);
+        let is_local = match allocation.role {
+            Role::Local { .. } => true,
+            Role::Node { .. } | Role::Found { .. } => false,
+            Role::VirtualNode { .. } | Role::Forwarding { .. } => return,
+        };
+        match left {
+            // This report is older than the order to delete, and another follows.
+            Some(_) if allocation.custody.deletion.is_some() => return,
+            Some(left) => self.keep_data(cx, id, left),
+            None => drop(self.capacity.free(cx, &id)),
         }
-        match allocation.role {
-            Role::Node { .. } => self.freed(cx, id),
-            Role::Local { .. } => {
-                self.capacity.free(cx, &id);
-                self.local_freed(cx, id);
-                self.report_evicted(cx, id);
-            }
-            Role::VirtualNode { .. } | Role::Forwarding { .. } => {}
+        if is_local {
+            self.local_freed(cx, id);
+            self.report_evicted(cx, id);
+        } else {
+            self.report_freed(cx, id);
         }
     }
 
@@ -155,15 +153,15 @@ impl Manager {
         let provided = self.capacity.allocation(&id).filter(|allocation| matches!(allocation.role, Role::Node { .. }));
         match provided.map(|allocation| allocation.status) {
             Some(Status::Inactive) => {
-                self.user_returned(cx, id);
+                // The owner of kept data is back.
+                self.capacity.update(cx, &id, |it| it.kept = None);
                 self.capacity.set_status(&id, Status::Active);
                 report_step(cx, trace, Action::ProviderActivated);
-                cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for: self.kept_for(&id), trace }));
             }
-            Some(Status::Active) => {
-                cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for: self.kept_for(&id), trace }));
-            }
-            Some(Status::Released | Status::Kept) | None => {}
+            Some(Status::Active) => {}
+            Some(Status::Released | Status::Kept) | None => return,
         }
+        let (kept_for, becomes_overdue) = self.terms(&id);
+        cx.emit(Effect::Vfabric(ToVfabric::Activated { allocation: id, kept_for, becomes_overdue, trace }));
     }
 }

@@ -38,7 +38,7 @@ impl Manager {
                 }
                 self.end_request(cx, id);
             }
-            Stage::Local(allocation) => self.release_allocation(cx, allocation, Keep::Data),
+            Stage::Local(allocation) => self.release_allocation(cx, allocation, Keep::Wanted),
         }
     }
 
@@ -123,8 +123,11 @@ impl Manager {
                 Role::VirtualNode { key, origin: Some(_), .. } => {
                     self.end_order(cx, key, None, EndReason::Released);
                 }
-                Role::Local { .. } => self.release_allocation(cx, id, Keep::Data),
-                Role::VirtualNode { origin: None, .. } | Role::Node { .. } | Role::Forwarding { .. } => {}
+                Role::Local { .. } => self.release_allocation(cx, id, Keep::Wanted),
+                Role::VirtualNode { origin: None, .. }
+                | Role::Node { .. }
+                | Role::Forwarding { .. }
+                | Role::Found { .. } => {}
             }
         }
     }

@@ -54,16 +54,9 @@ impl Manager {
 
     /// Creates the allocation for a contract.
     pub(crate) fn allocate(&mut self, cx: &mut Context<'_>, key: Key, bought: &BoughtContract, origin: Option<Key>) {
-        let allocation = Allocation {
-            devices: Vec::new(),
-            id: bought.allocation,
-            role: Role::VirtualNode { key, seller: bought.seller, price: bought.price, origin },
-            status: Status::Inactive,
-            contract: Some(bought.id),
-            resources: bought.partition,
-            returns: false,
-            kept: None,
-        };
+        let role = Role::VirtualNode { key, seller: bought.seller, price: bought.price, origin };
+        let allocation =
+            Allocation { contract: Some(bought.id), ..Allocation::new(bought.allocation, role, bought.partition) };
         self.index(&allocation);
         self.capacity.put(cx, allocation);
     }
@@ -97,6 +90,8 @@ impl Manager {
         }
         let mut request = Request::new(Some(origin), Trace::None, Stage::Adopting(contract));
         request.adopted = true;
+        request.place = self.places.remove(&contract).map(DataPlace::Remote);
+        cx.emit_all(request.place.map(|place| Effect::Orchestrator(ToOrchestrator::Place { request: id, place })));
         self.requests.insert(id, request);
         match self.by_contract.get(&contract).copied().filter(|a| self.is_virtual_node(a)) {
             Some(allocation) if !self.unconfirmed.contains(&allocation) => self.peer(cx, id, allocation),
@@ -311,7 +306,7 @@ impl Manager {
     pub(crate) fn key_of(&self, id: &AllocationId) -> Option<Key> {
         match self.capacity.allocation(id)?.role {
             Role::VirtualNode { key, .. } => Some(key),
-            Role::Node { .. } | Role::Forwarding { .. } | Role::Local { .. } => None,
+            Role::Node { .. } | Role::Forwarding { .. } | Role::Local { .. } | Role::Found { .. } => None,
         }
     }
 
@@ -319,7 +314,7 @@ impl Manager {
     pub(crate) fn origin_of(&self, id: &AllocationId) -> Option<Key> {
         match self.capacity.allocation(id)?.role {
             Role::VirtualNode { origin, .. } => origin,
-            Role::Node { .. } | Role::Forwarding { .. } | Role::Local { .. } => None,
+            Role::Node { .. } | Role::Forwarding { .. } | Role::Local { .. } | Role::Found { .. } => None,
         }
     }
 }

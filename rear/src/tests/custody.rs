@@ -1,49 +1,79 @@
-//! Data that stays after its contract.
+//! Data that stays after its contract: for how long, and who may delete it.
 
-use manager_messages::{Keep, RemoteData};
+use manager_messages::{Keep, LeftData, Share};
+use rear_proto::data::Deletion;
 
 use super::*;
 
+const DAY: Span = Span::secs(86_400);
 const WEEK: Span = Span::secs(7 * 86_400);
+const EXPIRED: Keep = Keep::Nothing(Deletion::Expired);
+pub(super) const GIB: u64 = 1 << 30;
 
-/// Creates a node that offers 10Gi of storage.
-fn provider() -> Node {
+/// Creates a node that offers containers with 10Gi of storage for free.
+pub(super) fn provider() -> Node {
     let mut offer = offer("edge");
-    offer.base.storage = "10Gi".parse().unwrap();
+    (offer.base.storage, offer.price.amount.0) = ("10Gi".parse().unwrap(), 0);
+    if let Kind::K8Slice(slice) = &mut offer.kind {
+        slice.runtimes.push("oci".to_owned());
+    }
     Node::new(Config { offers: vec![offer], ..Config::default() })
 }
 
-fn hold(n: &mut Node, number: u8, buyer: u8, storage: &str) {
-    let out = n.handle(Input::Manager(ToRear::Reserve {
-        allocation: allocation(number),
-        buyer: node(buyer),
+pub(super) fn loan(partner: u8, storage: u64) -> Share {
+    Share { partner: DomainKey([partner; 32]), zone: "laboratory".parse().unwrap(), storage, is_loan: true }
+}
+
+pub(super) fn part(storage: &str) -> Resources {
+    Resources { storage: storage.parse().unwrap(), ..resources("500m", "512Mi") }
+}
+
+pub(super) fn order(n: &mut Node, id: AllocationId, customer: &Customer, partition: Resources) -> Vec<Effect> {
+    n.handle(Input::Manager(ToRear::Reserve {
+        allocation: id,
+        buyer: node(7),
         flavour: n.edge(),
-        partition: Resources { storage: storage.parse().unwrap(), ..resources("500m", "512Mi") },
+        partition,
         ceiling: rate("1EUR/h"),
         trace: Trace::None,
-        returns: true,
-    }));
+        name: id,
+        customer: Box::new(customer.clone()),
+    }))
+}
+
+/// Sells storage, and returns the terms that the customer is told.
+#[track_caller]
+pub(super) fn sell(n: &mut Node, id: AllocationId, customer: &Customer, storage: &str) -> (Span, bool) {
+    let out = order(n, id, customer, part(storage));
     assert!(describe(&out).contains("Granted"), "{out:?}");
+    n.handle(Input::Manager(ToRear::Bind { allocation: id, contract: ContractId(id.0) }));
+    match n.handle(Input::Manager(ToRear::Peered { allocation: id, data: None, trace: Trace::None })).pop() {
+        Some(Effect::Vfabric(ToVfabric::Activated { kept_for, becomes_overdue, .. })) => (kept_for, becomes_overdue),
+        other => panic!("{other:?}"),
+    }
 }
 
-fn sell(n: &mut Node, number: u8, buyer: u8, storage: &str) {
-    hold(n, number, buyer, storage);
-    n.handle(Input::Manager(ToRear::Bind { allocation: allocation(number), contract: contract(number) }));
+fn close(n: &mut Node, allocation: AllocationId, reason: EndReason) -> Vec<Effect> {
+    n.handle(Input::Manager(ToRear::Close { allocation, reason }))
 }
 
-fn close(n: &mut Node, number: u8, reason: EndReason) -> Vec<Effect> {
-    n.handle(Input::Manager(ToRear::Close { allocation: allocation(number), reason }))
+fn cleared(n: &mut Node, allocation: AllocationId, bytes: u64, is_wanted: bool) -> Vec<Effect> {
+    n.handle(Input::Manager(ToRear::Cleared { allocation, left: Some(LeftData { bytes, is_wanted }) }))
 }
 
-/// Sells storage, and ends the contract with data left; returns the effects of the last step.
-fn leave_data(n: &mut Node, number: u8, buyer: u8, storage: &str) -> Vec<Effect> {
-    sell(n, number, buyer, storage);
-    close(n, number, EndReason::Lost);
-    n.handle(Input::Manager(ToRear::Cleared { allocation: allocation(number), left: Some(1) }))
+/// Sells storage, and ends the contract with wanted data left.
+pub(super) fn leave_data(n: &mut Node, id: AllocationId, customer: &Customer, storage: &str, bytes: u64) {
+    sell(n, id, customer, storage);
+    close(n, id, EndReason::Lost);
+    assert_eq!(clears(&cleared(n, id, bytes, true)), []);
+}
+
+fn delete(n: &mut Node, number: u8) -> Vec<Effect> {
+    n.handle(Input::OperatorRelease { ticket: Ticket(1), id: allocation(number).0, deletes_data: true })
 }
 
 /// Returns the numbers of the allocations that are cleared, each with the parts that stay.
-fn clears(out: &[Effect]) -> Vec<(u8, Keep)> {
+pub(super) fn clears(out: &[Effect]) -> Vec<(u8, Keep)> {
     let clear = |effect: &Effect| match effect {
         Effect::Vfabric(ToVfabric::Clear { allocation, keep }) => Some((allocation.0[0], *keep)),
         _ => None,
@@ -51,87 +81,137 @@ fn clears(out: &[Effect]) -> Vec<(u8, Keep)> {
     out.iter().filter_map(clear).collect()
 }
 
+/// Runs the timers for up to this time; returns when the first data has expired.
+fn expiry(n: &mut Node, within: Span) -> Option<Span> {
+    let began = n.now;
+    while let Some((at, _)) = n.manager.next_wake().filter(|(at, _)| *at <= began + within) {
+        if let Some((_, keep)) = clears(&n.advance(n.now.until(at))).pop() {
+            assert_eq!(keep, EXPIRED);
+            return Some(n.now.since(began));
+        }
+    }
+    None
+}
+
 #[test]
 fn no_end_of_a_contract_removes_data() {
     for reason in [EndReason::Released, EndReason::Expired, EndReason::Lost, EndReason::Forgotten, EndReason::Removed] {
         let mut n = provider();
-        sell(&mut n, 1, 7, "1Gi");
-        assert_eq!(clears(&close(&mut n, 1, reason)), [(1, Keep::All)], "{reason:?}");
+        sell(&mut n, allocation(1), &Customer::Foreign, "1Gi");
+        assert_eq!(clears(&close(&mut n, allocation(1), reason)), [(1, Keep::All)], "{reason:?}");
     }
 }
 
 #[test]
 fn data_goes_after_a_week() {
     let mut n = provider();
-    leave_data(&mut n, 1, 7, "1Gi");
-    while clears(&n.advance(n.now.until(n.manager.next_wake().unwrap().0))).is_empty() {}
-    assert_eq!(n.now.since(NOW), WEEK);
+    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", GIB);
+    assert_eq!(clears(&n.handle(Input::Storage { ok: false })), []);
+    assert_eq!(clears(&n.handle(Input::EngineDisk { has_room: false })), []);
+    assert_eq!(expiry(&mut n, WEEK), Some(WEEK));
 }
 
 #[test]
-fn a_full_disk_removes_only_data_that_takes_storage_and_shortens_no_other_time() {
-    let mut n = provider();
-    leave_data(&mut n, 1, 7, "0");
-    leave_data(&mut n, 2, 8, "1Gi");
-    n.advance(WEEK.divided(100));
-    assert_eq!(clears(&n.handle(Input::Storage { ok: false })), [(2, Keep::Nothing)]);
-    for _ in 0..120 {
-        assert_eq!(clears(&n.advance(Span::secs(30))), []);
+fn without_a_time_data_expires_with_its_contract() {
+    let mut n = Node::new(Config { keep_data: Span::ZERO, ..provider().config });
+    assert_eq!(sell(&mut n, allocation(1), &Customer::Domain, "1Gi"), (Span::ZERO, false));
+    assert!(!n.manager.keeps_data(&allocation(1)));
+    assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Lost)), [(1, EXPIRED)]);
+    check(&cleared(&mut n, allocation(1), 1, true), "");
+    check(&n.handle(Input::Manager(ToRear::Cleared { allocation: allocation(1), left: None })), "Freed");
+}
+
+#[test]
+fn wanted_data_becomes_overdue_in_the_own_domain_and_under_a_free_loan() {
+    let borrower = Customer::Partner(loan(8, GIB));
+    let partner = Customer::Partner(Share { is_loan: false, ..loan(8, GIB) });
+    for (customer, price, overdue, is_told) in [
+        (&Customer::Domain, 1000, None, true),
+        (&Customer::Domain, 0, Some(false), false),
+        (&borrower, 0, None, true),
+        (&borrower, 1000, None, false),
+        (&partner, 0, None, false),
+        (&Customer::Foreign, 0, None, false),
+    ] {
+        for is_wanted in [false, true] {
+            let mut config = Config { overdue, ..provider().config };
+            config.offers[0].price.amount.0 = price;
+            let mut n = Node::new(config);
+            assert_eq!(sell(&mut n, allocation(1), customer, "1Gi"), (WEEK, is_told), "{customer:?}");
+            // Neither the end of the loan nor a new setting changes what the owner was told.
+            n.config.keep_data = Span::ZERO;
+            n.restart();
+            n.handle(Input::Manager(ToRear::Shares(Vec::new())));
+            close(&mut n, allocation(1), EndReason::Released);
+            cleared(&mut n, allocation(1), 1, is_wanted);
+            let stays = is_told && is_wanted;
+            assert_eq!(expiry(&mut n, WEEK.times(9)), (!stays).then_some(WEEK), "{customer:?}");
+            assert_eq!(n.manager.kept().any(|it| it.kept.unwrap().is_overdue()), stays);
+        }
     }
-    let left: Vec<_> = n.manager.kept().filter_map(|it| Some(it.kept?.left)).collect();
-    assert_eq!(left, [WEEK.minus(n.now.since(NOW))]);
-    assert_eq!(n.manager.removed_early().map(|it| (it.allocation, it.customer)), Some((allocation(2), node(8))));
-}
-
-#[test]
-fn the_customer_with_the_most_data_loses_its_oldest() {
-    let mut n = provider();
-    for (number, buyer) in [(1, 7), (2, 8)] {
-        assert_eq!(clears(&leave_data(&mut n, number, buyer, "2Gi")), []);
-        n.advance(Span::secs(1));
-    }
-    assert_eq!(clears(&leave_data(&mut n, 3, 8, "2Gi")), [(2, Keep::Nothing)]);
-}
-
-#[test]
-fn data_survives_a_drain_only_if_there_is_room_to_keep_it() {
-    let mut n = provider();
-    sell(&mut n, 1, 7, "6Gi");
-    assert!(n.manager.keeps_after_drain(&allocation(1)));
-    n.handle(Input::Storage { ok: false });
-    assert!(!n.manager.keeps_after_drain(&allocation(1)), "the disk is full");
-    n.handle(Input::Storage { ok: true });
-    sell(&mut n, 2, 8, "1Gi");
-    assert!(!n.manager.keeps_after_drain(&allocation(1)), "both exceed the share");
-
-    let mut n = Node::new(Config { keep_data: Span::ZERO, ..n.config });
-    sell(&mut n, 1, 7, "1Gi");
-    assert!(!n.manager.keeps_after_drain(&allocation(1)));
 }
 
 #[test]
 fn a_restart_continues_a_removal_and_does_not_take_a_lapsed_hold_for_one() {
     let mut n = provider();
-    leave_data(&mut n, 1, 7, "1Gi");
-    leave_data(&mut n, 2, 7, "1Gi");
-    hold(&mut n, 1, 7, "1Gi");
-    close(&mut n, 1, EndReason::Expired);
-    n.handle(Input::OperatorRelease { ticket: Ticket(1), id: allocation(2).0, deletes_data: true });
-    assert_eq!(clears(&n.restart()), [(1, Keep::All), (2, Keep::Nothing)]);
+    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
+    leave_data(&mut n, allocation(2), &Customer::Foreign, "1Gi", 1);
+    order(&mut n, allocation(1), &Customer::Foreign, part("1Gi"));
+    close(&mut n, allocation(1), EndReason::Expired);
+    delete(&mut n, 2);
+    assert_eq!(clears(&n.restart()), [(1, Keep::All), (2, Keep::Nothing(Deletion::Administrator))]);
 }
 
 #[test]
-fn a_search_for_data_asks_only_for_the_offer_that_has_it() {
-    let mut n = Node::new(Config::default());
-    let origin = FlavourId([20; 16]);
-    let Input::Manager(mut message) = acquire("cpu>=1", Mode::Direct) else { unreachable!() };
-    if let ToRear::Acquire { data, .. } = &mut message {
-        *data = Some(RemoteData { origin, channel: ORIGIN });
+fn a_restore_repeats_no_deletion_and_restarts_all_times_once() {
+    let mut n = provider();
+    leave_data(&mut n, allocation(1), &Customer::Foreign, "1Gi", 1);
+    leave_data(&mut n, allocation(2), &Customer::Foreign, "1Gi", 1);
+    assert_eq!(expiry(&mut n, DAY.times(6)), None);
+    delete(&mut n, 2);
+    n.config.restore = Some(Key([1; 16]));
+    assert_eq!(clears(&n.restart()), [(2, Keep::All)]);
+    cleared(&mut n, allocation(2), 1, true);
+    assert_eq!(expiry(&mut n, WEEK.divided(2)), None);
+    n.restart();
+    assert_eq!(expiry(&mut n, WEEK), Some(WEEK.divided(2)));
+}
+
+#[test]
+fn unknown_data_stays_until_its_owner_returns_or_the_administrator_deletes_it() {
+    let mut n = Node::new(Config { keep_data: Span::ZERO, ..provider().config });
+    for number in 1..=3 {
+        let found = n.handle(Input::Manager(ToRear::DataFound { allocation: allocation(number) }));
+        assert_eq!(clears(&found), [(number, Keep::All)]);
+        cleared(&mut n, allocation(number), 3 * GIB, false);
     }
-    let out = n.handle(Input::Manager(message));
-    let is_meant = |effect: &Effect| {
-        use manager_messages::OfferQuery::Origin;
-        matches!(effect, Effect::Discovery(ToDiscovery::Find { pick: Origin(of, _), .. }) if *of == origin)
-    };
-    assert!(out.iter().any(is_meant), "{out:?}");
+    n.restart();
+    assert_eq!(expiry(&mut n, WEEK.times(9)), None);
+    assert_eq!(n.statuses(), ["Found Kept"; 3]);
+
+    sell(&mut n, allocation(1), &Customer::Foreign, "8Gi");
+    let (selector, data) = ("cpu>=1, storage>=8Gi".parse().unwrap(), Some(allocation(2)));
+    let own = ToRear::LookUp { request: request(1), selector, data, origin: ORIGIN, trace: Trace::None };
+    check(&n.handle(Input::Manager(own)), "LookedUp(here)");
+    assert_eq!(clears(&delete(&mut n, 3)), [(3, Keep::Nothing(Deletion::Administrator))]);
+}
+
+#[test]
+fn a_sale_of_an_earlier_version_gets_a_name_and_the_same_terms() {
+    let mut n = provider();
+    let role =
+        crate::Role::Node { flavour: n.edge(), buyer: node(7), price: rate("0EUR/h"), granted: Epoch::default() };
+    let row = (allocation(1), role, crate::Status::Inactive, Some(contract(1)), part("1Gi"));
+    let old = rear_proto::Record::migrate(2, &rear_proto::wire::codec::encode(&row)).unwrap();
+    n.manager.capacity.restore_allocation(old);
+    n.manager.complete_sales(|_, _| (Customer::Domain, Some(allocation(9))));
+    let mut out = Vec::new();
+    n.manager.start(NOW, 2, &mut out);
+    n.store(&out);
+
+    n.restart();
+    assert!(n.manager.data_names().eq([(allocation(9), allocation(1))]));
+    assert_eq!(clears(&close(&mut n, allocation(1), EndReason::Lost)), [(1, Keep::All)]);
+    cleared(&mut n, allocation(1), 1, true);
+    assert_eq!(expiry(&mut n, WEEK.times(2)), None);
 }

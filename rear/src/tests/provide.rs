@@ -68,7 +68,8 @@ fn invalid_partitions_and_prices_are_refused() {
         partition: resources("1", "1Gi"),
         ceiling: rate("1EUR/h"),
         trace: Trace::None,
-        returns: false,
+        name: allocation(2),
+        customer: Box::new(Customer::Domain),
     });
     check(&n.handle(elsewhere), "Denied(NotFound)");
 }

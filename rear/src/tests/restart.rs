@@ -45,12 +45,13 @@ fn granted_capacity_stays_allocated_after_a_restart() {
 }
 
 #[test]
-fn released_capacity_is_freed_at_the_start() {
+fn released_capacity_is_cleared_again_at_the_start() {
     let mut n = Node::offering();
     n.handle(reserve(1, resources("1", "1Gi"), "1EUR/h"));
     n.handle(Input::Manager(ToRear::Bind { allocation: allocation(1), contract: contract(1) }));
     n.handle(Input::Manager(ToRear::Close { allocation: allocation(1), reason: EndReason::Released }));
-    check(&n.restart(), "Clear Freed");
+    check(&n.restart(), "Clear");
+    check(&n.handle(Input::Manager(ToRear::Cleared { allocation: allocation(1), left: None })), "Freed");
     assert_eq!((n.available().as_str(), n.row_count(Table::Allocations)), ("cpu 4, memory 8Gi", 0));
     check(&n.handle(Input::Manager(ToRear::Cleared { allocation: allocation(1), left: None })), "");
 }

@@ -1,7 +1,7 @@
 //! Forwards an order to the next hop, or tells the requester why not.
 
 use kernel::AllocationId;
-use manager_messages::{NextHop, OrderRoute};
+use manager_messages::{NextHop, OrderRoute, Share};
 use rear_proto::{Code, Refusal, Signed, contract::LATEST_START, local::Caller, message::EndReason, story::Action};
 
 use crate::{
@@ -22,6 +22,7 @@ impl Manager {
         cx: &mut Context<'_>,
         allocation: AllocationId,
         route: Result<OrderRoute, Refusal>,
+        share: Option<Share>,
     ) {
         let Some(name) = self.sales.of_allocation(&allocation) else { return };
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get_mut(&name) else { return };
@@ -31,8 +32,8 @@ impl Manager {
         let done = match (&pending.early_release, route) {
             (Some((reason, _)), _) => Err(order_closed(&name, *reason)),
             (None, Err(refusal)) => Err(refusal),
-            (None, Ok(OrderRoute::Here(flavour))) => return self.request_capacity(cx, &name, flavour),
-            (None, Ok(OrderRoute::Onward(next_hop))) => self.forward(cx, name, *next_hop),
+            (None, Ok(OrderRoute::Here(flavour))) => return self.request_capacity(cx, &name, flavour, share),
+            (None, Ok(OrderRoute::Onward(next_hop))) => self.forward(cx, name, *next_hop, share),
         };
         if let Err(refusal) = done {
             self.denied(cx, allocation, refusal);
@@ -40,7 +41,13 @@ impl Manager {
     }
 
     /// Signs this node's own order for the order of another node, and sends it to the next hop.
-    fn forward(&mut self, cx: &mut Context<'_>, name: OrderName, next_hop: NextHop) -> Result<(), Refusal> {
+    fn forward(
+        &mut self,
+        cx: &mut Context<'_>,
+        name: OrderName,
+        next_hop: NextHop,
+        share: Option<Share>,
+    ) -> Result<(), Refusal> {
         self.check_storage()?;
         let Some(credentials) = self.credentials.clone() else { return Err(Code::Unavailable.into()) };
         let Some(Sale { phase: Phase::Requested(pending), .. }) = self.sales.get(&name) else { return Ok(()) };
@@ -55,7 +62,10 @@ impl Manager {
         if until <= cx.now {
             return Err(Refusal::new(Code::Timeout, "no time left to ask the next hop"));
         }
-        let order = relay::order(front, self.me, &next_hop);
+        let mut order = relay::order(front, self.me, &next_hop);
+        if let Some(share) = share.filter(|_| !next_hop.abroad) {
+            relay::add_share(&mut order, share);
+        }
         let (key, mode) = (order.key, order.mode);
         let own = OrderName { buyer: self.me, key };
         // The same order was sent before, and is being released.

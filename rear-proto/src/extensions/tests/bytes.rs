@@ -93,6 +93,10 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(order::CHANNEL, Key([0xfe; 16]), 2, &id);
     pin!(order::RENEWAL, Span(0x0102), 3, "0201000000000000");
     pin!(order::OWN, (), 4, "");
+    pin!(order::RETURNS, (), 5, "");
+    let share = (DomainKey([0xfe; 32]), "aaaaaaaa".parse().unwrap(), 7, true);
+    pin!(order::SHARE, share, 6, &format!("{id}{id} 08 6161616161616161 07 01"));
+    pin!(list_flavours::WITH_DATA, FlavourId([0xfe; 16]), 2, &id);
     pin!(hold::AWAY, Span(0x0102), 1, "0201000000000000");
     pin!(hold::FIRM, Span(0x0102), 2, "0201000000000000");
     pin!(contract::AWAY, Span(0x0102), 1, "0201000000000000");

@@ -1,0 +1,46 @@
+//! The terms of partners that a provider needs for their data: the limit of storage, and whether a zone is a loan.
+
+use kernel::{ContractId, Digest, DomainKey, NodeId};
+use manager_messages::{Customer, Share, ToRear};
+use rear_proto::operator::{Nodes, ZoneId};
+
+use super::Manager;
+use crate::messages::{Context, Effect};
+
+/// Returns the name of the zone in which a machine is lent. Borrowers see it, and must not learn the member's id.
+pub fn loan_zone(node: &NodeId) -> String {
+    format!("machine-{}", &Digest::of(node.as_bytes()).to_string()[..8])
+}
+
+impl Manager {
+    /// Returns the partner behind a sale of this node that was stored without it; `None` if the buyer is no partner's supernode.
+    pub fn customer_behind(&self, buyer: &NodeId, contract: Option<ContractId>) -> Option<Customer> {
+        let (partner, _) = self.partners.live().find(|(_, partner)| partner.lists(buyer))?;
+        let is_meant = |zone: &&ZoneId| match contract {
+            Some(contract) => self.links.quota_uses.of(*partner, zone).any(|(id, _)| id == contract),
+            None => zone.as_str() == loan_zone(&self.me),
+        };
+        let zone = self.interconnect().zones().map(|(id, _)| id).find(is_meant);
+        Some(zone.and_then(|zone| self.share_of(*partner, zone)).map_or(Customer::Foreign, Customer::Partner))
+    }
+
+    pub(super) fn share_of(&self, partner: DomainKey, zone: &ZoneId) -> Option<Share> {
+        let link = self.interconnect().link(&partner)?;
+        let (_, known) = self.interconnect().zones().find(|(id, _)| *id == zone)?;
+        let is_machine = matches!(&known.nodes, Nodes::Listed(nodes) if nodes.first().is_some_and(|node| loan_zone(node) == zone.as_str()));
+        let is_loan = is_machine && !link.has_only_as_member(zone);
+        Some(Share { partner, zone: zone.clone(), storage: link.quota(zone).limit.storage.to_units(), is_loan })
+    }
+
+    /// Sends REAR the terms of all partners, if a share or its limit has changed.
+    pub(super) fn update_shares(&mut self, cx: &mut Context<'_>) {
+        let shared =
+            || self.interconnect().links().flat_map(|(key, link)| link.shared().map(move |zone| (*key, zone, link)));
+        let limits = shared().map(|(partner, zone, link)| (partner, zone, link.quota(zone).limit.storage.to_units()));
+        if limits.eq(self.links.shares.iter().map(|sent| (sent.partner, &sent.zone, sent.storage))) {
+            return;
+        }
+        self.links.shares = shared().filter_map(|(partner, zone, _)| self.share_of(partner, zone)).collect();
+        cx.emit(Effect::Rear(ToRear::Shares(self.links.shares.clone())));
+    }
+}

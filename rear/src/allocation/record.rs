@@ -1,0 +1,72 @@
+//! The stored versions of an allocation. The first start completes the custody of earlier ones.
+
+use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Time};
+use rear_proto::{Epoch, Record, price::Rate, wire::codec};
+use serde::Deserialize;
+
+use super::{Allocation, Expiry, KeptData, Role, Status};
+
+impl Record for Allocation {
+    const VERSION: u16 = 5;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        let with = |lacking: &[u8]| codec::decode::<V4>(&[bytes, lacking].concat()).map_err(|error| error.to_string());
+        let V4 { id, role, status, contract, resources, kept, devices, .. } = match version {
+            1 => v1::read(bytes),
+            2 => with(&codec::encode(&(false, None::<()>, Vec::<String>::new()))),
+            3 => with(&codec::encode(&Vec::<String>::new())),
+            4 => with(&[]),
+            _ => Err(format!("unknown version {version}")),
+        }?;
+        let kept = kept.map(|(since, left, bytes)| KeptData { since, left, bytes, expiry: Expiry::Deletion });
+        Ok(Self { status, contract, kept, devices, ..Self::new(id, role, resources) })
+    }
+}
+
+#[derive(Deserialize)]
+struct V4 {
+    id: AllocationId,
+    role: Role,
+    status: Status,
+    contract: Option<ContractId>,
+    resources: Resources,
+    _returns: bool,
+    kept: Option<(Time, Span, u64)>,
+    devices: Vec<String>,
+}
+
+/// Version 1, in which Forwarding had no seller. No such row was ever written.
+mod v1 {
+    use super::{AllocationId, ContractId, Deserialize, Epoch, FlavourId, Key, NodeId, Rate, Resources, Status, codec};
+
+    #[derive(Deserialize)]
+    struct Allocation {
+        id: AllocationId,
+        role: Role,
+        status: Status,
+        contract: Option<ContractId>,
+        resources: Resources,
+    }
+
+    #[derive(Deserialize)]
+    enum Role {
+        Node { flavour: FlavourId, buyer: NodeId, price: Rate, granted: Epoch },
+        VirtualNode { key: Key, seller: NodeId, price: Rate, origin: Option<Key> },
+        Forwarding { buyer: NodeId },
+        Local { flavour: FlavourId, origin: Key },
+    }
+
+    pub(super) fn read(bytes: &[u8]) -> Result<super::V4, String> {
+        let Allocation { id, role, status, contract, resources } =
+            codec::decode(bytes).map_err(|error| error.to_string())?;
+        let role = match role {
+            Role::Node { flavour, buyer, price, granted } => super::Role::Node { flavour, buyer, price, granted },
+            Role::VirtualNode { key, seller, price, origin } => super::Role::VirtualNode { key, seller, price, origin },
+            Role::Local { flavour, origin } => super::Role::Local { flavour, origin },
+            Role::Forwarding { buyer } => {
+                return Err(format!("allocation {id} forwards for {buyer}, but has no seller"));
+            }
+        };
+        Ok(super::V4 { id, role, status, contract, resources, _returns: false, kept: None, devices: Vec::new() })
+    }
+}

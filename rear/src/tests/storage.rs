@@ -1,0 +1,134 @@
+//! The accounts of storage, and orders that return to data.
+
+use manager_messages::{OfferQuery, RemoteData};
+
+use super::{
+    custody::{GIB, leave_data, loan, order, part, provider, sell},
+    *,
+};
+use crate::Excess;
+
+fn borrower(number: u8) -> Customer {
+    Customer::Partner(loan(number, u64::MAX))
+}
+
+/// Returns the rooms that are reported, in GiB.
+fn rooms(out: &[Effect]) -> Vec<(u8, u64)> {
+    let room = |effect: &Effect| match effect {
+        Effect::Vfabric(ToVfabric::Room { allocation, bytes }) => Some((allocation.0[0], bytes / GIB)),
+        _ => None,
+    };
+    out.iter().filter_map(room).collect()
+}
+
+fn write(n: &mut Node, number: u8, bytes: u64) -> Vec<(u8, u64)> {
+    rooms(&n.handle(Input::Manager(ToRear::Written { allocation: allocation(number), bytes })))
+}
+
+#[test]
+fn kept_data_counts_by_its_bytes_in_the_offer_and_in_the_quota() {
+    let (mut n, mira) = (provider(), Customer::Partner(loan(8, 4 * GIB)));
+    leave_data(&mut n, allocation(1), &mira, "4Gi", GIB);
+    assert!(n.available().ends_with("storage 9Gi"), "{}", n.available());
+    assert!(
+        refusal_text(&order(&mut n, allocation(2), &mira, part("4Gi")))
+            .contains("1024Mi is in use, including kept data")
+    );
+    sell(&mut n, allocation(2), &mira, "3Gi");
+}
+
+#[test]
+fn those_who_keep_the_most_get_no_new_volumes() {
+    let mut n = provider();
+    leave_data(&mut n, allocation(1), &borrower(7), "1Gi", GIB);
+    leave_data(&mut n, allocation(2), &borrower(8), "5Gi", 5 * GIB);
+    assert!(n.manager.excesses().eq([Excess::Storage("edge".to_owned())]));
+    check(&order(&mut n, allocation(3), &borrower(8), part("1Gi")), "Denied(QuotaExceeded)");
+    sell(&mut n, allocation(3), &borrower(8), "0");
+    sell(&mut n, allocation(4), &borrower(7), "1Gi");
+    sell(&mut n, allocation(2), &borrower(8), "5Gi");
+}
+
+#[test]
+fn the_number_of_kept_allocations_is_limited() {
+    let mut n = provider();
+    leave_data(&mut n, allocation(1), &borrower(8), "0", 0);
+    let kept = n.manager.kept().next().unwrap().clone();
+    for number in 1..4096_u128 {
+        n.manager
+            .capacity
+            .restore_allocation(crate::Allocation { id: AllocationId(number.to_le_bytes()), ..kept.clone() });
+    }
+    assert!(n.manager.excesses().eq([Excess::Number(4096)]));
+    check(&order(&mut n, allocation(2), &borrower(8), part("0")), "Denied(QuotaExceeded)");
+    leave_data(&mut n, allocation(2), &borrower(7), "1Gi", 1);
+    sell(&mut n, allocation(1), &borrower(8), "0");
+}
+
+#[test]
+fn an_owner_gets_its_former_storage_whatever_is_sold_or_full() {
+    let (mut n, mira) = (provider(), Customer::Partner(loan(8, 10 * GIB)));
+    leave_data(&mut n, allocation(1), &mira, "4Gi", GIB);
+    sell(&mut n, allocation(2), &mira, "9Gi");
+    check(&n.handle(Input::EngineDisk { has_room: false }), "");
+    assert!(n.manager.flavours().next().unwrap().available.is_zero());
+    check(&order(&mut n, allocation(3), &mira, part("0")), "Denied(Unavailable)");
+    check(&order(&mut n, allocation(1), &mira, part("5Gi")), "Denied(QuotaExceeded)");
+    leave_data(&mut n, allocation(1), &mira, "0", GIB);
+    sell(&mut n, allocation(1), &mira, "4Gi");
+}
+
+#[test]
+fn only_an_owner_may_order_an_empty_partition() {
+    let mut n = provider();
+    leave_data(&mut n, allocation(1), &borrower(8), "1Gi", 1);
+    order(&mut n, allocation(2), &borrower(7), resources("4", "8Gi"));
+    check(&order(&mut n, allocation(3), &borrower(8), Resources::default()), "Denied(BelowMinimum)");
+    assert!(describe(&order(&mut n, allocation(1), &borrower(8), Resources::default())).contains("Granted"));
+}
+
+#[test]
+fn room_is_the_rest_of_offer_and_quota() {
+    let mut n = provider();
+    sell(&mut n, allocation(1), &Customer::Partner(loan(8, 4 * GIB)), "1Gi");
+    sell(&mut n, allocation(2), &Customer::Domain, "0");
+    assert_eq!(write(&mut n, 1, 0), [(1, 3)]);
+    assert_eq!(write(&mut n, 2, 1 << 20), [(2, 9)]);
+    assert!(n.available().ends_with("storage 9Gi"), "small files take nothing from others");
+    assert_eq!(write(&mut n, 1, 3 * GIB), [(1, 3), (2, 7)]);
+    assert!(n.available().ends_with("storage 7Gi"));
+    // A lower limit leaves the written bytes, and writing more earns no room.
+    assert_eq!(rooms(&n.handle(Input::Manager(ToRear::Shares(vec![loan(8, GIB)])))), [(1, 2)]);
+    assert_eq!(write(&mut n, 1, 4 * GIB), [(1, 2), (2, 6)]);
+}
+
+#[test]
+fn an_offer_without_storage_does_not_limit_the_room() {
+    let mut n = Node::offering();
+    sell(&mut n, allocation(1), &Customer::Domain, "0");
+    assert_eq!(write(&mut n, 1, 0), [(1, u64::MAX / GIB)]);
+}
+
+#[test]
+fn a_search_for_data_orders_from_its_offer_even_if_that_shows_no_room() {
+    let (origin, nothing) = (FlavourId([20; 16]), Resources::default());
+    for (selector, available, expected) in [
+        ("storage>=1Gi", resources("1", "1Gi"), part("1Gi")),
+        ("storage>=1Gi", nothing, part("1Gi")),
+        ("kind=K8Slice", resources("0", "1Gi"), nothing),
+    ] {
+        let mut n = Node::new(Config::default());
+        let Input::Manager(mut message) = acquire(selector, Mode::Direct) else { unreachable!() };
+        if let ToRear::Acquire { data, .. } = &mut message {
+            *data = Some(RemoteData { origin, channel: ORIGIN });
+        }
+        let asked = n.handle(Input::Manager(message)).pop();
+        assert!(
+            matches!(asked, Some(Effect::Discovery(ToDiscovery::Find { pick: OfferQuery::WithData(of), .. })) if of == origin)
+        );
+        let mut found = candidate(20);
+        (found.flavour.base.storage, found.flavour.available) = ("10Gi".parse().unwrap(), available);
+        let out = n.handle(Input::Manager(ToRear::Found { request: request(1), candidates: vec![found] }));
+        assert_eq!(placed_order(&out).partition, expected, "{selector}");
+    }
+}
