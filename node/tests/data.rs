@@ -77,6 +77,10 @@ async fn deleted_data_can_be_restored_or_removed_by_both_sides() {
     let kept = rows(&kept).iter().find(|it| it["status"] == "Kept").unwrap()["id"].as_str().unwrap().to_owned();
     let refused = pair.provider.command(&["release", &kept]).await.unwrap();
     assert!(refused.stderr.contains("--delete-data"), "{refused:?}");
+    let token = pair.provider.expect(&["token", "create", "intern", "--scope", "operate"]).await.unwrap();
+    let call = reqwest::Client::new().post(format!("{}/v1/release", pair.provider.api().unwrap()));
+    let call = call.bearer_auth(token.trim()).json(&serde_json::json!({ "id": kept, "deleteData": true }));
+    assert_eq!(call.send().await.unwrap().status(), 403);
     pair.provider.expect(&["release", &kept, "--delete-data"]).await.unwrap();
     pair.provider.until("/v1/allocations", |all| !is_kept(all)).await.unwrap();
     pair.consumer.expect(&["delete", &other, "--delete-data", "--wait"]).await.unwrap();

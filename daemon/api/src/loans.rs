@@ -90,7 +90,13 @@ pub(crate) async fn end(Extract(state): Extract<State>, Json(body): Json<EndLoan
             Err(refusal) => return Err(refusal.into()),
         }
     }
-    Ok(axum::Json(LoanEnded { other_zones: shared_zones(&state, node, to.clone()).await?, to, contracts }))
+    let borrower = to.clone();
+    let count = move |managers: &Managers, _: Time| {
+        let partner = managers.federation.interconnect().named(&borrower);
+        managers.rear.kept().filter(|it| it.share().is_some_and(|share| Some(share.partner) == partner)).count()
+    };
+    let kept = if node == state.0.id { Some(state.0.agent.read(count).await?) } else { None };
+    Ok(axum::Json(LoanEnded { other_zones: shared_zones(&state, node, to.clone()).await?, to, contracts, kept }))
 }
 
 /// Accepts an invitation, and registers all zones that its domain shares, also later ones.
@@ -120,9 +126,7 @@ async fn machine(state: &State, node: Option<&str>) -> Result<(NodeId, ZoneId), 
         Some(name) => resolve::node(state, name).await?,
         None => state.0.id,
     };
-    // Borrowers see the name, and must not learn the member's.
-    let digest = kernel::Digest::of(node.as_bytes()).to_string();
-    Ok((node, parsed(&format!("machine-{}", &digest[..8]))?))
+    Ok((node, parsed(&federation::loan_zone(&node))?))
 }
 
 /// Returns the loan to a borrower, or else the first one, and the zone's other loans.

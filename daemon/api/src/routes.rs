@@ -451,24 +451,61 @@ pub(crate) async fn renew(Extract(state): Extract<State>, Path(id): Path<String>
     Ok(axum::Json(Renewed { contract, renewed: true }))
 }
 
-pub(crate) async fn release(Extract(state): Extract<State>, Json(body): Json<ReleaseBody>) -> Answer<Deal> {
+pub(crate) async fn release(
+    Extract(state): Extract<State>,
+    Extension(caller): Extension<Caller>,
+    Json(body): Json<ReleaseBody>,
+) -> Answer<Deal> {
     let Key(id) = resolve::released(&state, &body.id).await?;
+    check_deletion(&state, &caller, Some(id), body.delete_data).await?;
     let command = if body.delete_data { Command::ReleaseWithData(id) } else { Command::Release(id) };
     deal(state.0.agent.command(command).await?)
 }
 
-pub(crate) async fn drain(Extract(state): Extract<State>, Json(body): Json<DrainBody>) -> Answer<Deal> {
+pub(crate) async fn drain(
+    Extract(state): Extract<State>,
+    Extension(caller): Extension<Caller>,
+    Json(body): Json<DrainBody>,
+) -> Answer<Deal> {
+    if body.on {
+        check_deletion(&state, &caller, None, false).await?;
+    }
     if body.on && !body.delete_data {
         let endangered = state.0.agent.read(|managers, _| managers.endangered_by_drain()).await?;
         if let Some(name) = endangered {
             let text = format!(
-                "workload '{name}' could lose the data of its volumes: its contract keeps none, the disk is nearly full, or the data \
-                 exceeds rear.kept-storage. Copy the data, then add --delete-data"
+                "workload '{name}' would lose the data of its volumes, because rear.keep-data is 0s: copy the data, then add \
+                 --delete-data"
             );
             return Err(Refusal::new(Code::Unavailable, text).into());
         }
     }
     deal(state.0.agent.command(Command::Drain(body.on)).await?)
+}
+
+/// Checks that only an administrator deletes the data of others: by request, or by ending a sale after which none is kept. `id`
+/// names an allocation or its contract; without it, all end.
+async fn check_deletion(
+    state: &State,
+    caller: &Caller,
+    id: Option<[u8; 16]>,
+    is_requested: bool,
+) -> Result<(), Problem> {
+    let deletes = move |managers: &agent::Managers, _| {
+        let is_named =
+            |it: &&rear::Allocation| id.is_none_or(|id| it.id.0 == id || it.contract.is_some_and(|it| it.0 == id));
+        let has_data = |id| {
+            managers.vfabric.with_data().any(|it| it.allocation == id) || managers.vfabric.kept_on(id).next().is_some()
+        };
+        let is_lost = |id| !managers.rear.keeps_data(&id) && has_data(id);
+        let of_others =
+            managers.rear.living().filter(|it| matches!(it.role, rear::Role::Node { .. } | rear::Role::Found { .. }));
+        of_others.filter(is_named).any(|it| is_requested || is_lost(it.id))
+    };
+    if caller.scope < Scope::Admin && state.0.agent.read(deletes).await? {
+        return Err(caller.forbidden("deleting the data of a customer", Scope::Admin));
+    }
+    Ok(())
 }
 
 /// Returns the REAR Manager's response.

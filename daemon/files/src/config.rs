@@ -259,7 +259,12 @@ impl Config {
     }
 
     fn parse(text: &str) -> Result<Self, toml::de::Error> {
-        toml::from_str(text)
+        let mut config: Self = toml::from_str(text)?;
+        // An operator who writes down a time means it, even if it is the default one.
+        if text.parse::<toml::Table>()?.get("rear").is_some_and(|rear| rear.get("keep-data").is_some()) {
+            config.rear.overdue = Some(false);
+        }
+        Ok(config)
     }
 
     /// Checks the constraints that the types don't express.

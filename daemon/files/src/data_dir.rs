@@ -4,6 +4,7 @@
 
 mod error;
 pub mod home;
+mod restored;
 
 use std::{
     fs::{self, OpenOptions},

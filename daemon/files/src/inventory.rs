@@ -55,6 +55,8 @@ pub const LAST_CONFIG: &str = "config.last";
 pub const API_TOKEN: &str = "api.token";
 /// The name of the record of repairs.
 pub const REPAIRS: &str = "repairs.json";
+/// The name of the mark that a restore from a backup leaves.
+pub const RESTORED: &str = "restored.json";
 
 /// All entries; a folder comes before the entries in it.
 pub const ENTRIES: &[Entry] = {
@@ -73,6 +75,7 @@ pub const ENTRIES: &[Entry] = {
         entry("ledger.new", Unread, Transient),
         entry("lock", Unread, Transient),
         entry(REPAIRS, Own, Transient),
+        entry(RESTORED, File, Transient),
         entry("api.address", File, Transient),
         entry("api.port", File, Felt("the local API may have another port")),
         entry("listened", File, Felt("the node may listen on other ports")),

@@ -11,7 +11,7 @@ use super::{Amounts, EnumValue};
 pub struct Allocation {
     /// Its id.
     pub id: AllocationId,
-    /// `Node`, `VirtualNode`, `Forwarding` or `Local`.
+    /// `Node`, `VirtualNode`, `Forwarding`, `Local`, or `Found` for data that the ledger doesn't explain.
     #[serde(rename = "type")]
     pub kind: EnumValue,
     /// `Inactive`, `Active`, `Released`, or `Kept` if only the data of its workloads is left.
@@ -31,7 +31,7 @@ pub struct Allocation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptAllocation {
-    /// The customer to whom it belongs; `null` for this node's own intents.
+    /// The customer to whom it belongs; `null` for this node's own intents, and if it is unknown.
     pub customer: Option<NodeId>,
     /// The workloads that have written it.
     pub workloads: Vec<String>,
@@ -39,9 +39,18 @@ pub struct KeptAllocation {
     pub bytes: Option<u64>,
     /// Since when nobody uses it, in milliseconds since 1970.
     pub since: Time,
-    /// How long it stays. Only the time in which the node runs counts.
+    /// The rest of its time. Only the time in which the node runs counts.
     #[schemars(transform = crate::volatile::mark)]
     pub left_s: u64,
+    /// Whether it stays after that time, until somebody deletes it.
+    #[serde(default)]
+    pub becomes_overdue: bool,
+    /// Whether it has stayed beyond its time.
+    #[serde(default)]
+    pub overdue: bool,
+    /// Whether the node has found it without a record, as after a restore from a backup. Such data never expires.
+    #[serde(default)]
+    pub unknown: bool,
 }
 
 impl Allocation {

@@ -62,7 +62,7 @@ pub enum Deal {
 pub struct DrainBody {
     /// Whether to drain the node, or to offer its flavours again.
     pub on: bool,
-    /// Whether workloads may lose the data of their volumes, which end with the contract.
+    /// Whether workloads may lose the data of their volumes, because `rear.keep-data` is 0s. For those of customers, this needs the scope `admin`.
     #[serde(default)]
     pub delete_data: bool,
 }
@@ -81,7 +81,7 @@ pub struct ArchiveBody {
 pub struct ReleaseBody {
     /// The id of a reservation, a contract or an allocation.
     pub id: String,
-    /// Whether to remove the data that this node keeps there for its customer.
+    /// Whether to remove the data that this node keeps there. Unless it is that of the node's own intents, this needs the scope `admin`.
     #[serde(default)]
     pub delete_data: bool,
 }

@@ -82,6 +82,9 @@ pub struct LoanEnded {
     pub to: String,
     /// Number of its contracts that have ended with the loan.
     pub contracts: usize,
+    /// Number of allocations in which this node keeps the borrower's data; `null` if the machine is another node.
+    #[serde(default)]
+    pub kept: Option<usize>,
     /// Zones with the machine that the borrower still has.
     pub other_zones: Vec<String>,
 }

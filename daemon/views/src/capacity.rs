@@ -70,7 +70,7 @@ pub fn node(managers: &Managers, now: Time) -> NodePoint {
             Role::Node { .. } => &mut point.lent,
             Role::VirtualNode { .. } => &mut point.borrowed,
             Role::Local { .. } => &mut point.own,
-            Role::Forwarding { .. } => continue,
+            Role::Forwarding { .. } | Role::Found { .. } => continue,
         };
         *sum = sum.plus(allocation.resources.into());
     }

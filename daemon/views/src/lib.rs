@@ -6,6 +6,7 @@ pub mod events;
 pub mod federations;
 pub mod gpus;
 pub mod jobs;
+mod kept;
 pub mod page;
 pub mod providers;
 pub mod tables;

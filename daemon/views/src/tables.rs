@@ -328,6 +328,9 @@ pub fn allocations(managers: &Managers, _now: Time) -> Render<Vec<schema::Alloca
             bytes: Some(data.bytes).filter(|bytes| *bytes > 0),
             since: data.since,
             left_s: data.left.as_secs(),
+            becomes_overdue: data.expiry == rear::Expiry::Overdue,
+            overdue: data.is_overdue(),
+            unknown: data.expiry == rear::Expiry::Never,
         })
     };
     let all: Vec<_> = managers.rear.allocations().map(|allocation| (kept(allocation), allocation.clone())).collect();

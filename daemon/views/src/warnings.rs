@@ -10,8 +10,6 @@ use rear_proto::{membership::Role, partner::PartnerState};
 const PATIENCE: Span = Span::secs(60);
 /// Time after which a silent provider is a problem: by then, most machines have restarted.
 const SILENCE: Span = Span::secs(600);
-/// Time for which the early removal of data is reported.
-const DAY: Span = Span::secs(86_400);
 /// Maximum number of names in one warning.
 const MAX_NAMES: usize = 3;
 
@@ -37,19 +35,11 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
         let text = "a contract has reached the limit of open connections (`tombolo routers`)";
         Warning::new(WarningKind::Connections, text, "raise network.streams-per-contract, at both ends")
     };
-    let data = |rear::EarlyRemoval { allocation, customer, count, .. }| {
-        let customer = managers.federation.name(&customer).map_or_else(|| customer.to_string(), str::to_owned);
-        let others = if count > 1 { format!(", and that of {} others", count - 1) } else { String::new() };
-        let text = format!(
-            "for lack of room, this node has removed the data of allocation {allocation} of {customer} before its time{others}"
-        );
-        Warning::new(WarningKind::Data, text, "offer more storage, or raise rear.kept-storage")
-    };
     let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
     let warnings = warnings.chain(managers.rear.is_engine_full().then(engine));
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
-    let warnings = warnings.chain(managers.rear.removed_early().filter(|it| now.since(it.at) < DAY).map(data));
+    let warnings = warnings.chain(crate::kept::warnings(managers, now));
     let warnings =
         warnings.chain(supernode(managers, now)).chain(partners(managers, now)).chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));

@@ -238,7 +238,7 @@ async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::R
     let client = Client::find(global)?;
     let response = client.post("/v1/loans/end", &EndLoanBody { node, to }).await?;
     let zones: Vec<Zone> = client.read("/v1/zones").await?;
-    response::print_response(global, &response, |LoanEnded { to, contracts, other_zones }| {
+    response::print_response(global, &response, |LoanEnded { to, contracts, kept, other_zones }| {
         let is_shared = |zone: &&Zone| {
             let mut users = zone.own.iter().flat_map(|own| &own.partners);
             users.any(|user| user.name == to) && !other_zones.contains(&zone.zone)
@@ -251,6 +251,14 @@ async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::R
         let ended = match &other_zones[..] {
             [] => ended,
             zones => format!("{ended}; it still has this machine through {}", terms::zones(zones)),
+        };
+        let list = "`tombolo allocations --state kept`";
+        let ended = match kept {
+            Some(kept @ 1..) => {
+                format!("{ended}\nits data stays here, in {}: {list} shows for how long", count(kept, "allocation"))
+            }
+            None if contracts > 0 => format!("{ended}\n{list} on that machine shows the data that stays there"),
+            Some(0) | None => ended,
         };
         match &elsewhere[..] {
             [] => ended,

@@ -90,6 +90,11 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
     }
     let copied = backup::restore(from, &data)?;
     print_copied(global, &copied)?;
+    if !global.json() {
+        terminal::print_line(
+            "volumes are not in a backup; those on this machine stay, and `tombolo status` names any that the backup doesn't know",
+        )?;
+    }
     if to_system {
         return system::take_over();
     }

@@ -252,6 +252,7 @@ mod tests {
         assert_eq!(table(&untouched), table(&Config::default()), "as written");
         let all = Config::parse(&uncommented(&text)).unwrap();
         assert_eq!(table(&all), table(&Config::default()), "with every line active");
+        assert!(untouched.rear.becomes_overdue() && !all.rear.becomes_overdue(), "an explicit time is final");
     }
 
     #[test]

@@ -158,8 +158,16 @@ fn kind(flavour: &Flavour) -> String {
 }
 
 /// Describes the data that a node keeps on an allocation.
-fn kept_data(KeptAllocation { customer, workloads, bytes, left_s, .. }: &KeptAllocation) -> String {
-    let size = bytes.map_or_else(String::new, |bytes| format!("{} ", size(bytes)));
-    let customer = customer.map_or_else(|| "this node".to_owned(), |node| short_node_id(&node));
-    format!("{size}of {} for {customer}, {} left", workloads.cell(), Span::secs(*left_s).rounded())
+fn kept_data(kept: &KeptAllocation) -> String {
+    let size = kept.bytes.map_or_else(String::new, |bytes| format!("{} ", size(bytes)));
+    let unnamed = if kept.unknown { "an unknown owner" } else { "this node" };
+    let customer = kept.customer.map_or_else(|| unnamed.to_owned(), |node| short_node_id(&node));
+    let left = Span::secs(kept.left_s).rounded();
+    let time = match kept {
+        KeptAllocation { unknown: true, .. } => "never expires".to_owned(),
+        KeptAllocation { overdue: true, .. } => "overdue".to_owned(),
+        KeptAllocation { becomes_overdue: true, .. } => format!("{left} left, then overdue"),
+        KeptAllocation { .. } => format!("{left} left"),
+    };
+    format!("{size}of {} for {customer}, {time}", kept.workloads.cell())
 }

@@ -1,0 +1,58 @@
+//! Warnings about the data that this node keeps.
+
+use agent::Managers;
+use federation::{Warning, WarningKind};
+use kernel::Time;
+use rear::{Allocation, Excess, Expiry, KeptData};
+
+use crate::providers::Names;
+
+const LIST: &str = "`tombolo allocations --state kept`";
+
+/// Returns the warnings about overdue data, data that the ledger doesn't explain, and too much data.
+pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
+    let about = |is_meant: fn(&KeptData) -> bool, problem: &str| {
+        let mut all = managers.rear.kept().filter(|it| it.kept.as_ref().is_some_and(is_meant));
+        let first = all.next()?;
+        let (more, list) = match all.count() {
+            0 => (String::new(), String::new()),
+            more => (format!(", and {more} more"), format!("; {LIST} lists all")),
+        };
+        let text = format!("{problem}: {}{more}", described(managers, now, first));
+        let remedy =
+            format!("wait for its owner, or delete it with `tombolo release {} --delete-data`{list}", first.id);
+        Some(Warning::new(WarningKind::Data, text, remedy))
+    };
+    let overdue = about(KeptData::is_overdue, "this node keeps overdue data");
+    let unknown =
+        about(|it| it.expiry == Expiry::Never, "this node keeps data in volumes that are unknown to its ledger");
+    overdue.into_iter().chain(unknown).chain(managers.rear.excesses().map(excess))
+}
+
+/// Names the workloads of an allocation, and their customer.
+fn described(managers: &Managers, now: Time, allocation: &Allocation) -> String {
+    let workloads = managers.vfabric.kept_on(allocation.id).collect::<Vec<_>>().join(", ");
+    match allocation.role.buyer().and_then(|buyer| Names::new(managers, now).of(&buyer)) {
+        Some(customer) => format!("workload {workloads} of {customer}"),
+        None => format!("workload {workloads}"),
+    }
+}
+
+fn excess(excess: Excess) -> Warning {
+    let delete = format!("delete some of {LIST} with `tombolo release ID --delete-data`");
+    let (text, remedy) = match excess {
+        Excess::Storage(offer) => (
+            format!(
+                "kept data takes too much of offer {offer}, so the customers that keep the most get no new volumes"
+            ),
+            format!("offer more storage, raise rear.kept-storage, or {delete}"),
+        ),
+        Excess::Number(most) => (
+            format!(
+                "kept data has reached the limit of {most} allocations, so the customers that keep the most get no new ones"
+            ),
+            delete,
+        ),
+    };
+    Warning::new(WarningKind::Data, text, remedy)
+}
