@@ -13,7 +13,8 @@
 //! | 6 no partner exceeds its quota for a zone; at the end both partners agree on zones | here, `operators.rs` | on changes, at the end |
 //! | 7 all members of a federation derive the same membership | `votes.rs` | at the end |
 //! | 7 all members learn of removed nodes, and have ended all contracts with them | `removals.rs` | on the news, and each second |
-//! | no data is lost without a command; nothing runs twice that must not | `custody.rs` | on each order to a runtime |
+//! | data is deleted only at a command or after its time; nothing starts empty | `custody.rs` | on each order to a runtime, each second |
+//! | nothing runs twice that must not | `once.rs` | on each order to a runtime |
 //! | schedules run; subscribers and partners with HTTP get all news | `recurring.rs` | each second, at the end |
 //! | each task counts once, and is stored before it is confirmed; jobs keep their limit of slots, and end | `tasks.rs` | on changes, each second |
 //! | no intent passes one with the same need | `line.rs` | when an intent gets its first place |
@@ -31,6 +32,7 @@ mod line;
 mod liveness;
 pub mod memory;
 mod model;
+mod once;
 mod operators;
 mod parties;
 mod promises;
@@ -90,6 +92,7 @@ pub struct Auditor {
     promises: Promises,
     parties: Parties,
     custody: Custody,
+    once: once::Once,
     borders: Borders,
     model: Model,
     liveness: Liveness,
@@ -140,7 +143,8 @@ impl Auditor {
             nodes: std::iter::repeat_with(NodeChecks::default).take(nodes).collect(),
             promises: Promises::default(),
             parties: Parties::default(),
-            custody: Custody::new(scenario),
+            custody: Custody::default(),
+            once: once::Once::new(scenario),
             borders: Borders::default(),
             model: Model::new(nodes),
             liveness: Liveness::new(scenario),
@@ -178,6 +182,7 @@ impl Auditor {
                 self.check_visits(*node, output)?;
                 self.promises.check_output(world, *node, output)?;
                 self.custody.check_output(world, *node, output)?;
+                self.once.check_output(world, *node, output)?;
                 self.borders.check_output(world, *node, output)?;
                 self.votes.check_output(world, *node, output)?;
                 self.tasks.check_output(world, *node, output)?;
@@ -208,7 +213,6 @@ impl Auditor {
             WorldEvent::Struck(act) => {
                 self.promises.record_fault(act);
                 self.parties.record_fault(world, act);
-                self.custody.record_fault(act);
                 self.removals.record_fault(world, act);
                 self.operators.record_fault(act);
                 self.digests.record_fault(world, act);
@@ -222,7 +226,8 @@ impl Auditor {
                 return quiet::check(world, &self.parties, &self.model);
             }
             WorldEvent::Coming { node, event } => {
-                self.custody.record_event(event);
+                self.custody.record_event(world, *node, event);
+                self.once.record_event(*node, event);
                 self.liveness.record_event(event);
                 self.tasks.record_event(*node, event);
                 self.lines.record_event(world, *node, event);

@@ -26,7 +26,7 @@ use crate::scenario::{LinkSpec, Placement, Program, Range, Scenario};
 
 pub use crate::renamed::plan::*;
 pub use arrivals::COMPONENT;
-pub(crate) use arrivals::ENDS;
+pub(crate) use arrivals::ends_by_itself;
 pub use nodes::machine;
 pub(crate) use tasks::TaskProgram;
 
@@ -198,7 +198,7 @@ pub enum FaultAct {
         /// Duration.
         lasts: Span,
     },
-    /// Crashes a node and deletes all its rows but its membership.
+    /// Crashes a node and deletes all its rows but its membership, or restores its backup if it has one.
     LostDisk {
         /// The node.
         node: NodeNo,

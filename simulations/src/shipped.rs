@@ -12,6 +12,7 @@ const TEXTS: &[(&str, &str)] = &[
     ("border-partition", include_str!("../scenarios/border-partition.toml")),
     ("flapping-node", include_str!("../scenarios/flapping-node.toml")),
     ("sleepers", include_str!("../scenarios/sleepers.toml")),
+    ("lenders", include_str!("../scenarios/lenders.toml")),
     ("routines", include_str!("../scenarios/routines.toml")),
     ("batches", include_str!("../scenarios/batches.toml")),
     ("bad-lines", include_str!("../scenarios/bad-lines.toml")),

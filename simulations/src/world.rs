@@ -8,6 +8,7 @@
 //! ```
 //! One seed gives one run. Nodes can crash between any two events, and restart from the rows that were synced.
 
+mod administrators;
 mod agents;
 mod channel;
 mod control;
@@ -20,6 +21,7 @@ mod inspect;
 mod jobs;
 mod libraries;
 mod links;
+mod loans;
 mod local_io;
 mod message;
 mod misbehaving;
@@ -29,6 +31,7 @@ mod operators;
 mod queue;
 mod retries;
 mod rows;
+mod runtime;
 mod trace;
 mod users;
 
@@ -38,6 +41,7 @@ use agent::Event;
 use federation::CatalogueAddress;
 use kernel::{NodeId, Rng, Span, Time};
 use rear_proto::{Code, Response, membership::Role, partner::PartnerToken, signed::cheap};
+use vfabric::messages::{Instance, Keep};
 
 use self::{
     control::TestControls,
@@ -122,6 +126,7 @@ enum ScheduledEvent {
     Wake { node: NodeNo },
     Message(Box<Message>),
     Local { node: NodeNo, run: u32, event: Box<Event> },
+    Stopped { node: NodeNo, run: u32, instance: Box<Instance>, keep: Keep },
     Call { node: NodeNo, run: u32, call: Call },
     Synced { node: NodeNo, run: u32 },
     Deadline { waiter: Waiter, inside: bool },
@@ -143,6 +148,8 @@ enum ScheduledEvent {
     Reconnect { one: NodeNo, other: NodeNo },
     Job(Box<jobs::JobEvent>),
     Misbehave { node: NodeNo, run: u32 },
+    Backup { node: NodeNo },
+    CleanUp,
     Heal,
 }
 
@@ -241,6 +248,7 @@ impl World {
             self.schedule_after(at, ScheduledEvent::Act { number: number as u32 });
         }
         self.plan_votes(setup_time);
+        self.plan_backups(setup_time);
         self.schedule_after(setup_time.plus(self.plan.length), ScheduledEvent::Heal);
     }
 
@@ -284,8 +292,12 @@ impl World {
             ScheduledEvent::Message(message) => self.deliver(*message),
             ScheduledEvent::Local { node, run, event } => {
                 if self.node(node).agent.is_some() && self.node(node).starts == run {
-                    self.apply_local(node, &event);
-                    self.handle_event(node, *event);
+                    self.deliver_local(node, *event);
+                }
+            }
+            ScheduledEvent::Stopped { node, run, instance, keep } => {
+                if self.node(node).agent.is_some() && self.node(node).starts == run {
+                    self.instance_stopped(node, *instance, keep);
                 }
             }
             ScheduledEvent::Call { node, run, call } => match call {
@@ -317,6 +329,8 @@ impl World {
             ScheduledEvent::Reconnect { one, other } => self.reconnect(one, other),
             ScheduledEvent::Job(event) => self.run_job_event(*event),
             ScheduledEvent::Misbehave { node, run } => self.misbehave(node, run),
+            ScheduledEvent::Backup { node } => self.back_up(node),
+            ScheduledEvent::CleanUp => self.clean_up(),
             ScheduledEvent::Heal => self.end_all_faults(),
         }
     }

@@ -22,14 +22,14 @@ use std::{
     thread,
 };
 
-use kernel::planted::Bug;
+use kernel::planted::{Bug, Mutation};
 use simulations::{
-    planted::{BugSearch, FoundBug, without},
+    planted::{FoundBug, MutationSearch, without},
     search::processors,
 };
 
 /// Each bug with the scenario that must find it, and the most seeds for that.
-const HUNTS: &[BugSearch] = &[
+const HUNTS: &[MutationSearch] = &[
     hunt(Bug::SkipHoldCheck, "bad-day", 4),
     hunt(Bug::StaleEpoch, "resellers", 4),
     hunt(Bug::IgnoreCeiling, "price-war", 4),
@@ -78,14 +78,18 @@ const HUNTS: &[BugSearch] = &[
     hunt(Bug::DropTasks, "batches", 4),
     hunt(Bug::ForgetTasks, "batches", 4),
     hunt(Bug::JumpLine, "batches", 4),
+    MutationSearch::new(Mutation::DeleteOnFullDisk, "lenders", 4),
+    MutationSearch::new(Mutation::DeleteOnSuccess, "lenders", 4),
+    MutationSearch::new(Mutation::DeleteAtLoanEnd, "lenders", 4),
+    MutationSearch::new(Mutation::DeleteUnknown, "lenders", 4),
 ];
 
-const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> BugSearch {
-    BugSearch { bug, scenario, seeds }
+const fn hunt(bug: Bug, scenario: &'static str, seeds: u64) -> MutationSearch {
+    MutationSearch::new(Mutation::Released(bug), scenario, seeds)
 }
 
 /// Bugs that no shipped scenario can find, with the reason.
-const OUT_OF_REACH: &[(Bug, &str)] = &[];
+const OUT_OF_REACH: &[(Mutation, &str)] = &[];
 
 /// Calls `make` for each item on all processors; the results are in the order of the items.
 fn each<A: Sync, B: Send>(of: &[A], make: impl Fn(&A) -> B + Sync) -> Vec<B> {
@@ -108,22 +112,22 @@ fn each<A: Sync, B: Send>(of: &[A], make: impl Fn(&A) -> B + Sync) -> Vec<B> {
 #[test]
 fn all_bugs_are_listed() {
     let hunted = HUNTS.iter().map(|hunt| hunt.bug);
-    let mut named: Vec<Bug> = hunted.chain(OUT_OF_REACH.iter().map(|(bug, _)| *bug)).collect();
+    let mut named: Vec<Mutation> = hunted.chain(OUT_OF_REACH.iter().map(|(bug, _)| *bug)).collect();
     named.sort_unstable();
-    assert_eq!(named, Bug::ALL.iter().copied().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>());
+    assert_eq!(named, Mutation::all().collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>());
 }
 
 #[test]
 fn scenarios_find_all_planted_bugs() {
     let chosen = std::env::var("TOMBOLO_BUGS").ok();
     let is_chosen =
-        |hunt: &BugSearch| chosen.as_ref().is_none_or(|names| names.split(',').any(|it| it == hunt.bug.name()));
+        |hunt: &MutationSearch| chosen.as_ref().is_none_or(|names| names.split(',').any(|it| it == hunt.bug.name()));
     let hunts: Vec<_> = HUNTS.iter().copied().filter(is_chosen).collect();
     assert!(!hunts.is_empty(), "TOMBOLO_BUGS must name a bug");
     let caught: Vec<Option<FoundBug>> = each(&hunts, |hunt| hunt.run().unwrap());
     println!("| bug | effect | scenario | seeds needed | of at most | violation |");
     println!("|---|---|---|---|---|---|");
-    for (BugSearch { bug, scenario, seeds }, caught) in hunts.iter().zip(&caught) {
+    for (MutationSearch { bug, scenario, seeds, .. }, caught) in hunts.iter().zip(&caught) {
         let (needed, held) = match caught {
             Some(FoundBug { seed, violation }) => (seed.to_string(), violation.what.as_str()),
             None => ("not found".to_owned(), ""),

@@ -63,6 +63,7 @@ scenarios! {
     all_holds_when_a_border_is_cut: "border-partition", 200 nodes, 60 min, 3 seeds;
     all_holds_when_a_node_flaps: "flapping-node", 200 nodes, 60 min, 3 seeds;
     all_holds_when_machines_sleep: "sleepers", 200 nodes, 60 min, 3 seeds;
+    all_holds_for_data_on_lent_machines: "lenders", 200 nodes, 60 min, 3 seeds;
     all_holds_for_recurring_work: "routines", 200 nodes, 60 min, 3 seeds;
     all_holds_for_jobs_with_tasks: "batches", 200 nodes, 60 min, 3 seeds;
     all_holds_on_bad_lines: "bad-lines", 200 nodes, 60 min, 3 seeds;

@@ -1,20 +1,25 @@
-//! Checks that nobody's data is lost because of silence, and that nothing runs twice that must not.
+//! Checks that a volume is deleted only at a command or after the time that its owner was told, and that nothing starts empty by
+//! accident.
 //!
-//! In a world, each replica has a name of its own.
+//! The checks rely on commands, on messages between nodes and on the world's volumes, never on the reason that a node gives.
+
+mod owners;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent::{Event, Output};
-use kernel::{Span, Time};
-use rear_proto::workload::{Restart, Status};
-use vfabric::messages::{Instance, RuntimeCommand, RuntimeEvent};
-
-use super::{Checked, failed};
-use crate::{
-    plan::{FaultAct, NodeNo},
-    scenario::{Program, Scenario},
-    world::World,
+use agent::{Command, Event, Output};
+use kernel::{AllocationId, Span, Ticket, Time};
+use orchestrator::Phase;
+use rear_proto::{
+    extensions::resource_offer::{DATA, OVERDUE},
+    fabric::{FabricRequest, FabricResponse},
+    workload::Status,
 };
+use vfabric::messages::{Instance, Keep, RuntimeCommand, RuntimeEvent};
+
+use self::owners::{Kind, Owner, Owners};
+use super::{Checked, failed};
+use crate::{plan::NodeNo, world::World};
 
 /// A node counts the time of kept data in steps, of which it may count one that has just begun.
 const SLACK: Span = Span::secs(2);
@@ -22,76 +27,110 @@ const SLACK: Span = Span::secs(2);
 /// The number of sweeps after which a customer must know that its database doesn't run where its data is.
 const EMPTY_SWEEPS: u32 = 30;
 
-/// The data and the jobs of the world.
+/// The data of the world.
 #[derive(Debug, Default)]
 pub(super) struct Custody {
-    /// Whether the world has any.
-    is_needed: bool,
+    owners: Owners,
+    /// The allocation of each pending request for a peering.
+    peerings: BTreeMap<(NodeNo, Ticket), AllocationId>,
+    /// The latest terms that providers have sent their customers.
+    told: BTreeMap<(NodeNo, AllocationId), Terms>,
+    /// The allocations whose data an administrator has deleted.
+    released: BTreeSet<(NodeNo, AllocationId)>,
+    /// The volumes of workloads that have exited with code 0.
+    succeeded: BTreeSet<u64>,
     /// For each database whose customer has seen it run: the node with its volume, and the volume's number.
     written: BTreeMap<String, (NodeNo, u64)>,
     /// Databases that run for their customers: how often the customer has started, and for how many sweeps it has seen that.
     seen: BTreeMap<String, (u32, u32)>,
     /// When each volume was used last.
     used: BTreeMap<(NodeNo, Instance), Time>,
-    /// Jobs that have run.
-    started: BTreeSet<String>,
+}
+
+/// What happens to data that nobody uses.
+#[derive(Debug, Clone, Copy)]
+struct Terms {
+    kept_for: Span,
+    becomes_overdue: bool,
 }
 
 impl Custody {
-    pub(super) fn new(scenario: &Scenario) -> Self {
-        let is_needed = scenario.load.iter().any(|load| matches!(load.program, Program::Database | Program::Job));
-        Self { is_needed, ..Self::default() }
-    }
-
-    /// Notes the reports of a node's runtime.
-    pub(super) fn record_event(&mut self, event: &Event) {
-        if let Event::Runtime(RuntimeEvent::Status { instance, status: Status::Running }) = event
-            && self.is_needed
-        {
-            self.started.insert(instance.workload.clone());
+    /// Notes commands, requests for peerings, and the reports of a node's runtime.
+    pub(super) fn record_event(&mut self, world: &World, node: NodeNo, event: &Event) {
+        let allocation = |id: [u8; 16]| {
+            let mut all = world.managers(node)?.rear.living();
+            all.find(|it| it.id.0 == id || it.contract.is_some_and(|contract| contract.0 == id)).map(|it| it.id)
+        };
+        match event {
+            Event::Command { command, .. } => match &**command {
+                Command::ReleaseWithData(id) => self.released.extend(allocation(*id).map(|it| (node, it))),
+                other => self.owners.record(node, other),
+            },
+            Event::ContractRequest { ticket, contract, message }
+                if !self.owners.is_empty() && matches!(message.request, FabricRequest::ResourceRequest { .. }) =>
+            {
+                self.peerings.extend(allocation(contract.0).map(|it| ((node, *ticket), it)));
+            }
+            Event::Runtime(RuntimeEvent::Status { instance, status })
+                if world.instances(node).any(|it| it == instance) =>
+            {
+                let Some(volume) = world.volume(node, instance) else { return };
+                self.used.insert((node, instance.clone()), world.now());
+                self.succeeded.extend((*status == Status::Succeeded).then_some(volume));
+            }
+            _ => {}
         }
     }
 
-    pub(super) fn record_fault(&mut self, act: &FaultAct) {
-        if let FaultAct::LostDisk { node, .. } = act {
-            self.written.retain(|_, (at, _)| at != node);
-        }
-    }
-
-    /// Checks the orders to a node's runtime.
+    /// Notes the terms that a provider sends, and checks the orders to its runtime.
     pub(super) fn check_output(&mut self, world: &World, node: NodeNo, output: &Output) -> Checked {
         match output {
-            Output::Runtime(RuntimeCommand::Start { instance, workload, .. }) if self.is_needed => {
-                let name = &instance.workload;
-                // A worker may start again to hand over its results.
-                if workload.restart == Restart::Never && !workload.image.has_worker() && self.started.contains(name) {
-                    return failed("twice", node, format!("{name} starts again, though it may run only once"));
+            Output::FabricReply { ticket, response } => {
+                if let Some(allocation) = self.peerings.remove(&(node, *ticket))
+                    && matches!(response.answer, FabricResponse::ResourceOffer { .. })
+                {
+                    let (kept_for, _) = DATA.read(&response.extensions).unwrap_or_default();
+                    let becomes_overdue = OVERDUE.read(&response.extensions).is_some();
+                    self.told.insert((node, allocation), Terms { kept_for, becomes_overdue });
                 }
                 Ok(())
             }
-            Output::Runtime(RuntimeCommand::Stop { instance, keeps_data: false, .. }) => {
-                let Some(volume) = world.volume(node, instance) else { return Ok(()) };
-                if self.written.get(&instance.workload) != Some(&(node, volume)) {
-                    return Ok(());
-                }
-                self.written.remove(&instance.workload);
-                let unused = self.used.get(&(node, instance.clone())).map(|at| world.now().since(*at));
-                let keeps = world.plan().domains[world.domain(node) as usize].config.rear.keep_data;
-                if unused.is_some_and(|unused| unused.plus(SLACK) >= keeps) {
-                    return Ok(());
-                }
-                let detail = format!("{instance} loses its data, which nobody has deleted: unused for {unused:?}");
-                failed("data", node, detail)
+            Output::Runtime(RuntimeCommand::Stop { instance, keep: Keep::Nothing(_), .. }) => {
+                let Some(objection) = self.objection(world, node, instance) else { return Ok(()) };
+                failed("data", node, format!("{instance} loses its data without a command: {objection}"))
             }
             _ => Ok(()),
         }
     }
 
+    /// Returns why the volume of an instance must not be deleted now.
+    fn objection(&self, world: &World, node: NodeNo, instance: &Instance) -> Option<String> {
+        let (volume, owner) = (world.volume(node, instance)?, self.owners.of(&instance.workload)?);
+        if owner.has_deleted_data || self.released.contains(&(node, instance.allocation)) {
+            return None;
+        }
+        let is_wanted = match owner.kind {
+            Kind::Server => !owner.has_deleted_intent,
+            Kind::Job => !owner.has_deleted_intent && !self.succeeded.contains(&volume),
+            Kind::Slot if awaits_results(world, owner, volume) => false,
+            Kind::Slot | Kind::OfCluster => return None,
+        };
+        // A node's own users read its settings.
+        let config = &world.plan().domains[world.domain(node) as usize].config.rear;
+        let own = Terms { kept_for: config.keep_data, becomes_overdue: config.becomes_overdue() };
+        let Terms { kept_for, becomes_overdue } = self.told.get(&(node, instance.allocation)).copied().unwrap_or(own);
+        let unused = world.now().since(*self.used.get(&(node, instance.clone()))?);
+        if unused.plus(SLACK) < kept_for {
+            return Some(format!("it was used {unused} ago, and its owner was promised {kept_for}"));
+        }
+        (is_wanted && becomes_overdue).then(|| "its owner was told that it becomes overdue instead".to_owned())
+    }
+
     /// Checks the databases that run for their customers: none has only a copy without its data.
     ///
-    /// A suspended provider may start such a copy after it has woken up, and ends it as soon as it is in contact.
+    /// Another provider that was suspended may start such a copy after it has woken up, and ends it as soon as it is in contact.
     pub(super) fn sweep(&mut self, world: &World) -> Checked {
-        if !self.is_needed {
+        if self.owners.is_empty() {
             return Ok(());
         }
         let mut volumes: BTreeMap<&str, Vec<(NodeNo, u64)>> = BTreeMap::new();
@@ -111,6 +150,9 @@ impl Custody {
                 let Some(volumes) = volumes.get(&*workload.name).filter(|_| workload.status == "Running") else {
                     continue;
                 };
+                if self.owners.of(&workload.name).is_none_or(|it| it.has_deleted_data || it.kind == Kind::OfCluster) {
+                    continue;
+                }
                 let starts = world.starts(customer);
                 let sweeps = match self.seen.get(&workload.name) {
                     Some((before, sweeps)) if *before == starts => sweeps + 1,
@@ -121,9 +163,12 @@ impl Custody {
                     Some(written) if volumes.contains(written) => {
                         seen.insert(workload.name, (starts, 1));
                     }
-                    Some((at, _)) if sweeps > EMPTY_SWEEPS => {
-                        let detail =
-                            format!("{} runs without its data, which is at {}", workload.name, world.name(*at));
+                    Some((at, _)) if sweeps > EMPTY_SWEEPS || volumes.iter().any(|(node, _)| node == at) => {
+                        let detail = format!(
+                            "{} runs without its data, which it has written at {}",
+                            workload.name,
+                            world.name(*at)
+                        );
                         return failed("data", customer, detail);
                     }
                     // The customer may not have stored it yet. Of several volumes, one can belong to a provider that has fallen
@@ -154,4 +199,12 @@ impl Custody {
         }
         Ok(())
     }
+}
+
+/// Returns whether a slot's volume has a result that its job still needs.
+fn awaits_results(world: &World, owner: &Owner, volume: u64) -> bool {
+    let phase = world.managers(owner.node).and_then(|managers| managers.orchestrator.phase(&owner.intent));
+    let is_live = !owner.has_deleted_intent && phase.is_some_and(|it| !matches!(it, Phase::Succeeded | Phase::Failed));
+    let arrived = world.task_ends(owner.node, owner.intent);
+    is_live && world.results_in(volume).any(|end| !arrived.iter().any(|it| it.attempt.task == end.attempt.task))
 }

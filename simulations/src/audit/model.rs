@@ -121,7 +121,8 @@ impl Model {
     }
 
     fn check(&self, world: &World, node: NodeNo) -> Checked {
-        let Some(managers) = world.managers(node) else { return Ok(()) };
+        // A backup brings back promises that have ended.
+        let Some(managers) = world.managers(node).filter(|_| !world.is_restored(node)) else { return Ok(()) };
         let promises = &self.nodes[node as usize];
         for book in managers.rear.books() {
             let of_it = |it: &&Promise| it.flavour == book.flavour;

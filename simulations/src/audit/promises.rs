@@ -100,6 +100,7 @@ impl Promises {
         }
         for output in &batch.outputs {
             let Output::Reply { response, .. } = output else { continue };
+            let mut returns = false;
             let before = match &response.answer {
                 Response::Contract(signed) => {
                     let Some(contract) = signed.claimed() else { continue };
@@ -109,6 +110,7 @@ impl Promises {
                             format!("the price of {} exceeds the ceiling of {}", contract.price, order.ceiling);
                         return failed("price", node, detail);
                     }
+                    returns = order.returns();
                     let ends = contract.start + contract.term;
                     self.terms.or_insert(signed.digest(), (ends, BTreeMap::new()));
                     if self.signed.get(&order_key(order)).is_none() {
@@ -148,7 +150,8 @@ impl Promises {
             if before.0.is_none() {
                 self.unsent.insert((node, before.1));
             }
-            if before.0.is_none() && world.is_full(node) {
+            // A customer can always come back to its data, if only to delete it.
+            if before.0.is_none() && world.is_full(node) && !returns {
                 return failed("full disk", node, format!("promise {} was made although the disk is full", before.1));
             }
         }
@@ -161,6 +164,9 @@ impl Promises {
         for row in batch.rows.iter().filter(|row| row.table == Table::Renewals) {
             let id = row.key.first_chunk().copied().map(ContractId);
             let Some(contract) = id.and_then(|id| managers.contract.contract(&id)) else { continue };
+            if world.index(&contract.seller).is_some_and(|seller| self.lost_disks.contains(&seller)) {
+                continue;
+            }
             let Some((end, renewals)) = self.terms.get(&contract.digest) else { continue };
             let of_it = renewals.iter().take_while(|(n, _)| usize::try_from(**n).is_ok_and(|n| n <= contract.renewals));
             let end = of_it.fold(*end, |end, (_, term)| end + *term);

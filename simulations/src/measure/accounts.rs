@@ -41,7 +41,7 @@ impl NodeAccount {
         let cpu = millis(allocation.resources.cpu);
         match &allocation.role {
             Role::Node { buyer, .. } if is_foreign(buyer) => self.sold += cpu,
-            Role::Node { .. } | Role::Local { .. } => {}
+            Role::Node { .. } | Role::Local { .. } | Role::Found { .. } => {}
             Role::VirtualNode { seller, .. } => {
                 self.contracts += 1;
                 if is_foreign(seller) {
@@ -90,7 +90,7 @@ mod tests {
             contract: Some(ContractId([0; 16])),
             resources: Resources { cpu: cpu.parse().unwrap(), ..Resources::default() },
             kept: None,
-            returns: false,
+            custody: Default::default(),
         }
     }
 

@@ -9,7 +9,7 @@ use rear_proto::{
     membership::Role,
     pod::{Container, Mount, Pod, Volume, VolumeSource},
     price::Rate,
-    workload::Restart,
+    workload::{self, Restart},
 };
 
 use super::{Arrival, NodeNo, full_plan::FullPlan};
@@ -22,7 +22,7 @@ pub const COMPONENT: &[u8] = b"web";
 pub(super) const SERVICE: &str = "store";
 
 /// The argument of workloads that end by themselves in a simulated world.
-pub(crate) const ENDS: &str = "ends";
+const ENDS: &str = "ends";
 
 /// The size of a database's volume.
 const DATABASE_BYTES: u64 = 16 << 20;
@@ -96,12 +96,19 @@ fn stream(scenario: &Scenario, load: &Load, mut rng: Rng, whole: &FullPlan, arri
     }
 }
 
+/// Returns whether a workload exits with code 0 after a while.
+pub(crate) fn ends_by_itself(workload: &workload::Workload) -> bool {
+    let workload::Image::Pod(text) = &workload.image else { return workload.args == [ENDS] };
+    Pod::from_json(text).is_ok_and(|pod| pod.containers.iter().all(|container| container.args == [ENDS]))
+}
+
 /// Returns a pod with a volume that outlives it.
-fn database() -> Pod {
+fn database(ends: bool) -> Pod {
     let mount = Mount { volume: "data".to_owned(), path: "/data".to_owned(), sub_path: None, read_only: false };
     let container = Container {
         name: "database".to_owned(),
         image: "database:1".to_owned(),
+        args: ends.then(|| ENDS.to_owned()).into_iter().collect(),
         mounts: vec![mount],
         ..Container::default()
     };
@@ -181,6 +188,11 @@ fn exponential(rng: &mut Rng) -> f64 {
 }
 
 impl Arrival {
+    /// Returns whether its user deletes its data, too, as for one database in five.
+    pub(crate) fn is_deleted_with_data(&self) -> bool {
+        self.program == Program::Database && self.number % 5 == 4
+    }
+
     /// Returns the intent under a name that is valid for users; `home` is the name of its node's domain.
     pub fn intent(&self, name: &str, home: &str) -> Intent {
         self.intent_for(name, home, Digest::of(COMPONENT), COMPONENT.len() as u64)
@@ -194,17 +206,23 @@ impl Arrival {
             Placement::Home => (home(), Vec::new()),
             Placement::Abroad => (Vec::new(), home()),
         };
+        // One database in four exits with code 0: in turn as a server that shuts down, and as a job without ports.
+        let (ends, is_job) = (self.number % 4 == 3, self.number % 8 == 7);
         let image = match self.program {
             Program::Page | Program::Job | Program::Schedule | Program::Client | Program::Tasks(_) => {
                 Image::Wasm { digest, size, mounts: Default::default() }
             }
-            Program::Database => Image::Pod(Box::new(database())),
+            Program::Database => Image::Pod(Box::new(database(ends))),
         };
         let mut workload = Workload::new(name, image, self.need);
         match self.program {
             Program::Job => workload.restart = Restart::Never,
             Program::Schedule => workload.args = vec![ENDS.to_owned()],
             Program::Tasks(_) => {}
+            Program::Database if is_job => workload.restart = Restart::OnFailure,
+            Program::Database if ends => {
+                (workload.restart, workload.ports) = (Restart::OnFailure, vec![Port::tcp("http", 80)])
+            }
             Program::Page | Program::Database | Program::Client => {
                 workload.ports = vec![Port::tcp("http", 80)];
             }

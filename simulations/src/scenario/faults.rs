@@ -74,7 +74,8 @@ pub enum FaultKind {
     FullDisk,
     /// Slows syncs down to this duration.
     SlowDisk(Range<Span>),
-    /// Deletes all rows on the targets' disks; the nodes restart with nothing but their keys and their membership.
+    /// Deletes all rows on the targets' disks; the nodes restart with nothing but their keys and their membership. In a
+    /// world with databases, providers without users of their own are restored from an older backup.
     LostDisk,
     /// Makes this percentage of the targets' responses false.
     Lie(u64),
@@ -86,7 +87,7 @@ pub enum FaultKind {
     Withdraw,
     /// Removes the targets from their domains for good, by the operator.
     Remove,
-    /// Lets the operators of the targets' domains run a command about zones or partners.
+    /// Lets the operators of the targets' domains run a command about zones, partners or loans.
     Deal,
     /// Lets the operators of the targets' domains make a proposal; the duration is the voting period.
     Propose,

@@ -98,7 +98,7 @@ pub enum Program {
     /// A server without data.
     #[default]
     Page,
-    /// A server with a volume, whose data must not be lost.
+    /// A server with a volume, whose data must not be lost. Some exit with code 0.
     Database,
     /// A job that may run only once.
     Job,

@@ -145,6 +145,7 @@ impl World {
         let mut config = self.plan.domains[plan.domain as usize].config.clone();
         // Assigned, not cloned into the existing list: that would allocate spare capacity.
         config.rear.offers = plan.offers.clone();
+        config.rear.restore = it.disk.restore;
         if plan.role == Role::Supernode {
             config.federation.catalogues.extend(self.catalogues.iter().cloned());
         }
@@ -192,7 +193,7 @@ impl World {
         }
         // The agent must know that the disk is full before it makes promises.
         if self.node(node).disk.full {
-            self.handle_event(node, Event::Storage { ok: false });
+            self.set_disk_full(node, true);
         }
     }
 }
@@ -214,6 +215,9 @@ const fn name(event: &Event) -> &'static str {
         Event::Runtime(RuntimeEvent::Status { .. }) => "instance status",
         Event::Runtime(RuntimeEvent::Missing { .. }) => "instance missing",
         Event::Runtime(RuntimeEvent::Gone { .. }) => "instance gone",
+        Event::Runtime(RuntimeEvent::LastLines { .. }) => "last lines",
+        Event::Runtime(RuntimeEvent::Data { .. }) => "instance data",
+        Event::Runtime(RuntimeEvent::Stored { .. }) => "stored data",
         Event::Runtime(RuntimeEvent::LogsRead { .. }) => "logs read",
         Event::Runtime(RuntimeEvent::EngineDisk { .. }) => "engine's disk",
         Event::Exposed { .. } => "exposed",

@@ -3,9 +3,10 @@
 use agent::{Command, Event};
 use kernel::{Span, Time};
 use rear::offer::Offer;
-use rear_proto::{Money, Table};
+use rear_proto::Money;
+use vfabric::messages::RuntimeEvent;
 
-use super::{Node, ScheduledEvent, World, observe::WorldEvent, retries::PendingStep};
+use super::{Node, ScheduledEvent, World, administrators::CLEAN_INTERVAL, observe::WorldEvent, retries::PendingStep};
 use crate::plan::{FaultAct, NodeNo};
 
 impl World {
@@ -60,9 +61,7 @@ impl World {
             }
             FaultAct::LostDisk { node, back_after } => {
                 self.crash(node, Some(back_after));
-                // The key and the proof of membership are stored elsewhere.
-                self.node_mut(node).disk.rows.delete_all_except(Table::Membership);
-                self.node_mut(node).volumes.clear();
+                self.replace_disk(node);
             }
             FaultAct::Lie { node, percent, lasts } => {
                 self.node_mut(node).lie_percent = percent;
@@ -87,6 +86,7 @@ impl World {
                 schedule_end(self, lasts);
             }
             FaultAct::Remove { node } => self.remove(node, 1),
+            FaultAct::Deal { node, drawn } if self.lends(self.domain(node)) => self.act_on_loans(node, drawn),
             FaultAct::Deal { node, drawn } => self.act_on_zones(node, drawn),
             FaultAct::Propose { node, drawn, lasts } => self.propose(node, drawn, lasts),
             FaultAct::Publish { node, drawn } => self.publish(node, drawn),
@@ -140,6 +140,9 @@ impl World {
     pub(super) fn end_all_faults(&mut self) {
         self.note(|_| "all faults have ended".to_owned());
         self.notify_observers(&WorldEvent::Healed);
+        if self.volumes > 0 {
+            self.schedule_after(CLEAN_INTERVAL, ScheduledEvent::CleanUp);
+        }
         while let Some(act) = self.cuts.first().map(super::cuts::Cut::act) {
             self.end_cut(act);
         }
@@ -245,6 +248,10 @@ impl World {
     pub(super) fn set_disk_full(&mut self, node: NodeNo, full: bool) {
         self.node_mut(node).disk.full = full;
         self.handle_event(node, Event::Storage { ok: !full });
+        // A container engine uses the same disk.
+        if self.plan.domains[self.domain(node) as usize].config.vfabric.runtimes.iter().any(|it| it == "oci") {
+            self.handle_event(node, Event::Runtime(RuntimeEvent::EngineDisk { has_room: !full }));
+        }
     }
 
     fn offer(&mut self, node: NodeNo, offer: Offer) {
@@ -281,6 +288,7 @@ const fn retry_of(setup: PendingStep) -> Option<ScheduledEvent> {
         PendingStep::Invited { .. }
         | PendingStep::Accepted { .. }
         | PendingStep::RemovedByTest { .. }
+        | PendingStep::LoanEnded { .. }
         | PendingStep::Reported { .. } => None,
     }
 }

@@ -1,23 +1,15 @@
-//! Carries out a node's outputs: sends messages, runs workloads, opens ports and responds to the operator.
+//! Carries out a node's outputs: sends messages, opens ports and responds to the operator.
 
 use agent::{Event, Output};
 use kernel::Span;
 use orchestrator::messages::AccountRequest;
-use rear_proto::{
-    ResponseMessage,
-    workload::{Image, Status},
-};
-use vfabric::messages::{RuntimeCommand, RuntimeEvent};
+use rear_proto::ResponseMessage;
 
 use super::{Call, ScheduledEvent, World, message::ChannelRequest, observe::WorldEvent, trace::MAX_EVENT_TEXT};
-use crate::plan::{ENDS, NodeNo};
+use crate::plan::NodeNo;
 
 /// The time within which a component must reach the provider.
 const TRANSFER_TIMEOUT: Span = Span::secs(30);
-/// The shortest and the longest time of a job that ends by itself.
-const JOB_TIME: (Span, Span) = (Span::secs(5), Span::secs(100));
-/// The longest time until a started workload runs.
-const START_TIME: Span = Span::millis(30);
 /// The number of recent responses that lying nodes can choose from.
 const MAX_RESPONSES: usize = 64;
 
@@ -86,45 +78,7 @@ impl World {
                     now.junctions.remove(&junction.back);
                 }
             }
-            Output::Runtime(RuntimeCommand::Start { instance, workload, .. }) => {
-                match &workload.image {
-                    Image::Wasm { digest, .. } if !self.node(node).modules.contains(digest) => {
-                        let missing = RuntimeEvent::Missing { instance, digest: *digest };
-                        return self.send_local(node, 1, 5, Event::Runtime(missing));
-                    }
-                    Image::Wasm { .. } => {}
-                    Image::Pod(_) => {
-                        self.volumes += 1;
-                        let number = self.volumes;
-                        self.node_mut(node).volumes.entry(instance.clone()).or_insert(number);
-                    }
-                    Image::Service { .. } => {}
-                    _ => return,
-                }
-                if !self.node_mut(node).running.instances.insert(instance.clone()) {
-                    return self.record_violation(
-                        "doers",
-                        node,
-                        format!("{instance} was started although it is running"),
-                    );
-                }
-                if workload.args == [ENDS] {
-                    let ended = RuntimeEvent::Status { instance: instance.clone(), status: Status::Succeeded };
-                    self.send_local(node, JOB_TIME.0.0, JOB_TIME.1.0, Event::Runtime(ended));
-                }
-                self.start_process(node, &instance, &workload, START_TIME);
-                self.send_local(
-                    node,
-                    1,
-                    START_TIME.0,
-                    Event::Runtime(RuntimeEvent::Status { instance, status: Status::Running }),
-                );
-            }
-            Output::Runtime(RuntimeCommand::Stop { instance, keeps_data, .. }) => {
-                self.jobs.end_processes(node, |it| *it == instance);
-                let data = self.node(node).volumes.get(&instance).filter(|_| keeps_data).map(|_| 1);
-                self.send_local(node, 1, 8, Event::Runtime(RuntimeEvent::Gone { instance, data }))
-            }
+            Output::Runtime(command) => self.command_runtime(node, command),
             Output::Expose { request, name, port, .. } | Output::ExposeUdp { request, name, port, .. } => {
                 let url = format!("http://127.0.0.1:{port}/");
                 self.send_local(node, 1, 5, Event::Exposed { request, port: name, url });
@@ -133,14 +87,6 @@ impl World {
                 Some(setup) => self.handle_response(setup, result),
                 None => self.record_violation("answers", node, format!("second response to a command: {result:?}")),
             },
-            Output::Runtime(RuntimeCommand::ReadLogs { inquiry, from, .. }) => {
-                self.send_local(
-                    node,
-                    1,
-                    5,
-                    Event::Runtime(RuntimeEvent::LogsRead { inquiry, lines: Vec::new(), next: from }),
-                );
-            }
             // A seller fails to send one account of three.
             Output::FetchAccount(AccountRequest { request, .. }) => {
                 let event = match self.rng.below(3) {
@@ -152,10 +98,6 @@ impl World {
             Output::AskLibrary(id, subscription) => self.schedule_call(node, Call::Library(id, subscription)),
             Output::NotifyPartner(news) => self.schedule_call(node, Call::Gateway(news)),
             Output::Block(other) => self.block(node, &other),
-            Output::Runtime(RuntimeCommand::Sweep { keep }) => {
-                self.jobs.end_processes(node, |instance| !keep.contains(instance));
-                self.node_mut(node).running.instances.retain(|instance| keep.contains(instance))
-            }
             Output::KeepConnected(party) => self.keep_connected(node, &party),
             // All simulated addresses are private, so no test is due.
             Output::TestAddresses(_)
@@ -181,18 +123,6 @@ impl World {
             response.answer = self.recent_responses[at].clone();
         }
         response
-    }
-
-    /// Updates the node's state before its agent gets a local event.
-    pub(super) fn apply_local(&mut self, node: NodeNo, event: &Event) {
-        if let Event::Runtime(RuntimeEvent::Gone { instance, data }) = event {
-            self.node_mut(node).running.instances.remove(instance);
-            if data.is_none()
-                && let Some(volume) = self.node_mut(node).volumes.remove(instance)
-            {
-                self.jobs.remove_volume(volume);
-            }
-        }
     }
 
     /// Carries out a call to a partner after a random delay.

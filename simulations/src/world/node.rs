@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use agent::{Agent, Event, Identity, Output};
-use kernel::{ClockCorrection, ContractId, Digest, Jump, JumpDetector, NodeId, Span, Ticket, Time};
+use kernel::{ClockCorrection, ContractId, Digest, Jump, JumpDetector, Key, NodeId, Span, Ticket, Time};
 use network::messages::{RelayRoute, Route};
-use rear_proto::Row;
+use rear_proto::{Row, data::PodOptions, workload::Workload};
 use vfabric::messages::Instance;
 
 use super::{
@@ -81,6 +81,8 @@ pub(crate) struct RunState {
     pub(crate) junctions: BTreeMap<ContractId, RelayRoute>,
     /// Running instances.
     pub(crate) instances: BTreeSet<Instance>,
+    /// Those of them that can't start because their volume is missing.
+    pub(crate) without_volume: BTreeMap<Instance, (Workload, PodOptions)>,
     /// Its misbehaviour, if it has any.
     pub(crate) byzantine: Option<Box<Byzantine>>,
 }
@@ -122,6 +124,10 @@ pub(crate) struct Disk {
     pub(crate) full: bool,
     /// The temporary duration of a sync, with the number of the act that set it.
     pub(crate) sync: Option<(u32, Range<Span>)>,
+    /// The rows of its latest backup.
+    pub(crate) backup: Option<Rows>,
+    /// The mark of its latest restore.
+    pub(crate) restore: Option<Key>,
 }
 
 impl Node {

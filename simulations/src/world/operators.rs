@@ -52,23 +52,18 @@ impl World {
         if interconnect.zones().any(|(known, _)| *known == id) {
             return Vec::new();
         }
-        let offering = (0..self.count()).filter(|other| self.domain(*other) == self.domain(node));
-        let offering = offering.filter(|other| !self.plan.nodes[*other as usize].offers.is_empty());
+        let offering = self.machines(self.domain(node));
         let some: BTreeSet<NodeId> = offering.filter(|_| rng.below(2) == 0).map(|other| self.id(other)).collect();
         if some.is_empty() {
             return Vec::new();
         }
-        let info = ZoneInfo {
-            id,
-            geo: None,
-            city: None,
-            state: None,
-            locality: None,
-            country: None,
-            nodes: some.len() as u32,
-            extensions: Extensions::new(),
-        };
-        vec![OperatorCommand::CreateZone(Zone { info, nodes: Nodes::Listed(some) })]
+        vec![OperatorCommand::CreateZone(zone_of(id, some))]
+    }
+
+    /// Returns the nodes of a domain that have offers.
+    pub(super) fn machines(&self, domain: DomainNo) -> impl Iterator<Item = NodeNo> {
+        let all = (0..).zip(&self.plan.nodes);
+        all.filter(move |(_, it)| it.domain == domain && !it.offers.is_empty()).map(|(node, _)| node)
     }
 
     /// Makes a random proposal of a domain's operator: to found a federation of all domains, or to change the domain's
@@ -216,6 +211,20 @@ fn quota(rng: &mut Rng) -> Quota {
     }
 }
 
-fn pick<T>(mut of: Vec<T>, rng: &mut Rng) -> Option<T> {
+pub(super) fn zone_of(id: ZoneId, nodes: BTreeSet<NodeId>) -> Zone {
+    let info = ZoneInfo {
+        id,
+        geo: None,
+        city: None,
+        state: None,
+        locality: None,
+        country: None,
+        nodes: nodes.len() as u32,
+        extensions: Extensions::new(),
+    };
+    Zone { info, nodes: Nodes::Listed(nodes) }
+}
+
+pub(super) fn pick<T>(mut of: Vec<T>, rng: &mut Rng) -> Option<T> {
     (!of.is_empty()).then(|| of.swap_remove(rng.below(of.len() as u64) as usize))
 }

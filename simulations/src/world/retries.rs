@@ -28,6 +28,8 @@ pub(crate) enum PendingStep {
     Removed { node: NodeNo, tries: u32 },
     /// The removal of a node by a test, which does not retry.
     RemovedByTest { node: NodeNo },
+    /// The end of a loan, at the lender's supernode.
+    LoanEnded { node: NodeNo },
     /// A batch of news from the workers of a job.
     Reported { node: NodeNo, intent: IntentId, batch: u64 },
 }
@@ -72,7 +74,8 @@ impl World {
             (Some(PendingStep::RemovedByTest { node }), Ok(_)) => {
                 self.notify_observers(&WorldEvent::Struck(&FaultAct::Remove { node }))
             }
-            (Some(PendingStep::RemovedByTest { .. }), Err(_)) => {}
+            (Some(PendingStep::LoanEnded { node }), Ok(response)) => self.loan_ended(node, response),
+            (Some(PendingStep::RemovedByTest { .. } | PendingStep::LoanEnded { .. }), Err(_)) => {}
             (Some(PendingStep::Reported { node, intent, batch }), result) => {
                 self.batch_reported((node, intent), batch, &result)
             }

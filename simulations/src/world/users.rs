@@ -36,6 +36,8 @@ impl World {
     pub(super) fn delete(&mut self, number: u32) {
         let Some(arrival) = self.plan.arrivals.get(number as usize) else { return };
         let (node, intent) = (arrival.node, Self::intent(number));
+        let command =
+            if arrival.is_deleted_with_data() { Command::DeleteWithData(intent) } else { Command::Delete(intent) };
         if self.node(node).gone {
             return;
         }
@@ -43,7 +45,7 @@ impl World {
             return self.schedule_after(Span::secs(1), ScheduledEvent::Delete { number });
         }
         self.notify_observers(&WorldEvent::Deleted { node, intent });
-        self.command(node, Command::Delete(intent), Some(PendingStep::Deleted { number }));
+        self.command(node, command, Some(PendingStep::Deleted { number }));
     }
 }
 

@@ -62,6 +62,15 @@ impl Jobs {
 }
 
 impl World {
+    /// Returns the results in a volume that their customer has not confirmed.
+    pub(crate) fn results_in(&self, volume: u64) -> impl Iterator<Item = &TaskEnd> {
+        let in_use = self.jobs.processes.values().find_map(|process| match &process.kind {
+            Kind::Worker(worker, its) if *its == volume => Some(&worker.results),
+            Kind::Worker(..) | Kind::Task(_) => None,
+        });
+        in_use.or(self.jobs.kept.get(&volume)).into_iter().flatten().map(|(_, end)| end)
+    }
+
     /// Starts the process of an instance, if it runs tasks. The runtime reports it as running within `start`.
     pub(in crate::world) fn start_process(
         &mut self,
