@@ -3,9 +3,7 @@
 use kernel::Digest;
 use orchestrator::intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Priority};
 
-use crate::{
-    Project, endings, field::Field, groups, names, order, ports, service::Service, settings, volumes, workload,
-};
+use crate::{Project, field::Field, groups, names, order, ports, service::Service, settings, volumes, workload};
 
 const KEYS: &str = "version name include services networks volumes secrets configs models";
 
@@ -43,7 +41,6 @@ pub(crate) fn read(
         workloads.push(component);
     }
     order::apply(&groups, &mut workloads);
-    endings::protect_volumes(&groups, &services, &mut workloads);
     names::apply(&groups, &services, &mut workloads);
     let first = workloads.first().map(|component: &Component| component.workload.name.clone());
     let mut intent = Intent {

@@ -15,7 +15,6 @@ mod application;
 mod choice;
 mod container;
 mod context;
-mod endings;
 mod env_file;
 mod environment;
 mod field;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::Resources;
-use orchestrator::intent::MAX_REPLICAS;
+use orchestrator::intent::{DataRules, MAX_REPLICAS};
 use rear_proto::{pod::Container, workload::Restart};
 
 use crate::{
@@ -30,6 +30,7 @@ pub(crate) struct Service<'a> {
     pub(crate) replicas: u16,
     pub(crate) restart: Restart,
     pub(crate) reach: Vec<String>,
+    pub(crate) data: DataRules,
     /// The services that start before it.
     pub(crate) needs: Vec<Need<'a>>,
 }
@@ -52,6 +53,7 @@ impl<'a> Service<'a> {
             replicas: replicas(&field),
             restart: restart(&field),
             reach: settings::reach(&field, top),
+            data: settings::data(&field, top),
             needs: Vec::new(),
             field,
         }

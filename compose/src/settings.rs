@@ -1,12 +1,14 @@
 //! The settings for which Compose has no word, under `x-tombolo`, and the conditions on machines.
 
+use kernel::Quantity;
 use manifests::shared::is_reach_entry;
 use orchestrator::{
     ParseError,
-    intent::{Intent, NO_HOSTS, PERMITTED_HOSTS},
+    intent::{DataRules, Intent, NO_HOSTS, PERMITTED_HOSTS},
     parse,
 };
 use rear_proto::{
+    data::Lifetimes,
     gpu::{GpuFilter, Vendor},
     selector::WordTest,
 };
@@ -24,7 +26,7 @@ fn setting<'a>(places: &[&Field<'a>], key: &str) -> Option<Field<'a>> {
 
 /// Returns the hosts of the internet that a service asks for.
 pub(crate) fn reach<'a>(service: &Field<'a>, top: &Field<'a>) -> Vec<String> {
-    service.get(KEY).inspect(|settings| settings.check_keys("reach size"));
+    service.get(KEY).inspect(|settings| settings.check_keys("reach size disk ephemeral"));
     if service.word("network_mode") == Some("none") {
         return vec![NO_HOSTS.to_owned()];
     }
@@ -49,11 +51,22 @@ pub(crate) fn size(places: &[&Field<'_>]) -> Option<u64> {
     field.parse("a size such as 20Gi", |text| amounts::parse_bytes(text).filter(|bytes| *bytes >= 1 << 20))
 }
 
+/// Returns the rules for the files that a service writes outside of its volumes.
+pub(crate) fn data<'a>(service: &Field<'a>, top: &Field<'a>) -> DataRules {
+    let disk = setting(&[service, top], "disk").and_then(|it| it.parse("a size such as 20Gi", amounts::parse_bytes));
+    let is_ephemeral = [service, top].iter().find_map(|place| place.get(KEY)?.flag("ephemeral")) == Some(true);
+    DataRules {
+        lifetimes: if is_ephemeral { Lifetimes::Kubernetes } else { Lifetimes::Docker },
+        disk: disk.map_or(DataRules::COMPOSE.disk, Quantity::bytes),
+        ..DataRules::COMPOSE
+    }
+}
+
 /// Sets the price and the place of the application.
 pub(crate) fn apply(top: &Field<'_>, services: &[Service<'_>], intent: &mut Intent) {
     if let Some(settings) = top.get(KEY) {
         settings.check_variables();
-        settings.check_keys("reach size price where");
+        settings.check_keys("reach size disk ephemeral price where");
     }
     let reason = |ParseError { path, why, .. }| if path.is_empty() { why } else { format!("{path}: {why}") };
     if let Some(price) = setting(&[top], "price") {

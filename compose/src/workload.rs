@@ -2,8 +2,9 @@
 
 use kernel::{Quantity, Resources};
 use manifests::shared::{Contents, with_volumes};
-use orchestrator::intent::{Component, Image, NO_HOSTS, Port, Workload};
+use orchestrator::intent::{Component, DataRules, Image, NO_HOSTS, Port, Workload};
 use rear_proto::{
+    data::Lifetimes,
     limits::MAX_ARGUMENT,
     pod::{Container, MAX_BUNDLE, MAX_POD, Pod, Probe, Value, Variable, VolumeSource},
     workload::Restart,
@@ -57,6 +58,10 @@ pub(crate) fn build<'a>(group: &Group<'a>, services: &'a [Service<'a>]) -> (Comp
     let restarts = [Restart::Always, Restart::OnFailure].into_iter();
     let mut wanted = restarts.filter(|restart| members().any(|service| service.restart == *restart));
     component.workload.restart = wanted.next().unwrap_or(Restart::Never);
+    // The services of a pod share their limit, and keep their files if one of them does.
+    let keeper = members().find(|service| service.data.lifetimes == Lifetimes::Docker).unwrap_or(group.first);
+    let disk = members().map(|service| service.data.disk).max().unwrap_or_default();
+    component.workload.data = DataRules { disk, ..keeper.data };
     for service in members() {
         add_ports(service, &mut component);
         let reach = &mut component.workload.reach;

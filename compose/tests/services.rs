@@ -1,7 +1,7 @@
 //! The keys of services.
 
 use kernel::Quantity;
-use orchestrator::intent::Condition;
+use orchestrator::intent::{Condition, DataRules};
 use rear_proto::{pod::Check, workload::Restart};
 
 use crate::sample::{sample, web};
@@ -65,7 +65,7 @@ fn users_restarts_and_health_checks_become_fields_of_the_pod() {
 }
 
 #[test]
-fn a_server_with_a_volume_never_counts_as_a_job_that_has_succeeded() {
+fn volumes_do_not_change_the_restart_policy() {
     let text = "services:
   web: { image: a, depends_on: { db: { condition: service_started }, setup: { condition: service_completed_successfully } } }
   db: { image: a, command: postgres, volumes: [/data] }
@@ -75,9 +75,18 @@ fn a_server_with_a_volume_never_counts_as_a_job_that_has_succeeded() {
   backup: { image: a, command: dump, volumes: [/data] }";
     let app = sample(text).runs();
     let restart = |name| app.component(name).workload.restart;
-    assert_eq!(["db", "cache", "page"].map(restart), [Restart::Always; 3]);
-    assert_eq!(["web", "setup", "backup"].map(restart), [Restart::OnFailure; 3]);
-    app.has_note("its volumes are deleted when it ends with code 0");
+    assert_eq!(["db", "cache", "page", "web", "setup", "backup"].map(restart), [Restart::OnFailure; 6]);
+}
+
+#[test]
+fn services_keep_their_files_and_get_disk_without_reserving_it() {
+    let app =
+        sample("services: { web: { image: a }, lab: { image: a, x-tombolo: { disk: 9Gi, ephemeral: true } } }").runs();
+    let [web, lab] = ["web", "lab"].map(|name| &app.component(name).workload);
+    assert_eq!(web.data, DataRules::COMPOSE);
+    assert_eq!(lab.data, DataRules { disk: "9Gi".parse().unwrap(), resumes: true, ..DataRules::default() });
+    assert_eq!(web.resources, lab.resources);
+    sample("services: { web: { image: a, x-tombolo: { disk: much } } }").is_refused(&["a size such as"]);
 }
 
 #[test]

@@ -249,12 +249,17 @@ pub(crate) fn provider(replica: &Workload) -> Option<String> {
     replica.provider.as_ref().map(Cell::cell).or_else(|| replica.node.as_ref().map(short_node_id))
 }
 
-/// Says where the data of an ended intent is.
+/// Says where the data of ended and removed replicas is.
 pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
     let now = clock::wall();
-    let place = |KeptData { workload, node, until }: &KeptData| {
+    let place = |KeptData { workload, node, until, becomes_overdue }: &KeptData| {
         let left = now.until(*until).rounded();
-        format!("the data of {} stays on {} for {left}", workload.cell(), short_node_id(node))
+        let (workload, node) = (workload.cell(), short_node_id(node));
+        match (becomes_overdue, *until <= now) {
+            (true, true) => format!("the data of {workload} on {node} is overdue: its provider may delete it"),
+            (true, false) => format!("the data of {workload} stays on {node}, and becomes overdue in {left}"),
+            (false, _) => format!("the data of {workload} stays on {node} for {left}"),
+        }
     };
     kept.iter().map(place).collect()
 }

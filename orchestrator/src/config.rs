@@ -42,6 +42,9 @@ kernel::settings! {
         /// How long this node keeps the data of its own intents.
         #[serde(skip)]
         pub keep_data: Span,
+        /// Whether data on this node that its owner has not deleted becomes overdue after that time, instead of expiring.
+        #[serde(skip)]
+        pub becomes_overdue: bool,
     }
 }
 
@@ -57,6 +60,7 @@ impl Default for Config {
             start_within: Span::secs(3600),
             lease: Span::secs(60),
             keep_data: Span::secs(7 * 86_400),
+            becomes_overdue: false,
         }
     }
 }

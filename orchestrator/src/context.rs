@@ -31,7 +31,7 @@ impl TimerKey for Timer {
             TimerKind::EndOfWait => "end of the wait for capacity",
             TimerKind::Replica(_) => "next search for a place",
             TimerKind::Stable(_) => "check whether a replica is stable",
-            TimerKind::EndOfData => "end of the kept data",
+            TimerKind::IdleData => "end of kept data, or next order for it",
             TimerKind::Schedules => "next run of a schedule",
             TimerKind::Drained => "stop of removed replicas",
             TimerKind::Accounts => "next request for an account",
@@ -50,8 +50,8 @@ pub(crate) enum TimerKind {
     Replica(usize),
     /// This replica may have run long enough to count as stable again.
     Stable(usize),
-    /// A provider removes data of the deleted intent.
-    EndOfData,
+    /// The time of idle data is over, or another order for it is due.
+    IdleData,
     /// A run of one of its schedules may have to start, or to be deleted.
     Schedules,
     /// Time to ask a seller for an account again.

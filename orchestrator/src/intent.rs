@@ -10,6 +10,7 @@
 mod aliases;
 mod calendar;
 mod check;
+mod data;
 mod defaults;
 mod forms;
 mod gpus;
@@ -35,6 +36,7 @@ use serde::{Deserialize, Serialize};
 pub use aliases::{MAX_ALIASES, is_alias};
 pub use calendar::Calendar;
 pub use check::InvalidIntent;
+pub use data::DataRules;
 pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
 pub use gpus::GpuFilters;
 pub use networks::MAX_SHARED_PORTS;
@@ -186,6 +188,9 @@ pub struct Workload {
     /// with the old one are then replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<Digest>,
+    /// The rules for the files that it writes.
+    #[serde(default, skip_serializing_if = "DataRules::is_default")]
+    pub data: DataRules,
 }
 
 /// A program.
@@ -306,6 +311,7 @@ impl Workload {
             reach: Vec::new(),
             retries: None,
             images: None,
+            data: DataRules::default(),
         }
     }
 

@@ -5,14 +5,18 @@ mod all_ports;
 mod backoff;
 mod capacity_intents;
 mod data;
+mod data_orders;
 mod early_ports;
 mod events;
 mod exit;
 mod finished;
+mod idle_data;
 mod in_line;
 mod in_place;
 mod job;
+mod keep;
 mod local_ports;
+mod notes;
 mod order;
 mod persistence;
 mod placing;
@@ -27,16 +31,18 @@ mod slot;
 mod standing;
 mod unstarted;
 mod update;
+mod upgrade;
 mod uses;
 mod waiting;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{ClockCorrection, ContractId, IntentId, Key, NodeId, Rebase as _, RequestId, Time};
-use manager_messages::{Keep, ToRear, ToVfabric};
+use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{Action, Row, Step, Table, local::Placement, story::StepNode};
 
 pub(crate) use self::capacity_intents::CapacityState;
+pub(crate) use self::data_orders::OrderNews;
 #[cfg(test)]
 pub(crate) use self::exit::ReplicaExit;
 pub(crate) use self::finished::{MAX_LOG_BYTES, SHORT_LOG, replica_of};
@@ -46,9 +52,11 @@ pub(crate) use self::update::UpdateKind;
 use self::{
     addresses::Addresses,
     events::Events,
+    idle_data::{IdleData, Notice},
     in_line::InLine,
     job::Job,
-    replica::{PhaseTimes, Replica},
+    keep::Stop,
+    replica::{PhaseTimes, Provider, Replica},
     slot::Slot,
     standing::Course,
     update::Replaced,
@@ -112,6 +120,10 @@ pub(crate) struct IntentState {
     account_requests: BTreeMap<RequestId, Time>,
     /// The places of the services whose accounts the workloads have, in the order of the used services.
     known_accounts: Vec<Placement>,
+    /// The data that no replica uses, oldest first.
+    idle: Vec<IdleData>,
+    /// The workloads whose `restart: always` may not be in their compose file: earlier versions gave it to servers with volumes.
+    implied_restarts: BTreeSet<String>,
     /// Whether the owner has deleted the data, too.
     deletes_data: bool,
     /// Whether the row on disk is out of date.
@@ -171,7 +183,13 @@ impl IntentState {
             is_pod: intent.component(&component).is_some_and(|it| matches!(it.workload.image, Image::Pod(_))),
             slot: intent.component(&component).and_then(|it| it.tasks.as_ref()).map(|_| Slot::new(number)),
             awaits_others: intent.component(&component).is_some_and(|it| !it.after.is_empty()),
+            has_siblings: intent.component(&component).is_some_and(|it| it.replicas > 1),
+            rules: intent.component(&component).map(|it| it.workload.data).unwrap_or_default(),
             component,
+            number,
+            provider: Provider::Unknown,
+            renews_images: false,
+            searches: 0,
             attempt: 0,
             losses: 0,
             state: State::Empty,
@@ -219,6 +237,8 @@ impl IntentState {
             schedule_trouble: None,
             account_requests: BTreeMap::new(),
             known_accounts: Vec::new(),
+            idle: Vec::new(),
+            implied_restarts: BTreeSet::new(),
             deletes_data: false,
             is_dirty: true,
             changed: true,
@@ -249,6 +269,8 @@ impl IntentState {
         self.interrupted.rebase(set);
         self.events.rebase(set);
         self.is_dirty |= self.replicas.iter().any(|replica| replica.data.is_some_and(|data| data.until.is_some()));
+        self.is_dirty |= self.has_idle_data();
+        self.idle.rebase(set);
         self.replicas.rebase(set);
         self.search.rebase(set);
         self.in_line.rebase(set);
@@ -266,7 +288,8 @@ impl IntentState {
         self.events.add(context.now, None, Change::Resumed);
         self.note_earlier_data(context);
         self.resume_job(context);
-        let keeps: Vec<_> = (0..self.replicas.len()).map(|index| self.keep(index)).collect();
+        let keeps: Vec<_> = (0..self.replicas.len()).map(|index| self.keep(index, Stop::Release)).collect();
+        let of_removed = self.keep(usize::MAX, Stop::Removal);
         for release in &mut self.releases {
             let Some(on) = release.on else { continue };
             release.request = context.open(self.id, release.replica, 0);
@@ -276,11 +299,12 @@ impl IntentState {
                 context.emit(Effect::Rear(ToRear::Adopt { request, on, origin: release.origin }));
             }
             let workload = self.replicas.get(release.replica).map_or_else(String::new, |r| r.workload.name.clone());
-            let keep = keeps.get(release.replica).copied().unwrap_or(Keep::Data);
+            let keep = keeps.get(release.replica).copied().unwrap_or(of_removed);
+            let idle = self.idle.iter().find(|it| matches!(it.notice, Notice::Stopping(at, _) if at == on));
+            let (workload, keep) = idle.map_or((workload, keep), |idle| (idle.name.clone(), idle.keep));
             context.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep }));
         }
         for index in 0..self.replicas.len() {
-            let seeks = self.seeks_place(index);
             let replica = &mut self.replicas[index];
             match replica.state {
                 State::Reclaiming { on, .. } => {
@@ -296,14 +320,12 @@ impl IntentState {
                     self.note_interruption(context.now);
                     self.start_attempt(context, index)
                 }
-                _ if self.target != TargetState::Live && seeks => self.order_deletion(context, index),
                 _ => {}
             }
         }
         if is_late && self.lacks_place() {
             self.fail_wait(context);
         }
-        self.plan_data_end(context);
         // The intent may have had nothing but open requests.
         self.is_dirty |= self.is_over();
         self.changed = true;
@@ -317,26 +339,19 @@ impl IntentState {
             TargetState::Failed => Phase::Failed,
             TargetState::Deleting { .. } => {
                 if deletes_data {
-                    // Without any data, there is nothing left to do.
-                    let _ = self.delete_data(context);
+                    self.give_up_idle(Stop::DeleteData);
                 }
                 return;
             }
         };
         self.deletes_data = deletes_data;
-        let waits = |replica: &Replica| replica.needed_data().is_some() && replica.on().is_none();
-        let waiting: Vec<_> = (0..self.replicas.len()).filter(|index| waits(&self.replicas[*index])).collect();
         self.cancel_wait_timer(context);
         self.target = TargetState::Deleting { was };
         self.events.add(context.now, None, Change::Deleted);
         self.reason = Some("it is being deleted".to_owned().into());
         self.stop_replaced(context, |_| true);
-        (0..self.replicas.len()).for_each(|index| self.note_custody(context.now, index));
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(context, index));
-        if deletes_data {
-            waiting.into_iter().for_each(|index| self.order_deletion(context, index));
-        }
-        self.plan_data_end(context);
+        self.give_up_idle(Stop::Removal);
         (self.is_dirty, self.changed) = (true, true);
     }
 
@@ -351,15 +366,17 @@ impl IntentState {
         let problem = self.standing().problem.unwrap_or_default();
         self.events.add(context.now, None, Change::Failed(problem));
         self.stop_replaced(context, |_| true);
-        (0..self.replicas.len()).for_each(|index| self.note_custody(context.now, index));
         (0..self.replicas.len()).for_each(|index| self.stop_and_release(context, index));
-        self.plan_data_end(context);
         (self.is_dirty, self.changed) = (true, true);
     }
 
     /// Returns whether the intent was deleted, everything is released, and no provider keeps data of it.
     pub(crate) fn is_over(&self) -> bool {
-        matches!(self.target, TargetState::Deleting { .. }) && self.releases.is_empty() && !self.has_kept_data()
+        matches!(self.target, TargetState::Deleting { .. }) && self.releases.is_empty() && !self.has_idle_data()
+    }
+
+    pub(crate) const fn has_idle_data(&self) -> bool {
+        !self.idle.is_empty()
     }
 
     /// Writes and reports the changes made while handling one event.
@@ -368,6 +385,7 @@ impl IntentState {
         self.leave_line();
         self.tend_job(context);
         self.update_line(context);
+        self.tend_idle_data(context);
         if self.phase() == Phase::Deleted {
             self.reason = None;
         }
@@ -473,7 +491,7 @@ impl IntentState {
     pub(crate) fn workloads(&self) -> Vec<WorkloadView> {
         let works = self.has_working_job();
         let view = |(index, replica): (usize, &Replica)| {
-            let mut view = replica.view(self.standing_of(replica, works));
+            let mut view = replica.view(self.standing_of(replica, works), self.notes(replica));
             view.reason = view.reason.or_else(|| Some(format!("it {}", self.order_wait(replica)?)));
             if let Some(old) = self.old_endpoints(index) {
                 view.endpoints = old.to_vec();

@@ -1,6 +1,7 @@
 //! The manager: keeps the intents and routes each response to its intent.
 
 mod applications;
+mod data;
 mod observing;
 mod queries;
 mod revisions;
@@ -215,9 +216,13 @@ impl Manager {
         if let Some(run) = intent.run.clone() {
             self.with(cx, run.of, |state, _| state.note_run(&run.schedule, run.at));
         }
+        let predecessors = if contract.is_none() { self.predecessors(&intent) } else { Vec::new() };
+        let mut state = IntentState::new(id, intent, cx.now, contract);
+        for earlier in predecessors {
+            self.with(cx, earlier, |earlier, context| earlier.bequeath(context, &mut state));
+        }
         let Self { config, me, requests, timers, line, submissions, .. } = self;
         *submissions += 1;
-        let mut state = IntentState::new(id, intent, cx.now, contract);
         state.submit(&mut Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out }, *submissions);
         self.intents.insert(id, state);
         self.with(cx, id, |state, context| {
@@ -226,21 +231,28 @@ impl Manager {
         Ok(())
     }
 
-    fn update(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, intent: Intent) -> Result<(), Refusal> {
+    fn update(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        id: IntentId,
+        intent: Intent,
+        deletes_data: bool,
+    ) -> Result<(), Refusal> {
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}")));
         let is_same = self.is_submitted(&id, &intent);
         self.with(cx, id, |state, context| {
             result = if is_same {
                 state.learn_images(&intent);
+                state.learn_rules(context, &intent);
                 Ok(())
             } else {
-                let intent = intent.without_new_defaults(state.intent());
-                state.update(context, intent, UpdateKind::Submission)
+                let intent = state.as_stored(intent);
+                state.update(context, intent, UpdateKind::Submission { deletes_data })
             };
         });
         if result.is_ok() {
-            self.delete_runs(cx, id);
+            self.delete_runs(cx, id, false);
         }
         result
     }
@@ -292,6 +304,9 @@ impl Manager {
     }
 
     fn control(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, control: Control) -> Result<(), Refusal> {
+        if let Control::UpdateDeletingData(intent) = control {
+            return self.update(cx, id, *intent, true);
+        }
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no intent {id}")));
         self.with(cx, id, |state, context| {
             result = match control {
@@ -301,6 +316,11 @@ impl Manager {
                     state.address_opened(context, &workload, &port, opened);
                     Ok(())
                 }
+                Control::LearnImages(intent) => {
+                    state.learn_images(&intent);
+                    Ok(())
+                }
+                Control::UpdateDeletingData(_) => Ok(()),
                 Control::StopTasks => state.stop_tasks(context),
                 Control::RetryTasks => state.retry_tasks(context),
                 Control::Report(news) => {
@@ -320,24 +340,28 @@ impl Manager {
     ) -> Result<(), Refusal> {
         if self.intents.contains_key(&id) {
             self.with(cx, id, |state, context| state.delete(context, deletes_data));
-            self.delete_runs(cx, id);
+            self.delete_runs(cx, id, deletes_data);
             return Ok(());
         }
+        self.delete_runs(cx, id, deletes_data);
         let known = self.deleted.iter().any(|view| view.id == id);
         if known { Ok(()) } else { Err(Refusal::new(Code::NotFound, format!("there is no intent {id}"))) }
     }
 
     /// Deletes the runs of an intent whose schedules are gone.
-    fn delete_runs(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) {
-        let runs = self.known().filter_map(|(run_id, state)| Some((run_id, state.intent().run.as_ref()?)));
+    fn delete_runs(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, deletes_data: bool) {
+        let runs = self.intents.iter().filter_map(|(run_id, state)| Some((*run_id, state.intent().run.as_ref()?)));
         let gone = runs.filter(|(_, run)| run.of == id && self.run((*run).clone()).is_none());
         for run in gone.map(|(id, _)| id).collect::<Vec<_>>() {
-            self.with(cx, run, |state, context| state.delete(context, false));
+            self.with(cx, run, |state, context| state.delete(context, deletes_data));
         }
     }
 
     /// Handles a message from another manager of this node.
     fn handle_message(&mut self, cx: &mut kernel::Context<'_, Effect>, message: ToOrchestrator) {
+        if self.follow_order(cx, &message).is_some() {
+            return;
+        }
         match message {
             ToOrchestrator::LookedUp { request, local } => {
                 self.with_replica(cx, request, |state, context, index| state.looked_up(context, index, request, local));
@@ -384,6 +408,17 @@ impl Manager {
             ToOrchestrator::Status { request, status } => {
                 self.with_replica(cx, request, |state, context, index| state.status(context, index, status));
             }
+            ToOrchestrator::Place { request, place } => {
+                self.with_replica(cx, request, |state, _, index| state.learn_place(index, place));
+            }
+            ToOrchestrator::Volumes { request, state: volumes } => {
+                self.with_replica(cx, request, |state, _, index| state.volumes_reported(index, volumes));
+            }
+            ToOrchestrator::Terms { request, data, longest_grace } => {
+                self.with_replica(cx, request, |state, context, index| {
+                    state.terms_reported(context, index, data, longest_grace)
+                });
+            }
             ToOrchestrator::LastLines { request, lines } => {
                 self.with_replica(cx, request, |state, context, index| state.last_lines(context, index, lines));
                 self.bound_logs(cx);
@@ -412,7 +447,7 @@ impl kernel::Manager for Manager {
                 respond(cx, ticket, id, result);
             }
             Input::Update { ticket, id, intent } => {
-                let result = self.update(cx, id, intent);
+                let result = self.update(cx, id, intent, false);
                 respond(cx, ticket, id, result);
             }
             Input::Delete { ticket, id, deletes_data } => {
@@ -420,7 +455,7 @@ impl kernel::Manager for Manager {
                 respond(cx, ticket, id, result);
             }
             Input::DeleteData { ticket, id } => {
-                let result = self.change_data(cx, id, IntentState::delete_data);
+                let result = self.delete_data(cx, id);
                 respond(cx, ticket, id, result);
             }
             Input::Restore { ticket, id } => {
@@ -489,7 +524,7 @@ impl kernel::Manager for Manager {
                 TimerKind::Stable(replica) => {
                     self.with(cx, intent, |state, context| state.clear_restart_reason(context, replica));
                 }
-                TimerKind::EndOfData => self.with(cx, intent, IntentState::data_expired),
+                TimerKind::IdleData => self.with(cx, intent, IntentState::tend_idle_data),
                 TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
                 TimerKind::Drained => self.with(cx, intent, IntentState::stop_removed),

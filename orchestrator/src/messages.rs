@@ -151,6 +151,10 @@ pub struct AccountRequest {
 pub enum Control {
     /// Stop the running replicas, and start them again in their places: all, or those of the named workload or replica.
     Restart(Option<String>),
+    /// Change the intent. Replicas that wait for their data, or can't take their image's volume along, start empty.
+    UpdateDeletingData(Box<Intent>),
+    /// Note the images that this machine has pulled since this version of the intent was submitted.
+    LearnImages(Box<Intent>),
     /// Stop the job; its results stay.
     StopTasks,
     /// Run the failed tasks again, and those that a stopped job has left.

@@ -25,7 +25,8 @@ use self::{
 };
 use crate::{
     intent::{
-        Component, Condition, Constraints, DEFAULT_TERM, GpuFilters, Image, Intent, MAX_REPLICAS, UsedService, Workload,
+        Component, Condition, Constraints, DEFAULT_TERM, DataRules, GpuFilters, Image, Intent, MAX_REPLICAS,
+        UsedService, Workload,
     },
     yaml::{self, Limits, Node, SyntaxError},
 };
@@ -229,7 +230,7 @@ fn check_kind(root: &ValueReader<'_>) -> Result<(), ParseError> {
 }
 
 fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(Component, Option<String>), ParseError> {
-    const KEYS: [&str; 21] = [
+    const KEYS: [&str; 23] = [
         "name",
         "wasm",
         "image",
@@ -251,6 +252,8 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
         "in",
         "out",
         "setup",
+        "lifetimes",
+        "disk",
     ];
     let fields = item.map(&KEYS)?;
     let name = fields.required("name")?.text()?.to_owned();
@@ -280,7 +283,9 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
             None => None,
         },
         images: None,
+        data: fields.optional("lifetimes").map_or(Ok(DataRules::default()), |at| read_lifetimes(&at))?,
     };
+    workload.data.disk = fields.parsed("disk")?.unwrap_or(workload.data.disk);
     if let Some(mounts) = fields.optional("mounts") {
         workload.mount(read_mounts(&mounts)?);
     }
@@ -348,6 +353,14 @@ fn read_after(at: &ValueReader<'_>) -> Result<BTreeMap<String, Condition>, Parse
         other => Err(at.fail(format!("unknown condition '{}': use ready or succeeded", reader::excerpt(other)))),
     };
     at.open()?.entries().map(read).collect()
+}
+
+fn read_lifetimes(at: &ValueReader<'_>) -> Result<DataRules, ParseError> {
+    match at.text()? {
+        "docker" => Ok(DataRules::DOCKER),
+        "kubernetes" => Ok(DataRules::default()),
+        other => Err(at.fail(format!("unknown lifetimes '{}': use docker or kubernetes", reader::excerpt(other)))),
+    }
 }
 
 fn read_restart(at: &ValueReader<'_>) -> Result<Restart, ParseError> {

@@ -43,6 +43,8 @@ pub(crate) struct IntentRecord {
     pub(crate) gpus: Gpus,
     pub(crate) jobs: Jobs,
     pub(crate) relations: Relations,
+    /// `None` in a row of an earlier version.
+    pub(crate) custody: Option<Custody>,
 }
 
 /// Fields added in version 2.
@@ -183,6 +185,59 @@ pub(crate) struct Relations {
     pub(crate) unstarted: BTreeSet<u16>,
 }
 
+/// Fields added in version 14.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Custody {
+    /// The workloads, and then those of each schedule.
+    pub(crate) rules: Vec<StoredRules>,
+    /// For each replica: more about its data.
+    pub(crate) details: Vec<DataDetails>,
+    pub(crate) idle: Vec<StoredIdleData>,
+    /// The workloads whose `restart: always` may not be in their compose file.
+    pub(crate) implied_restarts: BTreeSet<String>,
+}
+
+/// The rules for the files of a workload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredRules {
+    pub(crate) keeps_files: bool,
+    pub(crate) disk_millis: u64,
+    pub(crate) resumes: bool,
+}
+
+/// The parts of a replica's data that [`StoredData`] lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct DataDetails {
+    /// If it has volumes, whether that is certain.
+    pub(crate) volumes: Option<bool>,
+    pub(crate) becomes_overdue: bool,
+    pub(crate) is_claimed: bool,
+    pub(crate) is_in_engine: bool,
+    pub(crate) began_in_image: bool,
+}
+
+/// Data that no replica uses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredIdleData {
+    pub(crate) component: String,
+    pub(crate) number: u16,
+    pub(crate) name: String,
+    pub(crate) service: Option<String>,
+    pub(crate) data: (StoredData, DataDetails),
+    pub(crate) keep: StoredKeep,
+    /// The place in which its replica is being stopped.
+    pub(crate) stopping: Option<StoredPlacement>,
+    pub(crate) is_confirmed: bool,
+}
+
+/// What should stay of idle data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum StoredKeep {
+    Wanted,
+    Data,
+    Nothing,
+}
+
 /// The state that a workload must reach before another one starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum StoredCondition {
@@ -257,7 +312,7 @@ pub(crate) struct StoredService {
 }
 
 impl Record for IntentRecord {
-    const VERSION: u16 = 13;
+    const VERSION: u16 = 14;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // The fields that each version added.
@@ -274,6 +329,7 @@ impl Record for IntentRecord {
             (11, codec::encode(&Gpus::default())),
             (12, codec::encode(&Jobs::default())),
             (13, codec::encode(&Relations::default())),
+            (14, codec::encode(&None::<Custody>)),
         ];
         if version == 0 {
             return Err(format!("unknown version {version}"));

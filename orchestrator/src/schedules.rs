@@ -139,6 +139,8 @@ fn plan(view: &ScheduleView, now: Time) -> Plan {
     let going: Vec<_> = runs.iter().filter(|run| !run.phase.has_ended()).map(|run| run.id).collect();
     if plan.start.is_some() && !going.is_empty() {
         match schedule.overlap {
+            // Each run takes over the volumes of the one before.
+            Overlap::Allow if schedule.workloads.iter().any(|it| it.workload.declares_volumes()) => plan.start = None,
             Overlap::Allow => {}
             Overlap::Forbid if planted::is(Bug::OverlapRuns) => {}
             // Its end is a change, after which this is decided again.

@@ -57,6 +57,14 @@ pub(crate) fn selector(workload: &Workload, place: &Constraints, port_words: &[&
     Selector { filters }
 }
 
+/// Returns the selector of an order that runs nothing, and only leads to volumes or to the account at a service.
+pub(crate) fn for_data(account_at: Option<&str>) -> Selector {
+    let slice = || Selector { filters: vec![Filter::Word(Field::Kind, WordTest::Is("K8Slice".to_owned()))] };
+    let mut selector = account_at.map_or_else(slice, |name| service(name, &Constraints::default()));
+    selector.filters.retain(|filter| !matches!(filter, Filter::Amount(..)));
+    selector
+}
+
 /// Returns the selector of a used service. Its place is free, except for excluded domains.
 fn service(name: &str, place: &Constraints) -> Selector {
     let is = |field, word: &str| Filter::Word(field, WordTest::Is(word.to_owned()));

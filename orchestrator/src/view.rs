@@ -109,7 +109,7 @@ pub struct IntentView {
     pub times: Times,
     /// Steps taken for the intent, by time.
     pub steps: Vec<StepView>,
-    /// The data that providers keep after the intent was deleted, or has failed.
+    /// The data that providers keep of ended, removed and deleted replicas.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
     /// The counts of its tasks, if it has some.
@@ -190,6 +190,18 @@ pub struct KeptData {
     pub node: NodeId,
     /// When the provider removes the data.
     pub until: Time,
+    /// Whether the data becomes overdue then instead: it stays until somebody deletes it.
+    #[serde(default, rename = "becomesOverdue", skip_serializing_if = "std::ops::Not::not")]
+    pub becomes_overdue: bool,
+}
+
+/// Why data may be lost without its owner's command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataRisk {
+    /// The time that its provider has stated is over.
+    Overdue,
+    /// Its provider keeps nothing after a contract.
+    NotKept,
 }
 
 /// View of a replica.
@@ -225,6 +237,9 @@ pub struct WorkloadView {
     /// Set while its provider does not respond.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silence: Option<Silence>,
+    /// Sentences about the terms on which it runs.
+    #[serde(skip)]
+    pub notes: Vec<String>,
 }
 
 /// A provider that does not respond.

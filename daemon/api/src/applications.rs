@@ -1,9 +1,11 @@
 //! `POST /v1/applications`: runs an application from Kubernetes manifests, or changes the one that runs already.
 
-use agent::{Command, Managers};
+use agent::Managers;
 use axum::extract::State as Extract;
-use daemon_http::{body::Json, problem::Problem};
-use kernel::IntentId;
+use daemon_http::{
+    body::{Json, UrlQuery},
+    problem::Problem,
+};
 use orchestrator::{Destination, intent::Intent};
 
 use super::{
@@ -11,18 +13,28 @@ use super::{
     answer::Answer,
     posted_intent,
     routes::check_images,
-    schema::{ApplicationBody, Applied},
+    schema::{ApplicationBody, Applied, SubmitQuery},
+    submission,
 };
 
-pub(crate) async fn apply(Extract(state): Extract<State>, Json(body): Json<ApplicationBody>) -> Answer<Applied> {
+pub(crate) async fn apply(
+    Extract(state): Extract<State>,
+    UrlQuery(query): UrlQuery<SubmitQuery>,
+    Json(body): Json<ApplicationBody>,
+) -> Answer<Applied> {
     let ApplicationBody { intent, names } = body;
     let intent = posted_intent::read(&state, intent).await?;
     check_images(&state, &intent).await?;
-    run(&state, intent, names).await.map(axum::Json)
+    run(&state, intent, names, query.delete_data).await.map(axum::Json)
 }
 
 /// Runs an application, or changes the one that has its name. With `names`, it gets the first one that is free.
-pub(super) async fn run(state: &State, mut intent: Intent, names: Option<Vec<String>>) -> Result<Applied, Problem> {
+pub(super) async fn run(
+    state: &State,
+    mut intent: Intent,
+    names: Option<Vec<String>>,
+    deletes_data: bool,
+) -> Result<Applied, Problem> {
     // Of two calls at the same time, the second one must see the result of the first.
     let _turn = state.0.applying.lock().await;
     let application = intent.clone();
@@ -42,9 +54,7 @@ pub(super) async fn run(state: &State, mut intent: Intent, names: Option<Vec<Str
     let (id, outcome) = match found {
         Destination::New(name) => {
             intent.name = name;
-            let id = IntentId(rand::random());
-            state.0.agent.command(Command::Submit { id, intent: intent.clone(), contract: None }).await?;
-            (id, "created")
+            (submission::submit(state, intent.clone(), None, deletes_data).await?, "created")
         }
         Destination::Live(id, name) => {
             intent.name = name;
@@ -53,7 +63,7 @@ pub(super) async fn run(state: &State, mut intent: Intent, names: Option<Vec<Str
             let is_same = move |managers: &Managers, _| managers.orchestrator.is_submitted(&id, &new);
             let outcome = if state.0.agent.read(is_same).await? { "unchanged" } else { "changed" };
             // An unchanged intent may know more of its images.
-            state.0.agent.command(Command::Update { id, intent: intent.clone() }).await?;
+            submission::update(state, id, intent.clone(), deletes_data).await?;
             (id, outcome)
         }
     };

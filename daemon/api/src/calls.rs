@@ -76,7 +76,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/intents/{id}/restore",
             routes::restore,
-            "Starts a deleted or failed intent again, with the data that providers keep",
+            "Starts a deleted or ended intent again, with the data that providers keep",
         )
         .get(
             Read,

@@ -36,6 +36,7 @@ mod reader;
 mod resolve;
 mod routes;
 mod scale;
+mod submission;
 mod subscriptions;
 mod tokens;
 mod ui;

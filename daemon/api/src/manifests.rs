@@ -13,7 +13,7 @@ use super::{
     State,
     answer::Answer,
     applications, posted_intent,
-    routes::{check_images, check_runtimes, submit_intent},
+    routes::{check_images, check_runtimes},
     schema::{Applied, PlannedWorkload, SubmittedIntent},
 };
 use crate::documents::{self, Described, Origin, Source};
@@ -66,10 +66,14 @@ pub(super) async fn submit(
             tokio::task::spawn_blocking(stored).await??;
             check_images(&state, &intent).await?;
             let Applied { id, name, outcome } = match origin {
-                Origin::Application { names } => applications::run(&state, intent, names).await?,
+                Origin::Application { names } => applications::run(&state, intent, names, false).await?,
                 Origin::Intent | Origin::Job { .. } => {
                     let name = intent.name.clone();
-                    Applied { id: submit_intent(&state, intent, None).await?, name, outcome: "created".into() }
+                    Applied {
+                        id: super::submission::submit(&state, intent, None, false).await?,
+                        name,
+                        outcome: "created".into(),
+                    }
                 }
             };
             SubmittedIntent { id: Some(id), name, outcome, workloads, notes }

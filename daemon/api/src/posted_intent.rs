@@ -6,7 +6,7 @@ use daemon_files::config::RUNTIME;
 use daemon_http::problem::Problem;
 use kernel::Digest;
 use orchestrator::{
-    intent::{Image, Intent},
+    intent::{DataRules, Image, Intent},
     parse,
 };
 use rear_proto::{library::Reference, tasks::WORKERS};
@@ -36,10 +36,23 @@ pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
     super::networks::check(state, intent).await?;
     if let Some(library) = &state.0.library {
         library.pin(intent, &state.0.cache).await?;
+        // An image of the library may turn out to be a component, which has no disk.
+        let components = intent.workloads.iter_mut().filter(|it| matches!(it.workload.image, Image::Wasm { .. }));
+        components.for_each(|it| it.workload.data = DataRules::default());
     }
     if intent.can_do_without_worker() && !super::routes::is_offered(state, WORKERS).await? {
         intent.drop_worker();
     }
+    note_images(state, intent).await
+}
+
+/// Returns whether a tag of an intent meant no image on this machine.
+pub(super) fn lacks_images(intent: &Intent) -> bool {
+    intent.workloads.iter().any(|it| it.workload.images.is_none() && !movable(&it.workload.image).is_empty())
+}
+
+/// Notes which images the tags of an intent mean on this machine.
+pub(super) async fn note_images(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     if !state.0.agent.read(|managers, _| managers.vfabric.runs(RUNTIME)).await? {
         return Ok(());
     }

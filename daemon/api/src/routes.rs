@@ -19,7 +19,7 @@ use daemon_http::{
     problem::Problem,
 };
 use daemon_views::{page::Page, tables as view};
-use kernel::{ContractId, Digest, IntentId, Key, NodeId, Quantity, Resources, Span, Time};
+use kernel::{Digest, Key, NodeId, Quantity, Resources, Span, Time};
 use orchestrator::intent::{Component, Image, Intent};
 use rear::offer::Offer;
 use rear_proto::{
@@ -167,31 +167,25 @@ pub(crate) async fn upload_bundle(Extract(state): Extract<State>, Raw(bytes): Ra
     Ok(axum::Json(Uploaded { digest, size }))
 }
 
-pub(crate) async fn submit(Extract(state): Extract<State>, Json(body): Json<SubmitBody>) -> Answer<Submitted> {
+pub(crate) async fn submit(
+    Extract(state): Extract<State>,
+    UrlQuery(query): UrlQuery<schema::SubmitQuery>,
+    Json(body): Json<SubmitBody>,
+) -> Answer<Submitted> {
     let contract = match &body.contract {
         Some(id) => Some(resolve::contract(&state, id).await?),
         None => None,
     };
     let intent = posted_intent::read(&state, body.intent).await?;
     check_images(&state, &intent).await?;
-    Ok(axum::Json(Submitted { id: submit_intent(&state, intent, contract).await? }))
-}
-
-/// Submits an intent, and returns its new id.
-pub(super) async fn submit_intent(
-    state: &State,
-    intent: Intent,
-    contract: Option<ContractId>,
-) -> Result<IntentId, Problem> {
-    let id = IntentId(rand::random());
-    state.0.agent.command(Command::Submit { id, intent, contract }).await?;
-    Ok(id)
+    Ok(axum::Json(Submitted { id: super::submission::submit(&state, intent, contract, query.delete_data).await? }))
 }
 
 /// Changes a live intent.
 pub(crate) async fn update(
     Extract(state): Extract<State>,
     Path(id): Path<String>,
+    UrlQuery(query): UrlQuery<schema::SubmitQuery>,
     Json(body): Json<SubmitBody>,
 ) -> Answer<Submitted> {
     if body.contract.is_some() {
@@ -202,7 +196,7 @@ pub(crate) async fn update(
     check_images(&state, &intent).await?;
     let before = state.0.agent.read(move |managers, _| managers.orchestrator.bundles_of(&id)).await?;
     state.0.bundles.reuse(&before, &mut intent);
-    state.0.agent.command(Command::Update { id, intent }).await?;
+    super::submission::update(&state, id, intent, query.delete_data).await?;
     Ok(axum::Json(Submitted { id }))
 }
 

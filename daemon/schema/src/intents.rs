@@ -44,7 +44,7 @@ pub struct Intent {
     /// One address for each port of each workload, which spreads connections over the ready replicas.
     #[serde(default)]
     pub addresses: Vec<Address>,
-    /// The data of its replicas that providers keep after its end; left out if there is none.
+    /// The data of its replicas that providers keep after their end or removal; left out if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<KeptData>,
     /// Its tasks; left out if it has none.
@@ -104,6 +104,9 @@ pub struct Workload {
     /// Set while its provider does not respond, and left out otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silent: Option<Silent>,
+    /// Sentences about its data and its grace period; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// An event in the life of an intent.
@@ -144,6 +147,18 @@ pub struct KeptData {
     pub node: NodeId,
     /// When the provider removes it, in milliseconds since 1970.
     pub until: Time,
+    /// Whether it becomes overdue at that time instead, and stays until the provider's administrator deletes it; left out if not.
+    #[serde(default, rename = "becomesOverdue", skip_serializing_if = "std::ops::Not::not")]
+    pub becomes_overdue: bool,
+}
+
+/// The query of a submission.
+#[derive(Debug, Clone, Copy, Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SubmitQuery {
+    /// Whether to delete the data that stands in the way of a change, or that an ended intent of the same name has left.
+    #[serde(default)]
+    pub delete_data: bool,
 }
 
 /// The query of a deletion.

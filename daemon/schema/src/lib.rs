@@ -84,7 +84,7 @@ pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, 
 pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
     Address, ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, IntentEvent, KeptData, Phases, PlannedWorkload,
-    ScaleBody, Silent, Step, SubmitBody, Submitted, SubmittedIntent, Uploaded, Workload,
+    ScaleBody, Silent, Step, SubmitBody, SubmitQuery, Submitted, SubmittedIntent, Uploaded, Workload,
 };
 pub use jobs::{
     FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RunningTask, TaskOutput, TaskResult,

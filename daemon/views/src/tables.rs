@@ -421,6 +421,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
                 page: page(&view.name, &workload.name, &endpoint.url),
             })
             .collect(),
+        notes: workload.notes.clone(),
         silent: workload.silence.map(|Silence { node, since, until }| schema::Silent { node, since, until }),
     });
     let addresses = view.addresses.iter().map(|address| schema::Address {
@@ -429,10 +430,11 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         url: address.url.clone(),
         page: page(&view.name, &address.workload, &address.url),
     });
-    let kept = view.kept.iter().map(|KeptData { workload, node, until }| schema::KeptData {
+    let kept = view.kept.iter().map(|KeptData { workload, node, until, becomes_overdue }| schema::KeptData {
         workload: workload.clone(),
         node: *node,
         until: *until,
+        becomes_overdue: *becomes_overdue,
     });
     schema::Intent {
         id: view.id,

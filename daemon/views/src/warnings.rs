@@ -4,6 +4,7 @@ use agent::Managers;
 use daemon_schema as schema;
 use federation::{Warning, WarningKind};
 use kernel::{IntentId, Span, Time};
+use orchestrator::view::DataRisk;
 use rear_proto::{membership::Role, partner::PartnerState};
 
 /// Time after which a lost connection and an intent without capacity are problems.
@@ -43,7 +44,29 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     let warnings =
         warnings.chain(supernode(managers, now)).chain(partners(managers, now)).chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
-    warnings.chain(of_intents).collect()
+    warnings.chain(of_intents).chain(data_at_risk(managers, now)).collect()
+}
+
+/// Returns the warnings about the data that this node's intents have at providers.
+fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning> {
+    let risks = [
+        (
+            DataRisk::Overdue,
+            "is overdue, so its provider may delete it",
+            "run the application again; `tombolo intents show` tells more",
+        ),
+        (
+            DataRisk::NotKept,
+            "ends with its contract",
+            "ask its provider to upgrade, or to set rear.keep-data; `tombolo cp` saves the files",
+        ),
+    ];
+    risks.into_iter().filter_map(move |(risk, text, remedy)| {
+        let intents = managers.orchestrator.data_at_risk(now).filter(|(_, it)| *it == risk);
+        let names: Vec<_> = intents.map(|(id, _)| name(managers, &id)).collect();
+        (!names.is_empty())
+            .then(|| Warning::new(WarningKind::Data, format!("the data of {} {text}", listed(&names)), remedy))
+    })
 }
 
 /// A node without a supernode finds no offers of partners, and can't renew its certificate.

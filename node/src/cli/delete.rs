@@ -20,6 +20,11 @@ use super::{
     terminal,
 };
 
+/// The default time for the daemon to store a deletion.
+const TIMEOUT: Span = Span::secs(60);
+/// The default time for workloads to stop: a minute more than the longest grace period of most providers.
+const STOP_TIMEOUT: Span = Span::secs(660);
+
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
     /// The intents: for each, its id, the start of that, or its name
@@ -28,9 +33,9 @@ pub(crate) struct DeleteArgs {
     /// Wait until all their resources are released
     #[arg(long)]
     wait: bool,
-    /// How long to wait
-    #[arg(long, default_value = "1m", value_name = "SPAN")]
-    timeout: Span,
+    /// How long to wait [default: 1m for the node, and 11m for workloads to stop]
+    #[arg(long, value_name = "SPAN")]
+    timeout: Option<Span>,
     /// Delete the data of their volumes, too; otherwise the providers keep it for a while
     #[arg(long)]
     delete_data: bool,
@@ -44,19 +49,17 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     for name in &args.ids {
         let Intent { id, kept, .. } = client.read(path(name)?).await?;
         if args.delete_data && !kept.is_empty() && !global.json() {
-            terminal::eprint_line(
-                "note: the data goes once this node can place an order at its provider, or else when its time there ends",
-            );
+            terminal::eprint_line("note: the data goes once this node can place an order at its provider");
         }
         ids.extend((!ids.contains(&id)).then_some(id));
     }
-    let (watch, timeout) = (Stopwatch::start(), args.timeout.to_std());
+    let (watch, timeout) = (Stopwatch::start(), args.timeout.unwrap_or(TIMEOUT).to_std());
     for id in &ids {
         request_deletion(&client, *id, args.delete_data, timeout).await?;
     }
     for id in ids {
         if args.wait {
-            wait_until_gone(&client, id, watch, timeout).await?;
+            wait_until_gone(&client, id, watch, args.timeout.unwrap_or(STOP_TIMEOUT).to_std()).await?;
         }
         print_deleted(global, &client, id, if args.wait { "deleted" } else { "deleting" }).await?;
     }

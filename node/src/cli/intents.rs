@@ -115,6 +115,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         let name = workload.name.cell();
         let usage = usage.iter().flat_map(|usage| &usage.replicas).find(|it| it.workload == workload.name);
         terminal::print_line(&format!("{name}: {}", describe(workload, usage)))?;
+        workload.notes.iter().try_for_each(|note| terminal::print_line(&format!("{name}: {}", note.cell())))?;
         if let Some(silent) = &workload.silent {
             terminal::print_line(&format!("{name}: {}", silence(silent)))?;
         }
@@ -135,7 +136,9 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
 /// Says where the data of an ended intent is, and names the commands for it.
 pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     let (mut notes, id) = (places_of_kept(intent), intent.id);
-    if !notes.is_empty() {
+    // These commands are for the whole intent. One that is being deleted has its earlier phase, but only stopped replicas.
+    let is_stopping = !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == "stopped");
+    if !notes.is_empty() && (is_stopping || matches!(&*intent.phase, "Succeeded" | "Failed" | "Deleted")) {
         notes.push(format!("start it again with the data: tombolo intents restore {id}"));
         notes.push(format!("delete the data: tombolo delete {id} --delete-data"));
     }

@@ -23,7 +23,7 @@ use daemon::{
 };
 use kernel::{Digest, IntentId, Span};
 use manifests::InvalidManifests;
-use orchestrator::intent::DEFAULT_WAIT;
+use orchestrator::intent::{Component, DEFAULT_WAIT, Image};
 use serde_json::Value;
 
 use self::{
@@ -50,7 +50,7 @@ pub(crate) struct SubmitArgs {
     /// Wait until the intents run, and print their places, prices and addresses; with -v, each step of the protocol
     #[arg(long)]
     wait: bool,
-    /// How long to wait [default: 1m, or 5s longer than the intent waits for capacity; with --image, 10m]
+    /// How long to wait [default: 1m, or 5s longer than the intent waits for capacity, plus its grace period; with --image, 10m]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
     /// The name of the application; one from files replaces the live intent of that name [default: the name of the image, of the
@@ -60,7 +60,8 @@ pub(crate) struct SubmitArgs {
     /// Change the live intent of the same name, if there is one
     #[arg(long, conflicts_with = "contract")]
     replace: bool,
-    /// Change the live intent of the same name, and let workloads that wait for their data start empty; that data is lost
+    /// Change the live intent of the same name, and let workloads start empty that wait for their data or can't take it along; an
+    /// application that has ended starts empty, too. That data is deleted
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
     /// Only print the workloads, and the fields that are left out; with --image and `-o yaml`, an intent to save as a file
@@ -88,20 +89,29 @@ impl SubmitArgs {
         self.image.document(self.name.as_deref(), args.collect())
     }
 
+    /// Adds `--delete-data` to a call of the API.
+    fn call(&self, path: ApiPath) -> anyhow::Result<ApiPath> {
+        Ok(if self.delete_data { path.with_query("deleteData", "true")? } else { path })
+    }
+
     const fn waits(&self) -> bool {
         self.wait || (self.image.image.is_some() && !self.image.detach)
     }
 
-    /// Returns how long the command waits for an intent that itself waits this long for capacity.
-    fn patience(&self, wait: Option<Span>) -> Patience {
+    /// Returns how long the command waits for an intent.
+    fn patience(&self, intent: &orchestrator::Intent) -> Patience {
+        // Its earlier version may have to stop first.
+        let grace = |it: &Component| if let Image::Pod(pod) = &it.workload.image { pod.grace_seconds } else { None };
+        let grace = Span::secs(intent.workloads.iter().filter_map(grace).max().unwrap_or(0).into());
         match self.timeout {
             Some(timeout) => Patience { timeout, restarting: None },
             None if self.image.image.is_some() => {
                 Patience { timeout: IMAGE_TIMEOUT, restarting: Some(IMAGE_RESTARTING) }
             }
-            None => {
-                Patience { timeout: wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT), restarting: None }
-            }
+            None => Patience {
+                timeout: intent.wait.unwrap_or(DEFAULT_WAIT).plus(STATUS_TIMEOUT).max(TIMEOUT).plus(grace),
+                restarting: None,
+            },
         }
     }
 }
@@ -165,13 +175,13 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         let response = match (origin, &args.contract) {
             (Origin::Application { names }, None) => {
                 let body = ApplicationBody { intent: value, names: names.clone() };
-                let response = client.post("/v1/applications", &body).await?;
+                let response = client.post(args.call("/v1/applications".into())?, &body).await?;
                 let Applied { name, outcome, .. } = read(&response)?;
                 terminal::eprint_line(&format!("application {} {}", name.cell(), outcome.cell()));
                 response
             }
             (Origin::Intent | Origin::Job { .. }, None) if args.replace || args.delete_data => {
-                replace(&client, &intent.name, value).await?
+                replace(&client, args, &intent.name, value).await?
             }
             (Origin::Intent | Origin::Job { .. } | Origin::Application { .. }, contract) => {
                 client.post("/v1/intents", &SubmitBody { intent: value, contract: contract.clone() }).await?
@@ -191,7 +201,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     // Only now, so that no intent waits for it.
     if !global.json() && !args.replace && args.contract.is_none() {
         for described in &intents {
-            note_namesakes(&client, described).await?;
+            print_notes(&client, described, &ids, args.waits()).await?;
         }
     }
     if !args.waits() {
@@ -203,7 +213,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
     }
     let mut failed = false;
     for (id, Described { intent, .. }) in ids.iter().zip(&intents) {
-        failed |= !wait_until_running(global, &client, *id, args.patience(intent.wait)).await?;
+        failed |= !wait_until_running(global, &client, *id, args.patience(intent)).await?;
     }
     if failed { Err(AlreadyReported.into()) } else { Ok(()) }
 }
@@ -220,12 +230,12 @@ async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::R
 }
 
 /// Changes the live intent of this name, the newest one of several, or submits a new one.
-async fn replace(client: &Client, name: &str, intent: Value) -> anyhow::Result<Value> {
+async fn replace(client: &Client, args: &SubmitArgs, name: &str, intent: Value) -> anyhow::Result<Value> {
     let body = SubmitBody { intent, contract: None };
     if named(client, name).await?.iter().any(is_live) {
-        client.put(intents::path(name)?, &body).await
+        client.put(args.call(intents::path(name)?)?, &body).await
     } else {
-        client.post("/v1/intents", &body).await
+        client.post(args.call("/v1/intents".into())?, &body).await
     }
 }
 
@@ -237,15 +247,27 @@ async fn delete_data(client: &Client, id: IntentId) -> anyhow::Result<()> {
     }
 }
 
-/// Prints notes about other intents with the name of a submitted one: live ones, and the data of earlier ones, which it doesn't get.
-async fn note_namesakes(client: &Client, Described { intent, origin, .. }: &Described) -> anyhow::Result<()> {
+/// Prints notes about a submitted intent, and about others of its name: live ones, and the data of earlier ones, which it doesn't get.
+async fn print_notes(
+    client: &Client,
+    Described { intent, origin, .. }: &Described,
+    ids: &[IntentId],
+    waits: bool,
+) -> anyhow::Result<()> {
     let (all, name) = (named(client, &intent.name).await?, intent.name.cell());
     if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| is_live(it)).count() > 1 {
         terminal::eprint_line(&format!(
             "note: another intent '{name}' is live, and the name means the new one from now on; `--replace` changes an intent instead"
         ));
     }
-    for note in all.iter().filter(|it| !it.kept.is_empty()).flat_map(intents::notes_of_kept) {
+    // A command that waits prints these as they come.
+    for replica in all.iter().filter(|it| !waits && ids.contains(&it.id)).flat_map(|it| &it.workloads) {
+        replica
+            .notes
+            .iter()
+            .for_each(|note| terminal::eprint_line(&format!("note: {}: {}", replica.name.cell(), note.cell())));
+    }
+    for note in all.iter().filter(|it| !ids.contains(&it.id)).flat_map(intents::notes_of_kept) {
         terminal::eprint_line(&format!("note: an earlier '{name}' has left data: {note}"));
     }
     Ok(())

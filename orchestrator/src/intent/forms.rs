@@ -8,17 +8,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::{IntentId, Span};
-use rear_proto::{record::stored, workload as message};
+use kernel::{IntentId, Quantity, Span};
+use rear_proto::{data::Lifetimes, record::stored, workload as message};
 
 use super::{
-    CAPACITY, Component, Condition, Constraints, Image, Intent, Overlap, Port, Priority, Protocol, Run, Schedule,
-    Service, ServicePort, UsedService, Workload,
+    CAPACITY, Component, Condition, Constraints, DataRules, Image, Intent, Overlap, Port, Priority, Protocol, Run,
+    Schedule, Service, ServicePort, UsedService, Workload,
 };
 use crate::record::{
     Added, Gpus, Jobs, Names, Networks, Program, Programs, Protocols, Relations, Scheduled, StoredComponent,
-    StoredCondition, StoredIntent, StoredOverlap, StoredPlace, StoredPriority, StoredProtocol, StoredSchedule,
-    StoredService, StoredUse, Unready, Uses, WorkloadPorts,
+    StoredCondition, StoredIntent, StoredOverlap, StoredPlace, StoredPriority, StoredProtocol, StoredRules,
+    StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
 };
 
 impl Intent {
@@ -261,6 +261,30 @@ impl Relations {
     }
 }
 
+impl StoredRules {
+    /// Returns the rules of an intent's workloads, and then those of each schedule.
+    pub(crate) fn of(intent: &Intent) -> Vec<Self> {
+        let scheduled = intent.schedules.iter().flat_map(|schedule| &schedule.workloads);
+        let stored = |rules @ DataRules { lifetimes: _, disk, resumes }| Self {
+            keeps_files: DataRules::keeps_files(rules),
+            disk_millis: disk.to_millis(),
+            resumes,
+        };
+        intent.workloads.iter().chain(scheduled).map(|it| it.workload.data).map(stored).collect()
+    }
+
+    /// Adds them to the intent.
+    pub(crate) fn add_to(all: &[Self], intent: &mut Intent) {
+        let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+        for (component, &Self { keeps_files, disk_millis, resumes }) in
+            intent.workloads.iter_mut().chain(scheduled).zip(all)
+        {
+            let lifetimes = if keeps_files { Lifetimes::Docker } else { Lifetimes::Kubernetes };
+            component.workload.data = DataRules { lifetimes, disk: Quantity::millis(disk_millis), resumes };
+        }
+    }
+}
+
 impl From<Protocol> for StoredProtocol {
     fn from(it: Protocol) -> Self {
         match it {
@@ -408,6 +432,7 @@ impl From<Workload> for message::Workload {
             reach,
             retries: _,
             images: _,
+            data: _,
         } = it;
         let ports = ports
             .into_iter()
@@ -432,6 +457,7 @@ impl From<Workload> for stored::Workload {
             reach,
             retries: _,
             images: _,
+            data: _,
         } = it;
         let image = match image {
             Image::Wasm { digest, size, mounts } if mounts.is_empty() => stored::Image::Wasm { digest, size },
@@ -479,6 +505,7 @@ impl TryFrom<stored::Workload> for Workload {
             reach,
             retries: None,
             images: None,
+            data: DataRules::default(),
         })
     }
 }

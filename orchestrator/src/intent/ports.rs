@@ -4,7 +4,7 @@ use rear_proto::workload as message;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Image, Intent, Service, Workload,
+    Component, DataRules, Image, Intent, Service, Workload,
     check::{Checked, check_image, wrong},
 };
 
@@ -126,7 +126,7 @@ impl Workload {
     /// Returns the workload without the settings that don't change a running copy.
     pub(crate) fn comparable(&self) -> Self {
         let ports = self.ports.iter().map(|port| Port { optional: false, ..port.clone() }).collect();
-        Self { retries: None, images: None, ports, ..self.clone() }
+        Self { retries: None, images: None, data: DataRules::default(), ports, ..self.clone() }
     }
 }
 

@@ -46,7 +46,7 @@ pub struct Schedule {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Overlap {
-    /// Both run.
+    /// Both run, unless they have persistent volumes: then the new one waits.
     #[default]
     Allow,
     /// The new one starts when the old one has ended.

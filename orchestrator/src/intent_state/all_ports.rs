@@ -19,7 +19,7 @@ impl IntentState {
     pub(super) fn open_all_ports(&self, services: &mut Vec<ServiceView>) {
         let mut taken = BTreeSet::new();
         let open = self.intent.workloads.iter().filter(|it| it.workload.all_ports);
-        for Component { workload, replicas, aliases, .. } in open {
+        for component @ Component { workload, replicas, aliases, .. } in open {
             let own = || self.replicas.iter().enumerate().filter(|(_, replica)| replica.component == workload.name);
             // The workload's name is that of a single replica. That of several leads only to running ones.
             let mut backends: Vec<_> = own().filter_map(|(index, _)| self.backend(index, *replicas == 1)).collect();
@@ -38,7 +38,8 @@ impl IntentState {
             }
             for (index, replica) in own().filter(|_| *replicas > 1) {
                 let backend = self.backend(index, true).or_else(|| self.unready_backend(index));
-                let name = replica.workload.name.clone();
+                // One with volumes may run under the name that it had as a single replica.
+                let name = component.replica_name(replica.number);
                 let at = |port| backend.iter().map(|backend| Backend { port, ..backend.clone() }).collect();
                 let udp = workload.ports.iter().filter(|port| port.protocol == Protocol::Udp);
                 services.push(ServiceView {

@@ -4,6 +4,14 @@ use kernel::{Backoff, Span};
 
 use crate::config::Config;
 
+/// The longest pause between two searches for data that is probably gone. Each may buy a contract.
+pub(super) const LONGEST_SEARCH_PAUSE: Span = Span::secs(600);
+
+/// Returns the pause after further searches for data that was not there. A restored provider finds it within seconds.
+pub(super) fn search_pause(searches: u32) -> Span {
+    Backoff { first: Span::secs(2), longest: LONGEST_SEARCH_PAUSE }.wait(searches)
+}
+
 /// Returns the back-off after `failures` failures in a row: it doubles each time, less up to a quarter, so that
 /// consumers who lost the same node don't all retry at once.
 pub(super) fn backoff(config: &Config, failures: u32, spread: u8) -> Span {

@@ -5,49 +5,60 @@
 //!  running ── its place ends ──► waits for its data ──┬─ the provider is back ──► running, with the data
 //!     │                                  │            └─ the data is gone ──► waits for its owner
 //!     │                                  └─ the owner gives the data up ──► running elsewhere, empty
-//!     └─ deleted ──► the data stays ──┬─ restored ──► running, with the data
-//!                                     ├─ its owner deletes it ──► an order only to delete it
-//!                                     └─ its time is over ──► forgotten
+//!     └─ it ends, or is removed or deleted ──► its data is idle
 //! ```
+//! A replica also tries to return to a result, to its containers' files, and to its own copy of an image's volume, but it doesn't
+//! wait for these.
 
 use kernel::{
-    FlavourId, Key, NodeId, RequestId, Span, Time,
+    NodeId, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::{DataPlace, DataTerms, Keep, RemoteData, ToVfabric};
+use manager_messages::{DataPlace, DataTerms};
 use rear_proto::{
     Code, Refusal,
-    local::Placement,
-    story::StepNode,
+    data::{DataOptions, VolumeState},
     workload::{Cause, Reason, Restart, Status},
 };
 
 use super::{
-    IntentState, PendingRelease, TargetState, Why,
-    backoff::backoff,
-    replica::{Replica, ReplicaData, State},
+    IntentState, Why,
+    backoff::{backoff, search_pause},
+    keep::Stop,
+    replica::{NOWHERE, Provider, Replica, ReplicaData, Run, State, Volumes},
     silence::is_job,
-    standing::Trouble,
+    standing::{DATA_GONE, EMPTY_START, Trouble},
 };
 use crate::{
     context::{Context, TimerKind},
-    messages::Effect,
-    view::{KeptData, Obstacle},
+    view::{Change, Obstacle},
 };
 
-/// Pause between two searches for data that was not where it should be.
-const SEARCH_PAUSE: Span = Span::secs(600);
 /// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
 pub(super) const RESULT_RETRIES: u8 = 8;
 /// The same for a slot whose provider has ended the contract: the later ones ask for less.
 pub(super) const SLOT_RETRIES: u8 = 3;
-/// Tells how to give up the data of a replica that waits.
-const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
 
 impl Replica {
-    /// Returns the data that the replica must find again before it runs.
+    /// Returns whether it has persistent volumes: it declares some, or its provider has reported those of its image.
+    pub(super) fn has_volumes(&self) -> bool {
+        self.slot.is_none()
+            && (self.data.is_some_and(|data| data.volumes != Volumes::None) || self.workload.image.keeps_data())
+    }
+
+    pub(super) fn has_only_image_volumes(&self) -> bool {
+        self.rules.keeps_files() && self.has_volumes() && !self.workload.image.keeps_data()
+    }
+
+    /// Returns the data that the replica looks for before it runs again.
     pub(crate) fn needed_data(&self) -> Option<&ReplicaData> {
-        self.data.as_ref().filter(|data| data.is_written && self.holds_data(data) && !planted::is(Bug::MoveData))
+        self.data.as_ref().filter(|data| data.is_written && !planted::is(Bug::MoveData))
+    }
+
+    /// Returns that data if it includes volumes, or an account of its own. The seller of a shared account keeps none.
+    pub(super) fn own_data(&self) -> Option<&ReplicaData> {
+        self.needed_data()
+            .filter(|data| data.volumes != Volumes::None || self.is_service() && data.kept_for > Span::ZERO)
     }
 
     /// Returns whether it has no place until the provider responds that has its data.
@@ -55,40 +66,47 @@ impl Replica {
         self.needed_data().is_some() && self.on().is_none() && self.exit.is_none()
     }
 
-    /// Returns whether its provider has data of it, apart from a result.
+    /// Returns whether it has data without which it doesn't start.
     pub(super) fn has_data_to_find(&self) -> bool {
-        self.needed_data().is_some_and(|data| self.has_own_data(data))
+        self.own_data().is_some() && !(self.has_siblings && self.has_only_image_volumes())
     }
 
     /// Returns whether its provider may have a result that it can't get again.
     pub(super) fn awaits_result(&self) -> bool {
-        self.runs_once() && self.exit.is_none() && self.needed_data().is_some()
-    }
-
-    /// Returns whether it would lose something in another place: data, or the result of a job that has ended meanwhile.
-    fn holds_data(&self, data: &ReplicaData) -> bool {
-        // Only a slot with a worker has a volume.
-        let has_results = if self.slot.is_some() {
-            self.workload.image.keeps_data()
-        } else {
-            self.runs_once() || is_job(&self.workload)
-        };
-        self.has_own_data(data) || data.kept_for > Span::ZERO && has_results
-    }
-
-    /// Returns whether it has volumes, or an account of its own. The seller of a shared account keeps none.
-    fn has_own_data(&self, data: &ReplicaData) -> bool {
-        self.slot.is_none() && self.workload.image.keeps_data() || self.is_service() && data.kept_for > Span::ZERO
-    }
-
-    /// Returns the data that stays after a deletion.
-    fn kept_data(&self) -> Option<&ReplicaData> {
-        self.needed_data().filter(|data| self.has_own_data(data) && data.kept_for > Span::ZERO && !data.is_gone)
+        self.runs_once() && self.exit.is_none() && self.needed_data().is_some_and(|data| !data.is_claimed)
     }
 
     /// Returns whether it may run only once, so that its result is all that it can still get.
-    fn runs_once(&self) -> bool {
-        self.workload.restart == Restart::Never && self.slot.is_none()
+    pub(super) fn runs_once(&self) -> bool {
+        self.workload.restart == Restart::Never && !self.rules.resumes && self.slot.is_none()
+    }
+
+    pub(super) const fn lacks_data(&self) -> bool {
+        matches!(self.state, State::Deployed { run: Run { lacks_data: true, .. }, .. })
+    }
+
+    /// Returns whether its data is missing or out of reach. One that is only on its way to claimed data doesn't count.
+    pub(super) fn is_cut_off(&self) -> bool {
+        let waits = |data: &ReplicaData| {
+            self.on().is_none() && (!data.is_claimed || data.is_gone || self.losses > 0 || self.searches > 0)
+        };
+        self.lacks_data() || self.own_data().is_some_and(|data| waits(data) || self.silence.is_some())
+    }
+
+    /// Returns the options of its Deploy.
+    pub(super) fn options(&self) -> DataOptions {
+        let mut options = self.rules.options();
+        options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
+        options.renews_images = self.renews_images;
+        options
+    }
+
+    /// Forgets that it has written anything in its place.
+    pub(super) fn forget_written(&mut self) {
+        if let Some(data) = &mut self.data {
+            (data.is_written, data.volumes, data.until) = (false, Volumes::None, None);
+            data.began_in_image = false;
+        }
     }
 }
 
@@ -103,43 +121,54 @@ impl IntentState {
         terms: Option<DataTerms>,
     ) {
         let replica = &mut self.replicas[index];
-        let Some(place) = place.filter(|_| replica.needed_data().is_none()) else { return };
-        let kept_for = match place {
-            DataPlace::Local(_) => context.config.keep_data,
-            DataPlace::Remote(_) => terms.map_or(Span::ZERO, |terms| terms.kept_for),
-        };
-        replica.data = Some(ReplicaData::new(place, node, kept_for));
+        (replica.searches, replica.provider) = (0, Provider::Unknown);
+        let is_bound = replica.own_data().is_some() || replica.needed_data().is_some() && has_results(replica);
+        if let Some(data) = replica.data.as_mut().filter(|_| is_bound) {
+            data.is_gone = false;
+        } else if let Some(place) = place {
+            let is_in_engine = self.contract.is_none() && replica.workload.image.needs_compose();
+            replica.data = Some(ReplicaData { is_in_engine, ..ReplicaData::new(place, node, Span::ZERO) });
+        }
+        self.note_terms(context, index, terms);
     }
 
-    /// Notes the data of replicas that an earlier version has placed, which stored nothing about it.
-    pub(super) fn note_earlier_data(&mut self, context: &Context<'_>) {
-        if self.intent.within.is_some() || self.contract.is_some() || !self.was_placed {
-            return;
+    fn note_terms(&mut self, context: &Context<'_>, index: usize, terms: Option<DataTerms>) {
+        let Some(data) = self.replicas[index].data.as_mut().filter(|data| data.place != NOWHERE) else { return };
+        let terms = match (data.place, terms) {
+            (DataPlace::Local(_), _) => (context.config.keep_data, context.config.becomes_overdue),
+            (DataPlace::Remote(_), Some(terms)) => (terms.kept_for, terms.becomes_overdue),
+            (DataPlace::Remote(_), None) => return,
+        };
+        self.is_dirty |= (data.kept_for, data.becomes_overdue) != terms;
+        (data.kept_for, data.becomes_overdue) = terms;
+    }
+
+    /// Handles the terms on which a replica is being deployed.
+    pub(crate) fn terms_reported(
+        &mut self,
+        context: &Context<'_>,
+        index: usize,
+        terms: Option<DataTerms>,
+        longest_grace: Option<Span>,
+    ) {
+        self.note_terms(context, index, terms);
+        let replica = &mut self.replicas[index];
+        let provider = longest_grace.map_or(Provider::Outdated, |longest_grace| Provider::Current { longest_grace });
+        self.changed |= std::mem::replace(&mut replica.provider, provider) != provider;
+        // A pod that never becomes ready writes, too.
+        if provider == Provider::Outdated && replica.has_volumes() {
+            self.note_written(index, Volumes::Likely);
         }
-        for (index, replica) in self.replicas.iter_mut().enumerate() {
-            let Some(on) = replica
-                .on()
-                .filter(|_| replica.data.is_none() && replica.slot.is_none() && replica.workload.image.keeps_data())
-            else {
-                continue;
-            };
-            let data = match on {
-                Placement::Local(allocation) => {
-                    ReplicaData::new(DataPlace::Local(allocation), context.me, context.config.keep_data)
-                }
-                // It ends with its contract, so no order will name it.
-                Placement::Remote(_) => {
-                    let mut steps = self.steps.recorded_steps().iter().rev();
-                    let provider = steps.find_map(|step| match step.node {
-                        StepNode::Node(node) if usize::from(step.replica) == index && node != context.me => Some(node),
-                        StepNode::Node(_) | StepNode::Behind(_) => None,
-                    });
-                    let nowhere = RemoteData { origin: FlavourId([0; 16]), channel: Key([0; 16]) };
-                    ReplicaData::new(DataPlace::Remote(nowhere), provider.unwrap_or(context.me), Span::ZERO)
-                }
-            };
-            replica.data = Some(ReplicaData { is_written: true, ..data });
-            self.is_dirty = true;
+    }
+
+    /// Handles a provider's report on the volumes of a replica.
+    pub(crate) fn volumes_reported(&mut self, index: usize, state: VolumeState) {
+        let replica = &mut self.replicas[index];
+        let are_persistent = replica.has_volumes() || replica.rules.keeps_files();
+        let State::Deployed { run, .. } = &mut replica.state else { return };
+        if are_persistent {
+            (run.lacks_data, self.changed) = (state == VolumeState::Missing, true);
+            self.update_data(index, Volumes::Certain);
         }
     }
 
@@ -151,40 +180,84 @@ impl IntentState {
         index: usize,
         terms: Option<DataTerms>,
     ) -> bool {
-        let replica = &mut self.replicas[index];
+        let replica = &self.replicas[index];
         let Some(data) = replica.needed_data().copied().filter(|_| !terms.is_some_and(|terms| terms.is_there)) else {
             return false;
         };
-        if !replica.has_own_data(&data) && !replica.runs_once() {
-            replica.data = None;
+        if !replica.has_data_to_find() && !replica.runs_once() {
+            self.leave_data(context.now, index);
+            // The new contract has the same key, which an order for the old data would take from it.
+            self.idle.retain(|idle| idle.data.place != data.place);
             self.free_slot(context, index);
             return false;
         }
         self.release(context, index);
-        if terms.is_some() {
+        if terms.is_some() || data.kept_for == Span::ZERO {
             self.lose_data(context, index);
         } else {
             // A relay of an earlier version doesn't pass on the key to the data.
             let why = format!("waits for its data on node {}: no path led to it. {EMPTY_START}", data.node);
             self.reason = Some(self.about(index, &why).into());
             self.note_trouble(context.now, index, Trouble::Data("waits for its data: no path led to it".to_owned()));
-            self.wait(context, index, SEARCH_PAUSE);
+            self.search_later(context, index);
         }
         true
     }
 
-    /// Notes that a replica has run, and may have written data.
-    pub(super) fn note_written(&mut self, index: usize) {
+    /// Lets a replica that doesn't depend on its data start elsewhere.
+    pub(super) fn leave_data(&mut self, now: Time, index: usize) {
+        if self.replicas[index].own_data().is_some() {
+            let name = &self.replicas[index].workload.name;
+            let text = format!("{name} moves, and starts with an empty copy of its image's volume");
+            self.note_event(now, index, Change::Lost(text));
+            self.set_aside(now, index, self.keep(index, Stop::Removal));
+        }
+        self.replicas[index].data = None;
+    }
+
+    /// Notes that a replica has run or may have run, if it leaves anything that it would miss elsewhere.
+    pub(super) fn note_written(&mut self, index: usize, certainty: Volumes) {
         let replica = &self.replicas[index];
-        if !replica.data.is_some_and(|data| replica.holds_data(&data)) {
-            return;
-        }
-        if let Some(data) =
-            self.replicas[index].data.as_mut().filter(|data| !data.is_written || data.until.is_some() || data.is_gone)
+        if replica.has_volumes() {
+            self.update_data(index, certainty);
+        } else if replica.data.is_some_and(|data| data.kept_for > Span::ZERO)
+            && (replica.is_service() || has_results(replica))
         {
-            (data.is_written, data.until, data.is_gone) = (true, None, false);
-            self.is_dirty = true;
+            self.update_data(index, Volumes::None);
         }
+    }
+
+    /// Lets a replica whose contract has lapsed try its provider first. That may have its containers' files, or volumes of which
+    /// this node has not heard yet.
+    pub(super) fn note_lapse(&mut self, index: usize) {
+        let may_fail_over = self.away(index) == Span::ZERO;
+        let replica = &mut self.replicas[index];
+        let keeps_files = replica.rules.keeps_files() && replica.provider != Provider::Outdated;
+        let was_deployed =
+            matches!(replica.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. });
+        if (replica.has_volumes() || keeps_files && !may_fail_over)
+            && was_deployed
+            && self.was_placed
+            && !replica.awaits_others
+            && replica.silence.is_none()
+            && let Some(data) = replica.data.as_mut().filter(|data| data.kept_for > Span::ZERO)
+        {
+            (data.is_written, replica.result_retries) = (true, RESULT_RETRIES);
+        }
+    }
+
+    fn update_data(&mut self, index: usize, volumes: Volumes) {
+        let Replica { data: Some(data), workload, .. } = &mut self.replicas[index] else { return };
+        let began_in_image = data.began_in_image || volumes != Volumes::None && !workload.image.keeps_data();
+        let written = ReplicaData {
+            began_in_image,
+            is_written: true,
+            until: None,
+            is_gone: false,
+            volumes: volumes.max(data.volumes),
+            ..*data
+        };
+        self.is_dirty |= std::mem::replace(data, written) != written;
     }
 
     /// Notes that a replica has lost its place: from now on, its provider keeps the data for a limited time.
@@ -201,26 +274,27 @@ impl IntentState {
         let Some(data) = &mut replica.data else { return };
         data.is_gone = true;
         let (node, data) = (data.node, *data);
-        if self.target != TargetState::Live {
-            return self.forget_data(context, index);
+        if !replica.has_data_to_find() && !replica.runs_once() {
+            self.leave_data(context.now, index);
+            // Other slots run the tasks of a slot again.
+            if self.replicas[index].slot.is_none() {
+                self.start_attempt(context, index);
+            }
+            (self.is_dirty, self.changed) = (true, true);
+            return;
         }
-        if self.replicas[index].slot.is_some() {
-            // Other slots run its tasks again.
-            return self.forget_data(context, index);
-        }
-        if self.replicas[index].runs_once() {
+        if replica.awaits_result() {
             let text = format!("node {node} no longer has its result, and 'restart: never' allows no second run");
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(context, index, Status::Failed { reason }, Vec::new());
         }
-        let gone = format!("can't start, because its provider no longer has its data. {EMPTY_START}");
-        self.note_trouble(context.now, index, Trouble::Data(gone));
+        self.note_trouble(context.now, index, Trouble::Data(format!("{DATA_GONE}. {EMPTY_START}")));
         let why = format!("node {node} no longer has its data. {EMPTY_START}");
         self.reason = Some(self.about(index, &why).into());
-        if data.kept_for == Span::ZERO {
+        if data.place == NOWHERE {
             self.rest(context, index)
         } else {
-            self.wait(context, index, SEARCH_PAUSE)
+            self.search_later(context, index)
         }
         (self.is_dirty, self.changed) = (true, true);
     }
@@ -230,10 +304,10 @@ impl IntentState {
         let Some(&data) = self.replicas[index].needed_data() else { return false };
         let ReplicaData { place, node, until, .. } = data;
         let replica = &mut self.replicas[index];
-        let has_own_data = replica.has_own_data(&data);
+        let has_own_data = replica.has_data_to_find();
         if !has_own_data && !replica.runs_once() {
             let Some(left) = replica.result_retries.checked_sub(1) else {
-                replica.data = None;
+                self.leave_data(context.now, index);
                 return false;
             };
             replica.result_retries = left;
@@ -252,17 +326,23 @@ impl IntentState {
         }
         let left = until.map(|until| context.now.until(until)).filter(|left| *left > Span::ZERO);
         let left = left.map_or_else(String::new, |left| format!(", which keeps it for {}", left.rounded()));
+        let left = if data.is_overdue(context.now) { ", where it is overdue".to_owned() } else { left };
         let obstacle = match refusal.code() {
             Code::Timeout => "the node does not respond".to_owned(),
             _ => refusal.to_string(),
         };
-        let awaited = if has_own_data { "data" } else { "result" };
+        let awaited = if has_own_data || !has_results(&self.replicas[index]) { "data" } else { "result" };
         let waits = format!("waits for the provider that has its {awaited}: {}", refusal.code().sentence());
+        let waits = match (has_own_data, self.replicas[index].has_only_image_volumes()) {
+            (true, true) => format!("{waits}. Its image has a volume. {EMPTY_START}"),
+            _ => waits,
+        };
+        let waits = if data.is_overdue(context.now) { format!("{waits}. The data is overdue") } else { waits };
         self.note_trouble(context.now, index, Trouble::Data(waits));
         let why = if has_own_data {
             format!("waits for its data on node {node}{left}: {obstacle}. {EMPTY_START}")
         } else {
-            format!("waits for its result on node {node}{left}: {obstacle}")
+            format!("waits for its {awaited} on node {node}{left}: {obstacle}")
         };
         self.reason = Some(Why { text: self.about(index, &why), obstacle: Some(Obstacle::Refused(refusal.code())) });
         let losses = &mut self.replicas[index].losses;
@@ -281,178 +361,50 @@ impl IntentState {
         (self.is_dirty, self.changed) = (true, true);
     }
 
-    // -- after a deletion -------------------------------------------------------------------------------
-
-    /// Returns whether a deleted intent still has data at providers.
-    pub(super) fn has_kept_data(&self) -> bool {
-        self.is_deleting() && self.has_data_elsewhere()
+    fn search_later(&mut self, context: &mut Context<'_>, index: usize) {
+        let searches = self.replicas[index].searches;
+        self.replicas[index].searches = searches.saturating_add(1);
+        self.wait(context, index, search_pause(searches));
     }
 
-    /// Returns whether a deleted or failed intent has data at providers.
-    pub(crate) fn has_data_elsewhere(&self) -> bool {
-        self.target != TargetState::Live && self.replicas.iter().any(|it| it.kept_data().is_some())
-    }
-
-    /// Returns the data that stays at providers, with the names of its replicas.
-    pub(crate) fn kept_data(&self) -> Vec<KeptData> {
-        let kept = |replica: &Replica| {
-            let data = replica.kept_data()?;
-            let workload = replica.workload.name.clone();
-            Some(KeptData { workload, node: data.node, until: data.until? })
-        };
-        let ended = self.replicas.iter().filter(|_| self.target != TargetState::Live && !self.deletes_data);
-        ended.filter_map(kept).collect()
-    }
-
-    /// Forgets the data of a deleted intent whose time is over.
-    pub(crate) fn data_expired(&mut self, context: &mut Context<'_>) {
-        for index in 0..self.replicas.len() {
-            let data = self.replicas[index].data.filter(|data| data.until.is_some_and(|until| until <= context.now));
-            if data.is_some() && self.target != TargetState::Live {
-                self.forget_data(context, index);
-            }
-        }
-        self.plan_data_end(context);
-    }
-
-    /// Sets the timer for the end of the kept data.
-    pub(super) fn plan_data_end(&mut self, context: &mut Context<'_>) {
-        let ends = self.replicas.iter().filter_map(|replica| replica.kept_data()?.until);
-        let end = ends.min().filter(|_| self.target != TargetState::Live);
-        match end {
-            Some(end) => context.timers.set(self.timer(TimerKind::EndOfData), end),
-            None => context.timers.cancel(&self.timer(TimerKind::EndOfData)),
-        }
-    }
-
-    fn forget_data(&mut self, context: &mut Context<'_>, index: usize) {
-        context.timers.cancel(&self.timer(TimerKind::Replica(index)));
-        self.replicas[index].data = None;
-        if matches!(self.replicas[index].state, State::Waiting { .. }) {
-            self.replicas[index].state = State::Empty;
-        }
-        (self.is_dirty, self.changed) = (true, true);
-    }
-
-    /// Gives up the data of replicas that don't run, or whose provider is silent, at the owner's command. Those of a live intent
-    /// start empty; the provider removes the data of a deleted one as soon as it responds.
+    /// Deletes data at its owner's command: all of an ended intent, or that from which replicas of a live one are cut off. These
+    /// start empty. A provider deletes the data as soon as it responds.
     ///
     /// # Errors
     /// If there is no such data.
     pub(crate) fn delete_data(&mut self, context: &mut Context<'_>) -> Result<(), Refusal> {
-        let has_data = |replica: &Replica| replica.needed_data().is_some_and(|data| replica.has_own_data(data));
-        let is_idle = |replica: &Replica| has_data(replica) && (replica.on().is_none() || replica.silence.is_some());
-        let idle: Vec<_> = (0..self.replicas.len()).filter(|index| is_idle(&self.replicas[*index])).collect();
-        if idle.is_empty() {
+        if (self.is_deleting() || self.phase().has_ended()) && self.has_idle_data() {
+            self.give_up_idle(Stop::DeleteData);
+            return Ok(());
+        }
+        let cut_off: Vec<_> = (0..self.replicas.len()).filter(|index| self.replicas[*index].is_cut_off()).collect();
+        if cut_off.is_empty() {
             let text = format!("intent '{}' has no data that waits at a provider", self.intent.name);
             return Err(Refusal::new(Code::NotFound, text));
         }
-        self.deletes_data = self.target != TargetState::Live;
-        for index in idle {
-            self.stop_and_release(context, index);
-            if self.target == TargetState::Live {
-                let replica = &mut self.replicas[index];
-                (replica.data, replica.silence, replica.losses) = (None, None, 0);
-                self.start_attempt(context, index);
-            } else {
-                self.order_deletion(context, index);
-            }
-        }
-        (self.is_dirty, self.changed) = (true, true);
-        Ok(())
-    }
-
-    /// Orders a contract to delete the data of a replica, unless its provider keeps none.
-    pub(super) fn order_deletion(&mut self, context: &mut Context<'_>, index: usize) {
-        if self.replicas[index].kept_data().is_some() {
-            self.start_attempt(context, index);
-        } else {
-            self.forget_data(context, index);
-        }
-    }
-
-    /// Deletes the data of a replica that was placed only for that.
-    pub(super) fn delete_at(&mut self, context: &mut Context<'_>, index: usize, request: RequestId, on: Placement) {
-        let replica = &mut self.replicas[index];
-        let (workload, origin) = (replica.workload.name.clone(), replica.origin);
-        replica.state = State::Empty;
-        context.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep: Keep::Nothing }));
-        self.releases.push(PendingRelease {
-            request,
-            replica: index,
-            origin,
-            on: Some(on),
-            stopping: true,
-            is_confirmed: false,
-        });
-        (self.is_dirty, self.changed) = (true, true);
-    }
-
-    /// Handles the end of a release after the deletion of the intent. Data that its owner has deleted is gone only if the provider
-    /// has confirmed that.
-    pub(super) fn data_released(&mut self, context: &mut Context<'_>, index: usize, is_confirmed: bool) {
-        if self.target == TargetState::Live || self.replicas.get(index).is_none_or(|replica| replica.data.is_none()) {
-            return;
-        }
-        if self.keep(index) == Keep::Nothing && is_confirmed {
-            self.forget_data(context, index);
-        } else {
-            self.note_custody(context.now, index);
-            if self.deletes_data {
-                self.order_deletion(context, index);
-            }
-        }
-        self.plan_data_end(context);
-    }
-
-    /// Starts a deleted or failed intent again, with the data that its providers keep.
-    ///
-    /// # Errors
-    /// If it has no such data, or is live.
-    pub(crate) fn restore_deleted(&mut self, context: &mut Context<'_>) -> Result<(), Refusal> {
-        let refusal = |text| Err(Refusal::new(Code::Closed, text));
-        if self.target == TargetState::Live {
-            return refusal(format!("intent '{}' is live", self.intent.name));
-        }
-        if self.kept_data().is_empty() || self.deletes_data {
-            return refusal(format!("no provider keeps data of intent '{}': submit it again", self.intent.name));
-        }
-        if !self.releases.is_empty() {
-            let text = format!("intent '{}' is still being stopped", self.intent.name);
-            return Err(Refusal::new(Code::Unavailable, text).retry_after(Span::secs(1)));
-        }
-        self.drop_exits(context);
-        (self.target, self.reason, self.restart_reason) = (TargetState::Live, None, None);
-        context.timers.cancel(&self.timer(TimerKind::EndOfData));
-        for index in 0..self.replicas.len() {
+        for index in cut_off {
             let replica = &mut self.replicas[index];
-            replica.losses = 0;
-            if !replica.data.is_some_and(|data| replica.has_own_data(&data)) {
-                replica.data = None;
-            }
-            if replica.exit.is_none() && replica.slot.is_none() {
+            (replica.losses, replica.course.trouble) = (0, None);
+            if replica.silence.take().is_none() && replica.lacks_data() {
+                replica.forget_written();
+                self.stop_in_place(context, index, Stop::DeleteData);
+            } else {
+                self.stop_for_good(context, index, Stop::DeleteData);
                 self.start_attempt(context, index);
             }
         }
+        self.restart_reason = self.replicas.iter().find_map(Replica::restart_reason);
         (self.is_dirty, self.changed) = (true, true);
         Ok(())
     }
+}
 
-    /// Returns the parts of a replica that stay when it is stopped.
-    pub(super) fn keep(&self, index: usize) -> Keep {
-        let replica = &self.replicas[index];
-        let has_succeeded = replica.exit.as_ref().is_some_and(|exit| exit.status == Status::Succeeded);
-        let is_done = replica.slot.is_some() && (self.target != TargetState::Live || replica.needed_data().is_none());
-        // A cluster decides about the data of its pods.
-        if self.deletes_data || has_succeeded || is_done || self.intent.within.is_some() {
-            Keep::Nothing
-        } else {
-            Keep::Data
-        }
-    }
-
-    /// Returns whether a replica still looks for a place: to run, or to delete its data.
-    pub(super) fn seeks_place(&self, index: usize) -> bool {
-        self.target == TargetState::Live || self.deletes_data && self.replicas[index].kept_data().is_some()
+/// Returns whether a replica may end with a result while its owner is away.
+fn has_results(replica: &Replica) -> bool {
+    // Only a slot with a worker has a volume.
+    if replica.slot.is_some() {
+        replica.workload.image.keeps_data()
+    } else {
+        replica.runs_once() || is_job(&replica.workload)
     }
 }

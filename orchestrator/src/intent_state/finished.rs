@@ -2,8 +2,7 @@
 //! log lines with the intent.
 //!
 //! An intent may contain both services and jobs. A job that succeeds releases its capacity while the others keep
-//! running. A workload that fails for good fails the whole intent; only pods run on without each other, as in a cluster,
-//! since their volumes would be lost.
+//! running. A workload that fails for good fails the whole intent; only pods run on without each other, as in a cluster.
 
 use kernel::{IntentId, Span};
 use manager_messages::ToVfabric;
@@ -15,7 +14,8 @@ use rear_proto::{
 use super::{
     IntentState, TargetState,
     exit::ReplicaExit,
-    replica::{Replica, State},
+    replica::{Replica, State, Volumes},
+    standing::{DATA_GONE, EMPTY_START},
 };
 use crate::{context::Context, messages::Effect, record::ExitRecord};
 
@@ -69,7 +69,9 @@ impl IntentState {
         let replica = &self.replicas[index];
         // A replica that claims a place after a restart had used it before, if all replicas had one.
         let may_have_run = match &replica.state {
-            State::Deployed { run, .. } if run.status.is_final() && !self.stays_in_place(index) => {
+            State::Deployed { run, .. }
+                if run.status == Status::Succeeded || run.status.is_final() && !self.stays_in_place(index) =>
+            {
                 let status = run.status.clone();
                 return self.finish(context, index, status, Vec::new());
             }
@@ -83,10 +85,10 @@ impl IntentState {
             | State::Buying { .. }
             | State::Placed { fresh: true, .. } => false,
         };
-        let runs_once = replica.workload.restart == Restart::Never;
+        let runs_once = replica.runs_once();
         // It may have started after the last contact.
         if may_have_run && runs_once && replica.data.is_some_and(|data| data.kept_for > Span::ZERO) {
-            self.note_written(index);
+            self.note_written(index, Volumes::Likely);
         }
         let may_have_result = self.replicas[index].needed_data().is_some();
         if may_have_run && self.target == TargetState::Live && runs_once && !may_have_result {
@@ -229,13 +231,17 @@ impl IntentState {
         }
     }
 
-    /// Forgets how replicas have failed, so that they can run again.
-    pub(super) fn drop_exits(&mut self, context: &mut Context<'_>) {
-        for (index, replica) in self.replicas.iter_mut().enumerate().filter(|(_, replica)| replica.slot.is_none()) {
-            if replica.exit.take_if(|exit| exit.status != Status::Succeeded).is_some() {
-                context.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
-            }
+    /// Forgets how a replica has ended, and lets it run again with the data that it has left.
+    pub(super) fn run_again(&mut self, context: &mut Context<'_>, index: usize) {
+        let replica = &mut self.replicas[index];
+        (replica.data, replica.losses, replica.silence) = (None, 0, None);
+        if replica.exit.take().is_some() {
+            context.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
+            replica.awaits_others = self.intent.component(&replica.component).is_some_and(|it| !it.after.is_empty());
         }
+        self.claim_data(context, index);
+        self.start_attempt(context, index);
+        (self.is_dirty, self.changed) = (true, true);
     }
 
     /// Deletes all rows of a forgotten intent.
@@ -266,6 +272,10 @@ impl Replica {
         self.exit.is_some() && self.is_pod
     }
 
+    pub(super) fn has_succeeded(&self) -> bool {
+        self.exit.as_ref().is_some_and(|exit| exit.status == Status::Succeeded)
+    }
+
     /// Returns why it has failed for good, if it has.
     pub(super) fn failure(&self) -> Option<String> {
         match &self.exit.as_ref()?.status {
@@ -282,6 +292,9 @@ impl Replica {
     /// Returns why the provider restarts it, if it does.
     pub(crate) fn restart_reason(&self) -> Option<String> {
         let State::Deployed { run, .. } = &self.state else { return None };
+        if run.lacks_data {
+            return Some(format!("workload '{}' {DATA_GONE}. {EMPTY_START}", self.workload.name));
+        }
         let reason = run.restart_reason.as_ref()?;
         Some(format!("workload '{}': {reason}; restarting it", self.workload.name))
     }

@@ -1,5 +1,4 @@
-//! Changes a replica that has persistent volumes. It keeps its contract: without one, its provider may remove the data for lack of
-//! room, or sell the capacity.
+//! Changes a replica that has persistent volumes. It keeps its contract if it can: without one, its provider may sell the capacity.
 //!
 //! ```text
 //!  old version ── Undeploy, with its data ──► the provider confirms the stop ── Deploy ──► on trial ── steady ──► as any other
@@ -11,20 +10,20 @@
 use std::collections::BTreeSet;
 
 use kernel::Span;
-use manager_messages::Keep;
 use rear_proto::{
     Code, Refusal,
     pod::{Pod, VolumeSource},
-    workload::{Cause, Reason, Restart, Status, Workload},
+    workload::{Reason, Restart, Status, Workload},
 };
 
 use super::{
     IntentState, TargetState,
-    replica::{Run, State},
+    replica::{Replica, Run, State, Volumes},
 };
 use crate::{
     context::{Context, TimerKind},
     intent::{Component, Condition, Image, Intent},
+    selector::selector,
 };
 
 /// Pause before a stop that the provider has not confirmed is ordered again.
@@ -32,37 +31,83 @@ const STOP_PAUSE: Span = Span::secs(1);
 /// The way to a change that can't keep the data.
 const ANEW: &str = "copy its files with `tombolo cp`, run `tombolo delete`, and submit it again with empty volumes";
 
+/// How a change of its intent parts a replica from its contract.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Parting {
+    /// It returns to its data under a new contract.
+    Returns,
+    /// It leaves its data, which stays for the stated time.
+    Leaves,
+    /// Its owner deletes its data.
+    Deletes,
+}
+
 impl IntentState {
-    /// Checks that no workload starts without the data of its volumes, or of its accounts.
-    pub(super) fn check_data(&self, new: &Self) -> Result<(), Refusal> {
+    /// Decides whether a replica with data keeps its contract when it becomes `next` of the intent `new`.
+    ///
+    /// # Errors
+    /// If it would start without the data of its volumes, or of its account.
+    pub(super) fn parting(
+        &self,
+        index: usize,
+        new: &Self,
+        next: Option<&Replica>,
+        deletes_data: bool,
+    ) -> Result<Option<Parting>, Refusal> {
+        let replica = &self.replicas[index];
         let refuse =
-            |name: &str, why: &str| Err(Refusal::new(Code::Malformed, format!("cannot change '{name}': {why}")));
-        for (index, replica) in self.replicas.iter().enumerate() {
-            let has_succeeded = replica.exit.is_some() && replica.failure().is_none();
-            let is_moved = self.intent.place.moves(&new.intent.place, !replica.workload.resources.gpu.is_zero());
-            let has_volumes = self.may_have_volumes(index);
-            if is_moved && (has_volumes || replica.has_data_to_find() && !has_succeeded) {
-                return refuse(&replica.component, "its data can't follow it to another place. Leave `where` as it is");
-            }
-            if has_volumes && let Some(why) = self.obstacle_to_change(index, new) {
-                return refuse(&replica.component, &why);
-            }
+            |why: &str| Err(Refusal::new(Code::Malformed, format!("cannot change '{}': {why}", replica.component)));
+        let is_moved = self.intent.place.moves(&new.intent.place, !replica.workload.resources.gpu.is_zero());
+        let (has_volumes, is_of_image) = (self.may_have_volumes(index), replica.has_only_image_volumes());
+        if deletes_data && (replica.is_cut_off() || is_moved && is_of_image) {
+            return Ok(Some(Parting::Deletes));
         }
-        Ok(())
+        let has_left_data = replica.failure().is_some() && self.idle.iter().any(|idle| idle.is_of(replica));
+        if is_moved && !is_of_image && (has_volumes || replica.has_data_to_find() || has_left_data) {
+            return refuse("its data can't follow it to another place. Leave `where` as it is");
+        }
+        if !has_volumes {
+            return Ok(None);
+        }
+        // Its owner can go back until it has its new contract, and always to the image's volume that a named one may hide.
+        let goes_back = next.is_some_and(|next| next.rules.keeps_files() && !next.has_volumes());
+        if !is_of_image && !replica.data.is_some_and(|data| data.is_claimed || data.began_in_image && goes_back) {
+            return self.obstacle_to_change(index, new).map_or(Ok(None), |why| refuse(&why));
+        }
+        let Some(next) = next.filter(|next| next.rules.keeps_files() || next.has_volumes()) else {
+            return Ok(Some(Parting::Leaves));
+        };
+        let needs_contract =
+            selector(&replica.workload, &self.intent.place, &[]) != selector(&next.workload, &self.intent.place, &[]);
+        let why = if is_moved {
+            "can't follow it to another place. Leave `where` as it is"
+        } else if self.is_silent(index) && replica.workload != next.workload {
+            "is at a provider that does not respond. Submit the change when it does"
+        } else if needs_contract && replica.data.is_some_and(|data| data.kept_for == Span::ZERO) {
+            let key = replica.ephemeral_key();
+            return refuse(&format!(
+                "its provider would delete its image's volume with the contract. Keep its resources, or start empty with {key}"
+            ));
+        } else {
+            return Ok(needs_contract.then_some(Parting::Returns));
+        };
+        if !replica.has_data_to_find() {
+            return Ok(Some(Parting::Leaves));
+        }
+        refuse(&format!("the data in its image's volume {why}, or add --delete-data to start empty"))
     }
 
     /// Returns whether a replica goes on, and may have written to persistent volumes. A pod that is not ready writes, too.
     pub(super) fn may_have_volumes(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
-        let image = self.intent.component(&replica.component).map(|component| &component.workload.image);
         let may_have_run = match replica.state {
             State::Deployed { .. } | State::Restarting { .. } => true,
             State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
             _ => false,
         };
-        matches!(image, Some(Image::Pod(pod)) if pod.keeps_data())
+        replica.has_volumes()
             && replica.exit.is_none()
-            && (may_have_run || replica.has_data_to_find() || replica.slot.is_some() || self.is_silent(index))
+            && (may_have_run || replica.own_data().is_some() || self.is_silent(index))
     }
 
     /// Returns whether a replica has a copy at a provider that does not respond.
@@ -78,20 +123,21 @@ impl IntentState {
             return Some(format!("its data would go with it. Keep the workload, or {ANEW}"));
         };
         let (old, changed) = (&before.workload, &after.workload);
-        let stays = replica.slot.is_some() || new.replicas.iter().any(|it| it.workload == replica.workload);
+        let stays = new.replicas.iter().any(|it| it.workload == replica.workload);
+        let is_in_engine = replica.data.is_some_and(|data| data.is_in_engine);
         let why = if before.replicas != after.replicas {
             format!("each replica has its own volumes. Keep their number at {}, or {ANEW}", before.replicas)
-        } else if stays && old.comparable() == changed.comparable() {
+        } else if stays && old.comparable() == changed.comparable() && !self.has_newer_image(&new.intent, replica) {
             return None;
-        } else if !matches!((&old.image, &changed.image), (Image::Pod(a), Image::Pod(b)) if have_same_volumes(a, b)) {
+        } else if !matches!((&old.image, &changed.image), (Image::Pod(a), Image::Pod(b)) if have_same_volumes(a, b, is_in_engine))
+        {
             format!(
                 "it finds its data only with the same persistent volumes. Keep their names, paths, sizes and order, or {ANEW}"
             )
         } else if old.resources != changed.resources {
             format!("its data stays under a contract for {}. Keep these resources, or {ANEW}", old.resources)
-        } else if before.tasks.is_some() || is_meant_to_end(&new.intent, after) {
-            "it is a job, whose data goes when it succeeds. Wait for its end, or let it always restart, without limits"
-                .to_owned()
+        } else if changed.runs_once() {
+            "it is a job that may run only once. Wait for its end, or give it another restart policy".to_owned()
         } else if replica.data.is_none_or(|data| data.kept_for == Span::ZERO) {
             format!("its provider may remove the data when it stops. Leave it as it is, or {ANEW}")
         } else if self.is_silent(index) {
@@ -108,9 +154,9 @@ impl IntentState {
         (replica.workload, replica.is_changing, replica.awaits_others) = (workload, true, true);
         if replica.on().is_some() {
             replica.course.trouble = None;
-            self.note_written(index);
+            self.note_written(index, Volumes::Likely);
         }
-        self.redeploy(context, index, Keep::Data);
+        self.redeploy(context, index);
     }
 
     /// Sets the timers of the replicas on trial again, after a change of the intent has cancelled them.
@@ -131,21 +177,13 @@ impl IntentState {
         context.timers.set(self.timer(TimerKind::Replica(index)), context.now + STOP_PAUSE);
     }
 
-    /// Returns whether a replica keeps its place and its data however it ends, so that its owner can go back.
+    /// Returns whether a replica keeps its place after a failure, so that its owner can go back.
     pub(super) fn stays_in_place(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
         let is_server = |component| !is_meant_to_end(&self.intent, component);
         replica.is_changing
             && self.target == TargetState::Live
             && self.intent.component(&replica.component).is_some_and(is_server)
-    }
-
-    /// Turns the success of a version on trial into a failure: a success would remove the data.
-    pub(super) fn status_on_trial(&self, index: usize, status: Status) -> Status {
-        if status == Status::Succeeded && self.stays_in_place(index) {
-            return Status::Failed { reason: Reason::new(Cause::Exited(0), "it has ended soon after its start") };
-        }
-        status
     }
 
     /// Handles the failure of a version on trial.
@@ -168,7 +206,7 @@ impl IntentState {
             }
             _ => return,
         }
-        self.redeploy(context, index, Keep::Data);
+        self.redeploy(context, index);
     }
 }
 
@@ -179,16 +217,15 @@ fn is_meant_to_end(intent: &Intent, Component { workload, tasks, .. }: &Componen
     workload.restart == Restart::Never || tasks.is_some() || has_limits || is_awaited
 }
 
-/// Returns whether two versions of a pod find the same data at the same paths, at any provider.
-fn have_same_volumes(old: &Pod, new: &Pod) -> bool {
-    // An engine knows a volume by its name and folder; a cluster, which runs no pods that need `compose`, by its position.
-    let may_be_in_cluster = !old.needs_compose() || !new.needs_compose();
+/// Returns whether two versions of a pod find the same data at the same paths.
+fn have_same_volumes(old: &Pod, new: &Pod, is_in_engine: bool) -> bool {
+    // An engine knows a volume by its name and folder; a cluster by its position.
     let [old, new] = [old, new].map(|pod| {
         let kept = pod.volumes.iter().enumerate().filter_map(|(position, volume)| {
             let VolumeSource::Kept { size } = volume.source else { return None };
             let mounts = pod.all_containers().flat_map(|it| &it.mounts).filter(|it| it.volume == volume.name);
             let paths: BTreeSet<_> = mounts.map(|it| (&it.sub_path, &it.path)).collect();
-            Some((&volume.name, size, paths, may_be_in_cluster.then_some(position)))
+            Some((&volume.name, size, paths, (!is_in_engine).then_some(position)))
         });
         kept.collect::<BTreeSet<_>>()
     });

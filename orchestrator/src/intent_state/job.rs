@@ -289,11 +289,10 @@ impl IntentState {
                 // It has as much time to find capacity as a new one.
                 (self.arrived, self.search) = (context.now, Search::default());
             }
-            self.drop_exits(context);
             self.target = TargetState::Live;
             for index in 0..self.replicas.len() {
-                if self.replicas[index].slot.is_none() && self.replicas[index].exit.is_none() {
-                    self.start_attempt(context, index);
+                if self.replicas[index].slot.is_none() && !self.replicas[index].has_succeeded() {
+                    self.run_again(context, index);
                 }
             }
             self.advance(context);

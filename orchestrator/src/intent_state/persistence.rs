@@ -2,23 +2,25 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{IntentId, RequestId};
-use manager_messages::{DataPlace, RemoteData};
-use rear_proto::{RecordError, Table, local::Placement, record, story::StepNode, workload::Status};
+use kernel::{IntentId, RequestId, Time};
+use manager_messages::{DataPlace, Keep, RemoteData};
+use rear_proto::{RecordError, Table, data::Deletion, local::Placement, record, story::StepNode, workload::Status};
 
 use super::{
     IntentState, PendingRelease, TargetState,
     addresses::Address,
     exit::ReplicaExit,
-    replica::{Replica, ReplicaData, State},
+    idle_data::{IdleData, Notice},
+    replica::{Replica, ReplicaData, State, Volumes},
     update::Replaced,
 };
 use crate::{
     intent::Intent,
     record::{
-        Added, CapacityUse, Contact, ExitRecord, Gpus, IntentRecord, Jobs, Networks, Programs, Protocols, Relations,
-        ReleaseRecord, ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredNode, StoredPhase, StoredPlacement,
-        StoredStep, StoredTargetState, StoredTimes, Uses,
+        Added, CapacityUse, Contact, Custody, DataDetails, ExitRecord, Gpus, IntentRecord, Jobs, Networks, Programs,
+        Protocols, Relations, ReleaseRecord, ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredIdleData,
+        StoredKeep, StoredNode, StoredPhase, StoredPlacement, StoredRules, StoredStep, StoredTargetState, StoredTimes,
+        Uses,
     },
     story::{RecordedStep, Steps},
     view::{Phase, Times},
@@ -51,6 +53,10 @@ impl IntentState {
         kept.relations.add_to(&mut intent);
         kept.gpus.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
         kept.jobs.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
+        match &kept.custody {
+            Some(custody) => StoredRules::add_to(&custody.rules, &mut intent),
+            None => intent.infer_data_rules(),
+        }
         let mut state = Self { number: kept.jobs.number, ..Self::new(id, intent, kept.arrived, kept.contract) };
         for (index, replica) in (0..).zip(&mut state.replicas) {
             replica.awaits_others = kept.relations.unstarted.contains(&index);
@@ -81,9 +87,9 @@ impl IntentState {
         for (replica, ports) in state.replicas.iter_mut().zip(kept.added.last_ports) {
             replica.last_ports = ports;
         }
-        for (replica, data) in state.replicas.iter_mut().zip(kept.contact.data) {
-            replica.data = data.map(Into::into);
-            replica.is_changing = replica.awaits_others && replica.has_data_to_find();
+        for (index, (replica, data)) in state.replicas.iter_mut().zip(kept.contact.data).enumerate() {
+            let details = kept.custody.as_ref().and_then(|it| it.details.get(index).copied());
+            replica.data = data.map(|data| (data, details.unwrap_or_default()).into());
         }
         state.deletes_data = kept.contact.deletes_data;
         state.releases = kept.leaving.into_iter().map(release).collect();
@@ -95,8 +101,25 @@ impl IntentState {
         state.was_placed = kept.established;
         state.times = kept.times.into();
         state.steps = Steps::restored(kept.steps.into_iter().map(RecordedStep::from).collect());
+        state.restore_custody(kept.custody);
         state.is_dirty = false;
         Ok(state)
+    }
+
+    fn restore_custody(&mut self, custody: Option<Custody>) {
+        if let Some(Custody { idle, implied_restarts, .. }) = custody {
+            let is_pending = |on: &StoredPlacement| self.releases.iter().any(|it| it.on == Some((*on).into()));
+            let restored =
+                |it: StoredIdleData| StoredIdleData { stopping: it.stopping.filter(is_pending), ..it }.into();
+            (self.idle, self.implied_restarts) = (idle.into_iter().map(restored).collect(), implied_restarts);
+            self.note_returns();
+        } else {
+            self.infer_data();
+        }
+        for replica in &mut self.replicas {
+            replica.is_changing = replica.awaits_others && replica.own_data().is_some_and(|data| !data.is_claimed);
+            replica.renews_images = replica.is_changing;
+        }
     }
 
     /// Returns the entry that follows those of the replicas in `last_ports`, if it has contents: `WORKLOAD/PORT` with the number of
@@ -134,8 +157,10 @@ impl IntentState {
         };
         // After a restart, a replica claims the place whose provider is silent, and REAR gives back the newer one.
         let left = |index| self.replaced.iter().filter(|it| it.by == index).find_map(|it| it.left.as_ref());
-        let data =
-            |(index, replica): (usize, &Replica)| left(index).map_or(replica.data, |left| left.data).map(Into::into);
+        let data = |(index, replica): (usize, &Replica)| {
+            left(index).map_or(replica.data, |left| left.data).map(<(StoredData, DataDetails)>::from).unzip()
+        };
+        let (data, details): (Vec<_>, Vec<_>) = self.replicas.iter().enumerate().map(data).unzip();
         let replica = |(index, replica): (usize, &Replica)| ReplicaRecord {
             round: replica.attempt,
             on: left(index).map(|left| left.place.on).or_else(|| replica.on()).map(Into::into),
@@ -161,17 +186,19 @@ impl IntentState {
             capacity: CapacityUse { within: self.intent.within },
             unready,
             scheduled: Scheduled { latest: self.scheduled.clone(), ..scheduled },
-            contact: Contact {
-                away: self.intent.away,
-                data: self.replicas.iter().enumerate().map(data).collect(),
-                deletes_data: self.deletes_data,
-            },
+            contact: Contact { away: self.intent.away, data, deletes_data: self.deletes_data },
             programs: Programs::of(&self.intent),
             protocols: Protocols::of(&self.intent),
             networks: Networks::of(&self.intent),
             gpus: Gpus::of(&self.intent),
             jobs: Jobs::of(&self.intent, self.number),
             relations: Relations::of(&self.intent, self.unstarted()),
+            custody: Some(Custody {
+                rules: StoredRules::of(&self.intent),
+                details: details.into_iter().map(Option::unwrap_or_default).collect(),
+                idle: self.idle.iter().map(Into::into).collect(),
+                implied_restarts: self.implied_restarts.clone(),
+            }),
             uses: Uses { accounts: self.stored_accounts().into_iter().map(Into::into).collect(), ..uses },
         }
     }
@@ -197,25 +224,103 @@ impl From<StoredTargetState> for TargetState {
     }
 }
 
-impl From<ReplicaData> for StoredData {
+impl From<ReplicaData> for (StoredData, DataDetails) {
     fn from(data: ReplicaData) -> Self {
-        let ReplicaData { place, node, kept_for, is_written, until, is_gone } = data;
+        let ReplicaData {
+            place,
+            node,
+            kept_for,
+            is_written,
+            until,
+            is_gone,
+            volumes,
+            becomes_overdue,
+            is_claimed,
+            is_in_engine,
+            began_in_image,
+        } = data;
         let place = match place {
             DataPlace::Local(allocation) => StoredDataPlace::Local(allocation),
             DataPlace::Remote(RemoteData { origin, channel }) => StoredDataPlace::Remote { origin, channel },
         };
-        Self { place, node, kept_for, is_written, until, is_gone }
+        let volumes = (volumes != Volumes::None).then_some(volumes == Volumes::Certain);
+        (
+            StoredData { place, node, kept_for, is_written, until, is_gone },
+            DataDetails { volumes, becomes_overdue, is_claimed, is_in_engine, began_in_image },
+        )
     }
 }
 
-impl From<StoredData> for ReplicaData {
-    fn from(data: StoredData) -> Self {
+impl From<(StoredData, DataDetails)> for ReplicaData {
+    fn from((data, details): (StoredData, DataDetails)) -> Self {
+        let DataDetails { volumes, becomes_overdue, is_claimed, is_in_engine, began_in_image } = details;
+        let volumes =
+            volumes.map_or(Volumes::None, |is_certain| if is_certain { Volumes::Certain } else { Volumes::Likely });
         let StoredData { place, node, kept_for, is_written, until, is_gone } = data;
         let place = match place {
             StoredDataPlace::Local(allocation) => DataPlace::Local(allocation),
             StoredDataPlace::Remote { origin, channel } => DataPlace::Remote(RemoteData { origin, channel }),
         };
-        Self { place, node, kept_for, is_written, until, is_gone }
+        Self {
+            place,
+            node,
+            kept_for,
+            is_written,
+            until,
+            is_gone,
+            volumes,
+            becomes_overdue,
+            is_claimed,
+            is_in_engine,
+            began_in_image,
+        }
+    }
+}
+
+impl From<&IdleData> for StoredIdleData {
+    fn from(idle: &IdleData) -> Self {
+        Self {
+            component: idle.component.clone(),
+            number: idle.number,
+            name: idle.name.clone(),
+            service: idle.service.clone(),
+            data: idle.data.into(),
+            keep: match idle.keep {
+                Keep::Nothing(_) => StoredKeep::Nothing,
+                Keep::Data => StoredKeep::Data,
+                Keep::Wanted | Keep::All => StoredKeep::Wanted,
+            },
+            stopping: if let Notice::Stopping(on, _) = idle.notice { Some(on.into()) } else { None },
+            is_confirmed: idle.notice == Notice::Confirmed,
+        }
+    }
+}
+
+impl From<StoredIdleData> for IdleData {
+    fn from(idle: StoredIdleData) -> Self {
+        let StoredIdleData { component, number, name, service, data, keep, stopping, is_confirmed } = idle;
+        let keep = match keep {
+            StoredKeep::Nothing => Keep::Nothing(Deletion::Owner),
+            StoredKeep::Data => Keep::Data,
+            StoredKeep::Wanted => Keep::Wanted,
+        };
+        let notice = match stopping {
+            Some(on) => Notice::Stopping(on.into(), keep),
+            None if is_confirmed => Notice::Confirmed,
+            None => Notice::Due,
+        };
+        Self {
+            component,
+            number,
+            name,
+            service,
+            data: data.into(),
+            keep,
+            notice,
+            next_order: Time::default(),
+            failures: 0,
+            is_late: false,
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use rear_proto::{Action, Mode, Refusal, local::Placement, price::Rate, workload:
 use super::{
     IntentState, PendingRelease, TargetState, Why,
     backoff::backoff,
+    keep::Stop,
     replica::{Assignment, PhaseTimes, Replica, Run, Stage, State},
     silence::is_job,
     standing::Trouble,
@@ -28,6 +29,9 @@ impl IntentState {
     pub(super) fn request_capacity(&mut self, context: &mut Context<'_>, index: usize) {
         if self.wait_in_line(context, index) {
             return;
+        }
+        if self.awaits_stop(index) {
+            return self.wait(context, index, context.config.longest_retry);
         }
         let buys_capacity = self.buys_capacity();
         let data = self.replicas[index].needed_data().map(|data| data.place);
@@ -65,6 +69,16 @@ impl IntentState {
             }));
         }
         self.changed = true;
+    }
+
+    /// Returns whether the data that a replica has claimed is still in use by its earlier copy.
+    pub(super) fn awaits_stop(&self, index: usize) -> bool {
+        let replica = &self.replicas[index];
+        let is_earlier = |release: &PendingRelease| release.origin == replica.origin && release.on.is_some();
+        replica.data.is_some_and(|data| data.is_claimed && !data.is_gone)
+            && replica.losses == 0
+            && replica.searches == 0
+            && self.releases.iter().any(is_earlier)
     }
 
     /// Starts another attempt under a new number. The story keeps the steps of the attempt before it.
@@ -148,8 +162,10 @@ impl IntentState {
         if fresh {
             context.line.note_start(self.id, context.now);
             self.slot_placed(index);
-        } else if self.replicas[index].is_changing {
-            self.redeploy(context, index, Keep::Data);
+        }
+        // The provider may still have another version, or the result of the run that has left the data.
+        if !fresh && self.replicas[index].is_changing || self.replicas[index].data.is_some_and(|data| data.is_claimed) {
+            self.redeploy(context, index);
         }
         self.advance(context);
         self.begin_next_portion(context);
@@ -239,13 +255,20 @@ impl IntentState {
             context.record_step(request, Action::WorkloadDeployed);
         }
         let workload = Box::new(replica.workload.clone());
-        context.emit(Effect::Vfabric(ToVfabric::Deploy { request, on: place.on, workload }));
+        context.emit(Effect::Vfabric(ToVfabric::Deploy {
+            request,
+            on: place.on,
+            workload,
+            options: replica.options(),
+        }));
+        self.is_dirty |= replica.data.as_mut().is_some_and(|data| std::mem::take(&mut data.is_claimed));
         // A job from before a restart has run since then at most, which decides how long it waits for its provider.
         let since = first_run.filter(|_| !fresh && is_job(&replica.workload));
         // It may have run before that restart.
         let preparations = (fresh || replica.slot.is_some()).then_some(0);
         let start_checks = (!replica.workload.image.keeps_data()).then_some(0);
-        let run = Run { since, preparations, start_checks, ..Run::starting() };
+        let run =
+            Run { is_first: replica.needed_data().is_none(), since, preparations, start_checks, ..Run::starting() };
         replica.state = State::Deployed { request, place, run };
     }
 
@@ -270,7 +293,7 @@ impl IntentState {
         // Nothing depends any more on whether the old workload could be stopped, so don't wait for it.
         let has_result = self.replicas[index].awaits_result();
         if !has_result {
-            self.stop(context, index);
+            self.stop(context, index, self.keep(index, Stop::Loss));
         }
         self.release(context, index);
         if is_late && (was_adopted || losses > context.config.losses_before_running) {
@@ -346,7 +369,7 @@ impl IntentState {
     pub(crate) fn retry(&mut self, context: &mut Context<'_>, index: usize) {
         self.retry_in_place(context, index);
         let is_due = |replica: &Replica| matches!(replica.state, State::Waiting { until } if until <= context.now);
-        if !self.replicas.get(index).is_some_and(is_due) || !self.seeks_place(index) {
+        if !self.replicas.get(index).is_some_and(is_due) || self.target != TargetState::Live {
             return;
         }
         if self.is_done_waiting(context.now) && self.placed_slots() == 0 {
@@ -358,19 +381,35 @@ impl IntentState {
 
     /// Stops a replica's workload and releases its allocation.
     pub(super) fn stop_and_release(&mut self, context: &mut Context<'_>, index: usize) {
+        let keep = self.keep(index, Stop::Release);
+        if self.target != TargetState::Live || self.replicas[index].exit.is_some() {
+            self.set_aside(context.now, index, keep);
+        }
+        self.vacate(context, index, keep);
+    }
+
+    /// Stops all copies of a replica, and parts it from its data.
+    pub(super) fn stop_for_good(&mut self, context: &mut Context<'_>, index: usize, stop: Stop) {
+        let keep = self.keep(index, stop);
+        self.set_aside(context.now, index, keep);
+        self.vacate(context, index, keep);
+        self.stop_replaced(context, |replaced| replaced.by == index && replaced.left.is_some());
+    }
+
+    fn vacate(&mut self, context: &mut Context<'_>, index: usize, keep: Keep) {
         self.replicas[index].is_queued = false;
         if matches!(self.replicas[index].state, State::Waiting { .. }) {
             context.timers.cancel(&self.timer(TimerKind::Replica(index)));
             self.replicas[index].state = State::Empty;
         }
-        match self.stop(context, index) {
+        match self.stop(context, index, keep) {
             Some((request, on)) => self.track_release(index, request, Some(on), true),
             None => self.release(context, index),
         }
     }
 
     /// Stops a replica's workload if it runs or may run; returns the request and place that it had.
-    fn stop(&mut self, context: &mut Context<'_>, index: usize) -> Option<(RequestId, Placement)> {
+    fn stop(&mut self, context: &mut Context<'_>, index: usize, keep: Keep) -> Option<(RequestId, Placement)> {
         let replica = &self.replicas[index];
         let (State::Reclaiming { request, on }
         | State::Deployed { request, place: Assignment { on, .. }, .. }
@@ -385,7 +424,7 @@ impl IntentState {
             request: *request,
             on: *on,
             workload: replica.workload.name.clone(),
-            keep: self.keep(index),
+            keep,
         }));
         Some((*request, *on))
     }

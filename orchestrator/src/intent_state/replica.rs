@@ -1,7 +1,7 @@
 //! One replica of an intent: its pending request, its place, and its status.
 
-use kernel::{ClockCorrection, ContractId, Key, NodeId, Rebase, RequestId, Span, Time};
-use manager_messages::DataPlace;
+use kernel::{ClockCorrection, ContractId, FlavourId, Key, NodeId, Rebase, RequestId, Span, Time};
+use manager_messages::{DataPlace, RemoteData};
 use rear_proto::{
     Action,
     local::Placement,
@@ -11,7 +11,14 @@ use rear_proto::{
 use std::collections::BTreeMap;
 
 use super::{exit::ReplicaExit, slot::Slot, standing::Course};
-use crate::view::{Endpoint, Phase, Silence, Standing, WorkloadView};
+use crate::{
+    intent::DataRules,
+    view::{Endpoint, Phase, Silence, Standing, WorkloadView},
+};
+
+/// Stands for the place of data that an earlier version has not stored, until REAR names it.
+pub(super) const NOWHERE: DataPlace =
+    DataPlace::Remote(RemoteData { origin: FlavourId([0; 16]), channel: Key([0; 16]) });
 
 #[derive(Debug)]
 pub(crate) struct Replica {
@@ -19,6 +26,16 @@ pub(crate) struct Replica {
     pub(crate) workload: Workload,
     /// Name of the workload in the intent.
     pub(crate) component: String,
+    /// Its number among the replicas of that workload, from 1.
+    pub(crate) number: u16,
+    /// Whether that workload has further replicas.
+    pub(crate) has_siblings: bool,
+    pub(crate) rules: DataRules,
+    pub(crate) provider: Provider,
+    /// Whether its next start looks for newer images.
+    pub(crate) renews_images: bool,
+    /// Number of searches in a row that have not found its data.
+    pub(crate) searches: u32,
     /// Whether the intent has it as a pod, which ends independently of the others.
     pub(crate) is_pod: bool,
     /// Identifies the replica across restarts.
@@ -58,6 +75,28 @@ pub(crate) struct Replica {
 
 kernel::rebase!(Replica: state, silence, data, slot);
 
+/// What the latest provider of a replica can do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Provider {
+    Unknown,
+    /// It ignores the rules for data, and reports no volumes.
+    Outdated,
+    Current {
+        longest_grace: Span,
+    },
+}
+
+/// Whether a replica has persistent volumes in its place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Volumes {
+    /// None are known.
+    None,
+    /// It declares some, and may have started.
+    Likely,
+    /// It has run with them, or its provider has reported them.
+    Certain,
+}
+
 /// The data of a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReplicaData {
@@ -73,6 +112,15 @@ pub(crate) struct ReplicaData {
     pub(crate) until: Option<Time>,
     /// Whether the provider no longer has it.
     pub(crate) is_gone: bool,
+    pub(crate) volumes: Volumes,
+    /// Whether the provider keeps wanted data beyond its time.
+    pub(crate) becomes_overdue: bool,
+    /// Whether the replica has taken it over from an earlier one, and has not been deployed since.
+    pub(crate) is_claimed: bool,
+    /// Whether it is certainly at a container engine, and not in a cluster.
+    pub(crate) is_in_engine: bool,
+    /// Whether the replica had its image's volumes here before it declared any.
+    pub(crate) began_in_image: bool,
 }
 
 kernel::rebase!(ReplicaData: until);
@@ -80,7 +128,23 @@ kernel::rebase!(ReplicaData: until);
 impl ReplicaData {
     /// Makes the entry of a replica that gets a place.
     pub(crate) const fn new(place: DataPlace, node: NodeId, kept_for: Span) -> Self {
-        Self { place, node, kept_for, is_written: false, until: None, is_gone: false }
+        Self {
+            place,
+            node,
+            kept_for,
+            is_written: false,
+            until: None,
+            is_gone: false,
+            volumes: Volumes::None,
+            becomes_overdue: false,
+            is_claimed: false,
+            is_in_engine: false,
+            began_in_image: false,
+        }
+    }
+
+    pub(crate) fn is_overdue(&self, now: Time) -> bool {
+        self.becomes_overdue && !self.is_gone && self.until.is_some_and(|until| until <= now)
     }
 }
 
@@ -163,6 +227,10 @@ pub(crate) struct Run {
     pub(crate) preparations: Option<u32>,
     /// How many checks have found it unstarted; `None` once it has run, and if it has volumes.
     pub(crate) start_checks: Option<u64>,
+    /// Whether its provider doesn't start it because a volume is missing.
+    pub(crate) lacks_data: bool,
+    /// Whether nothing of it had run in this place before, and all its volumes are new.
+    pub(crate) is_first: bool,
     /// Since when it has run without a restart.
     pub(crate) since: Option<Time>,
     pub(crate) endpoints: Vec<Endpoint>,
@@ -178,6 +246,8 @@ impl Run {
             failures: 0,
             preparations: Some(0),
             start_checks: Some(0),
+            lacks_data: false,
+            is_first: false,
             since: None,
             endpoints: Vec::new(),
             ports: None,
@@ -316,7 +386,7 @@ impl Replica {
         self.phase_times.peered.get_or_insert(at);
     }
 
-    pub(crate) fn view(&self, standing: Standing) -> WorkloadView {
+    pub(crate) fn view(&self, standing: Standing, notes: Vec<String>) -> WorkloadView {
         let place = self.place();
         let run = if let State::Deployed { run, .. } = &self.state { Some(run) } else { None };
         let status = self.exit.as_ref().map(|exit| &exit.status).or_else(|| run.map(|run| &run.status));
@@ -328,9 +398,6 @@ impl Replica {
             status: self.status().to_owned(),
             reason: status.and_then(|status| match status {
                 Status::Failed { reason } | Status::BackingOff { reason, .. } => Some(reason.to_string()),
-                Status::Succeeded if self.exit.is_some() && self.slot.is_none() && self.workload.image.keeps_data() => {
-                    Some("the data of its volumes went with it".to_owned())
-                }
                 Status::Starting | Status::Running | Status::Succeeded | Status::Stopped => None,
             }),
             cause: status.and_then(Status::cause),
@@ -338,6 +405,7 @@ impl Replica {
             price: place.and_then(|place| place.price),
             endpoints: run.map_or_else(Vec::new, |run| run.endpoints.clone()),
             silence: self.silence,
+            notes,
         }
     }
 

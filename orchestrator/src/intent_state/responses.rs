@@ -1,6 +1,6 @@
 //! Handles messages from REAR and the Virtual Fabric about a request. Duplicate and late messages change nothing.
 
-use kernel::{AllocationId, RequestId};
+use kernel::{AllocationId, RequestId, Span};
 use manager_messages::{DataPlace, DataTerms, ToRear};
 use rear_proto::{
     Action, Refusal,
@@ -13,7 +13,7 @@ use super::{
     IntentState, TargetState,
     data::{RESULT_RETRIES, SLOT_RETRIES},
     here,
-    replica::{Assignment, Run, State},
+    replica::{Assignment, Run, State, Volumes},
     standing::Trouble,
 };
 use crate::{
@@ -43,9 +43,6 @@ impl IntentState {
             (State::LookingUp { .. }, found) => {
                 context.record_step(request, Action::ResourcesLookedUp);
                 match found {
-                    Some(allocation) if self.target != TargetState::Live => {
-                        self.delete_at(context, index, request, Placement::Local(allocation));
-                    }
                     Some(allocation) => {
                         self.note_place(context, index, context.me, Some(DataPlace::Local(allocation)), None);
                         let place = here(context.me, Placement::Local(allocation));
@@ -89,14 +86,14 @@ impl IntentState {
                 if self.left_without_data(context, index, data.1) {
                     return;
                 }
-                if self.target != TargetState::Live {
-                    return self.delete_at(context, index, request, place.on);
-                }
                 self.note_place(context, index, place.node, data.0, data.1);
                 context.record_step(request, Action::ManagementResumed);
                 self.place(context, index, request, place, true);
             }
-            State::Reclaiming { .. } => self.place(context, index, request, place, false),
+            State::Reclaiming { .. } => {
+                data.0.into_iter().for_each(|place| self.learn_place(index, place));
+                self.place(context, index, request, place, false);
+            }
             _ => {}
         }
     }
@@ -121,11 +118,13 @@ impl IntentState {
         let has_results = matches!(reason, EndReason::Released | EndReason::Forgotten)
             && replica.slot.is_some()
             && replica.data.is_some();
+        if reason != EndReason::Released {
+            self.note_lapse(index);
+        }
         self.handle_loss(context, index, if has_results { "fetching the results that wait".to_owned() } else { text });
     }
 
     pub(crate) fn status(&mut self, context: &mut Context<'_>, index: usize, status: Status) {
-        let status = self.status_on_trial(index, status);
         let (is_service, is_changing) = (self.replicas[index].is_service(), self.replicas[index].is_changing);
         if !matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status != status) {
             return;
@@ -163,6 +162,8 @@ impl IntentState {
         run.start_checks = run.start_checks.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
         // Nothing of it has run there, so it has written nothing.
         let has_run = has_run && run.preparations.is_none();
+        let volumes = if status.cause() == Some(Cause::NotStarted) { Volumes::Likely } else { Volumes::Certain };
+        run.lacks_data &= status != Status::Running;
         run.status = status;
         self.changed = true;
         match &run.status {
@@ -188,11 +189,16 @@ impl IntentState {
         }
         if has_run {
             self.replicas[index].unprepared = 0;
-            self.note_written(index);
+            self.note_written(index, volumes);
         }
         self.restart_reason = self.replicas.iter().find_map(super::Replica::restart_reason);
         if matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status == Status::Running) {
-            self.replicas[index].is_trial = false;
+            let replica = &mut self.replicas[index];
+            (replica.is_trial, replica.renews_images) = (false, false);
+            if let Some(data) = replica.data.as_mut().filter(|data| data.volumes != Volumes::None && !data.is_in_engine)
+            {
+                data.is_in_engine = replica.workload.image.needs_compose();
+            }
             self.take_ports_late(context, index);
             self.stop_replaced(context, |replaced| replaced.by == index);
         }
@@ -203,15 +209,17 @@ impl IntentState {
     fn gives_up_preparing(&mut self, index: usize) -> bool {
         let is_bound = self.intent.within.is_some() || self.contract.is_some();
         let replica = &mut self.replicas[index];
-        let is_free = !is_bound && replica.needed_data().is_none();
-        let State::Deployed { run: Run { preparations: Some(failed), .. }, .. } = &mut replica.state else {
+        let volumes = replica.needed_data().map(|data| data.volumes);
+        let State::Deployed { run: Run { preparations: Some(failed), is_first, .. }, .. } = &mut replica.state else {
             return false;
         };
         *failed += 1;
+        let is_free = !is_bound && volumes.is_none_or(|volumes| *is_first && volumes == Volumes::Likely);
         let gives_up = is_free && *failed >= PREPARATIONS + replica.unprepared;
         if gives_up {
             // The provider's pauses take the place of this node's, and the intent doesn't fail for it.
             (replica.unprepared, replica.losses) = (replica.unprepared + 1, 0);
+            replica.forget_written();
         }
         gives_up
     }
@@ -276,9 +284,13 @@ impl IntentState {
         else {
             return false;
         };
+        let waits = |it: &usize| matches!(self.replicas[*it].state, State::Waiting { .. }) && self.awaits_stop(*it);
+        for heir in (0..self.replicas.len()).filter(waits).collect::<Vec<_>>() {
+            self.wait(context, heir, Span::ZERO);
+        }
         let release = self.releases.remove(index);
         context.requests.close(request);
-        self.data_released(context, release.replica, release.is_confirmed);
+        self.data_released(release.on, release.is_confirmed);
         self.is_dirty |= release.on.is_some() || self.is_over();
         self.changed |= self.is_over();
         release.is_confirmed

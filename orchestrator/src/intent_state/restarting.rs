@@ -1,18 +1,24 @@
 //! Replicas that stop and start again in their places: at their user's command, with other accounts, or for the next task.
 
 use kernel::RequestId;
-use manager_messages::{Keep, ToVfabric};
+use manager_messages::ToVfabric;
 use rear_proto::{Code, Refusal, workload::Restart};
 
 use super::{
     IntentState, TargetState,
+    keep::Stop,
     replica::{Replica, State},
 };
 use crate::{context::Context, messages::Effect};
 
 impl IntentState {
     /// Stops the workload of a replica, to deploy one again under the same contract.
-    pub(super) fn redeploy(&mut self, context: &mut Context<'_>, index: usize, keep: Keep) {
+    pub(super) fn redeploy(&mut self, context: &mut Context<'_>, index: usize) {
+        self.stop_in_place(context, index, Stop::Restart);
+    }
+
+    pub(super) fn stop_in_place(&mut self, context: &mut Context<'_>, index: usize, stop: Stop) {
+        let keep = self.keep(index, stop);
         let replica = &mut self.replicas[index];
         let (State::Deployed { request, place, .. } | State::Placed { request, place, .. }) = &replica.state else {
             return;
@@ -44,7 +50,8 @@ impl IntentState {
         true
     }
 
-    /// Restarts the running replicas, or those of the named workload or replica. Their persistent volumes stay.
+    /// Restarts the running replicas, or those of the named workload or replica. Their persistent volumes stay. A named
+    /// service of a compose file also runs again after its end.
     ///
     /// # Errors
     /// If none runs, or one may run only once.
@@ -54,7 +61,9 @@ impl IntentState {
             |replica: &Replica| name.is_none_or(|name| replica.workload.name == name || replica.component == name);
         let is_meant = |index: &usize| {
             let replica = &self.replicas[*index];
-            runs(replica) && is_named(replica) && !replica.is_service()
+            (runs(replica) || name.is_some() && replica.rules.resumes && replica.exit.is_some())
+                && is_named(replica)
+                && !replica.is_service()
         };
         let meant: Vec<_> = (0..self.replicas.len()).filter(is_meant).collect();
         if meant.is_empty() || self.target != TargetState::Live || self.buys_capacity() {
@@ -64,13 +73,22 @@ impl IntentState {
                 format!("intent '{}' has no running workload{which}", self.intent.name),
             ));
         }
-        if let Some(once) =
-            meant.iter().map(|index| &self.replicas[*index].workload).find(|it| it.restart == Restart::Never)
+        if let Some(once) = meant
+            .iter()
+            .map(|index| &self.replicas[*index])
+            .find(|it| it.workload.restart == Restart::Never && !it.rules.resumes)
         {
-            let text = format!("workload '{}' has 'restart: never': submit it again instead", once.name);
+            let text = format!("workload '{}' has 'restart: never': submit it again instead", once.workload.name);
             return Err(Refusal::new(Code::Closed, text));
         }
-        meant.into_iter().for_each(|index| self.redeploy(context, index, Keep::Data));
+        for index in meant {
+            self.replicas[index].renews_images = true;
+            if self.replicas[index].exit.is_some() {
+                self.run_again(context, index)
+            } else {
+                self.redeploy(context, index)
+            }
+        }
         Ok(())
     }
 }

@@ -9,10 +9,7 @@ use kernel::Span;
 use rear_proto::{Code, Refusal, workload::Workload};
 
 use super::{Context, IntentState, TargetState, replica::Replica, update::UpdateKind};
-use crate::{
-    context::TimerKind,
-    intent::{Component, Image},
-};
+use crate::{context::TimerKind, intent::Component};
 
 /// Time between the last new connection to a removed replica and its stop. A server that stops closes the connections whose
 /// requests are still on their way, which takes a round trip.
@@ -83,7 +80,10 @@ impl IntentState {
             let may_keep = !component.workload.all_ports
                 && (kind == UpdateKind::Scaling || before.replica_name(1) == component.replica_name(1));
             let renamed = Workload { name: old.workload.name.clone(), ..first.workload.clone() };
-            if may_keep && (old.on().is_some() || old.exit.is_some()) && renamed == old.workload {
+            // Its provider finds its volumes by that name.
+            if old.own_data().is_some()
+                || may_keep && (old.on().is_some() || old.exit.is_some()) && renamed == old.workload
+            {
                 first.workload = renamed;
             }
         }
@@ -102,7 +102,7 @@ impl IntentState {
 fn check_scalable(Component { workload, replicas, tasks, .. }: &Component) -> Result<(), Refusal> {
     let why = if tasks.is_some() {
         "it runs tasks, and its replicas come and go with them"
-    } else if *replicas > 0 && matches!(&workload.image, Image::Pod(pod) if pod.keeps_data()) {
+    } else if *replicas > 0 && workload.declares_volumes() {
         "each replica has its own volumes, so a new one would lack the data, and a removed one would lose it. To stop it for a \
          while, use `tombolo delete`, which keeps the data, and then `tombolo intents restore`"
     } else {

@@ -26,6 +26,7 @@ use rear_proto::{
 
 use super::{
     IntentState, PendingRelease, TargetState,
+    keep::Stop,
     replica::{Replica, State},
     update::{Replaced, SilentPlace},
 };
@@ -78,14 +79,14 @@ impl IntentState {
         let (replica, lease) = (&self.replicas[index], context.config.lease);
         let workload = &replica.workload;
         // No other contract can replace one that the user named, or one whose data ends with it.
-        let needs_contract =
-            self.contract.is_some() || replica.needed_data().is_some_and(|data| data.kept_for == Span::ZERO);
+        let needs_contract = self.contract.is_some()
+            || replica.has_data_to_find() && replica.data.is_some_and(|data| data.kept_for == Span::ZERO);
         if self.buys_capacity() {
             Patience::Moves(lease.times(CAPACITY_LEASES))
         } else if replica.slot.is_some() {
             self.work_at_risk(context, index)
                 .map_or(Patience::Stays, |ran| Patience::Moves(ran.minus(lasts).max(lease)))
-        } else if workload.restart == Restart::Never && !planted::is(Bug::RunAgain) || needs_contract {
+        } else if replica.runs_once() && !planted::is(Bug::RunAgain) || needs_contract {
             Patience::Stays
         } else {
             let has_data = replica.has_data_to_find();
@@ -143,9 +144,9 @@ impl IntentState {
                 return;
             }
         }
-        if is_job(&replica.workload) && !replica.workload.image.keeps_data() || replica.slot.is_some() {
+        if !replica.has_data_to_find() {
             // It begins again, so the result of this run no longer matters.
-            replica.data = None;
+            self.leave_data(context.now, index);
         }
         self.lost_replicas += 1;
         self.note_interruption(context.now);
@@ -173,16 +174,26 @@ impl IntentState {
         if self.replicas[by].slot.is_some() && !self.replicas[by].workload.image.has_worker() {
             return self.drop_silent_place(context, request, by, place.on);
         }
-        self.stop_and_release(context, by);
+        if self.replicas[by].own_data().is_some_and(|new| data.is_none_or(|old| old.place != new.place)) {
+            self.stop_for_good(context, by, Stop::Removal);
+        } else {
+            self.stop_and_release(context, by);
+        }
         self.stop_replaced(context, |replaced| replaced.by == by);
         let replica = &mut self.replicas[by];
         debug_assert_eq!(replica.workload.name, workload);
+        replica.data = data;
         // It may have ended meanwhile, so the Virtual Fabric reports its status again.
-        let again = ToVfabric::Deploy { request, on: place.on, workload: Box::new(replica.workload.clone()) };
+        let again = ToVfabric::Deploy {
+            request,
+            on: place.on,
+            options: replica.options(),
+            workload: Box::new(replica.workload.clone()),
+        };
         replica.state = State::Deployed { request, place, run };
         (replica.silence, replica.losses) = (None, 0);
-        replica.data = data;
         replica.course.end_search();
+        self.note_returns();
         self.note_event(context.now, by, Change::Heard);
         context.emit(Effect::Vfabric(again));
         self.reason = None;

@@ -17,6 +17,10 @@ use crate::{
 
 /// The most bytes of a provider's text in a sentence, since each event keeps one.
 const MAX_TEXT: usize = 240;
+/// Follows the name of a replica whose data is missing.
+pub(super) const DATA_GONE: &str = "can't start, because its provider no longer has its data";
+/// Tells how to give up the data of a replica that waits.
+pub(super) const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
 
 /// The past of a replica, as far as people ask for it. It is in memory only.
 #[derive(Debug, Default)]
@@ -115,6 +119,9 @@ impl IntentState {
         if replica.silence.is_some() {
             return Condition::Silent;
         }
+        if replica.lacks_data() {
+            return Condition::Waiting;
+        }
         // A slot goes on after the end of each task.
         if replica.slot.is_some() && works {
             return if replica.on().is_some() { Condition::Running } else { Condition::Waiting };
@@ -144,6 +151,7 @@ impl IntentState {
         }
         let run = if let State::Deployed { run, .. } = &replica.state { Some(&run.status) } else { None };
         match (replica.exit.as_ref().map(|exit| &exit.status).or(run), replica.course.trouble.as_ref()) {
+            _ if replica.lacks_data() => Some(format!("{} {DATA_GONE}. {EMPTY_START}", replica.workload.name)),
             (Some(Status::Failed { reason }), _) => Some(replica.ending(reason, None)),
             (Some(Status::BackingOff { reason, delay }), _) => Some(replica.ending(reason, Some(*delay))),
             (_, Some(trouble @ Trouble::Refused(_))) if condition == Condition::Failed => {
@@ -176,7 +184,9 @@ impl IntentState {
                     format!("no node{kind} has {} free for {name}", amounts(&replica.workload.resources))
                 }
                 Code::PriceTooLow => format!("the offers for {name} cost more than its highest price"),
-                Code::QuotaExceeded => format!("the quota at the provider is used up, so {name} gets no place"),
+                Code::QuotaExceeded => {
+                    format!("the quota at the provider is used up, so {name} gets no place: {}", cut(&refusal.text()))
+                }
                 Code::Timeout => format!("the providers that have room for {name} do not respond"),
                 code => format!("{name} gets no place: {}", code.sentence()),
             },

@@ -5,10 +5,7 @@
 //! counted in checks, so that a night in which this node sleeps counts as one.
 
 use manager_messages::ToRear;
-use rear_proto::{
-    local::Placement,
-    workload::{Image, Restart},
-};
+use rear_proto::{local::Placement, workload::Image};
 
 use super::{
     IntentState, TargetState,
@@ -75,7 +72,7 @@ impl IntentState {
             && !is_bound
             && replica.silence.is_none()
             && replica.slot.is_none()
-            && replica.workload.restart != Restart::Never
+            && !replica.runs_once()
             && replica.needed_data().is_none()
     }
 }

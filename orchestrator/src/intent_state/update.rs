@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{Key, RequestId, Span, Time};
-use manager_messages::{Keep, ToRear, ToVfabric};
+use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{
     Code, Refusal, Row, Table,
     local::Placement,
@@ -14,6 +14,8 @@ use rear_proto::{
 use super::{
     IntentState, PendingRelease, TargetState,
     finished::key,
+    in_place::Parting,
+    keep::Stop,
     replica::{Assignment, Replica, ReplicaData, Run, State},
     waiting::Search,
 };
@@ -33,7 +35,7 @@ const REFUSALS: u32 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UpdateKind {
     /// The user has submitted another version.
-    Submission,
+    Submission { deletes_data: bool },
     /// Only the numbers of replicas differ.
     Scaling,
 }
@@ -109,11 +111,11 @@ impl IntentState {
             ));
         }
         let mut new = Self::new(self.id, intent, self.arrived, None);
-        self.check_data(&new)?;
         self.keep_names(&mut new, kind);
-        self.keep_addresses(&new.intent);
+        let successors = self.successors(&new);
+        let partings = self.part_from_data(context, &new, &successors, kind)?;
         // A job goes on only if nothing of it has changed. Otherwise all its tasks run again.
-        let tries_again = |replica: &Replica| kind == UpdateKind::Submission && replica.failure().is_some();
+        let tries_again = |replica: &Replica| kind != UpdateKind::Scaling && replica.failure().is_some();
         let has_failed = self.slots().any(|index| tries_again(&self.replicas[index]));
         let same_job = self.intent.job() == new.intent.job() && self.intent.place == new.intent.place && !has_failed;
         // A workload that had no names to follow doesn't learn the first ones.
@@ -126,9 +128,8 @@ impl IntentState {
         for index in (0..self.replicas.len()).filter(|index| self.replicas[*index].exit.is_some()) {
             context.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
         }
-        let successors = self.successors(&new);
         // Scaling gives only a single workload its first name, its own, which is not worth a restart.
-        let needs_names = kind == UpdateKind::Submission;
+        let needs_names = kind != UpdateKind::Scaling;
         let successor = |before: usize| successors.get(&before).copied().unwrap_or(usize::MAX);
         for replaced in &mut self.replaced {
             // A provider that was silent may come back to a workload that has changed.
@@ -150,11 +151,7 @@ impl IntentState {
             let learns_names =
                 (learns_names && needs_names || needs_more && is_container) && !old.workload.image.keeps_data();
             let has_ended = old.is_service() && old.exit.is_some();
-            let images = (self.intent.images(&old.component), new.intent.images(&replacement.component));
-            // An image that was not on this machine yet says nothing.
-            let has_images = images.0.is_none() || images.1.is_none() || images.0 == images.1;
-            // It would lose its data.
-            let has_images = has_images || old.workload.image.keeps_data();
+            let has_images = !self.has_newer_image(&new.intent, old);
             let has_protocols = old.workload.ports.iter().all(|port| {
                 self.intent.protocol(&old.component, &port.name) == new.intent.protocol(&old.component, &port.name)
             });
@@ -162,28 +159,30 @@ impl IntentState {
             let is_same =
                 old.workload == replacement.workload && has_protocols && has_images && same_place && !learns_names;
             // A submission gives a failed replica another try, and the others may need an ended service again.
-            if is_same && !tries_again(old) && !has_ended {
+            if partings.contains_key(&before) {
+                replacement.last_ports.clone_from(&old.last_ports);
+                self.replace_by(before, index);
+            } else if is_same && !tries_again(old) && !has_ended {
                 kept.push((before, index));
             } else if self.may_have_volumes(before) {
                 kept.push((before, index));
                 in_place.push((index, replacement.workload.clone()));
             } else {
                 replacement.last_ports.clone_from(&old.last_ports);
-                if old.failure().is_some() && old.has_data_to_find() && replacement.workload.image.keeps_data() {
-                    replacement.data = old.data.filter(|_| old.workload.name == replacement.workload.name);
-                }
                 self.replace_by(before, index);
             }
         }
         // Everything else is not needed any more.
         for index in (0..self.replicas.len()).filter(|index| !kept.iter().any(|(before, _)| before == index)) {
-            self.stop_and_release(context, index);
+            let stop = if self.replicas[index].slot.is_some() { Stop::Release } else { Stop::Removal };
+            self.stop_for_good(context, index, stop);
         }
         if !same_job {
             self.replace_job(context, new.job.take());
         }
         self.releases.iter_mut().for_each(|release| release.replica = successor(release.replica));
         new.replicas.iter_mut().for_each(|replica| replica.is_trial = self.has_run && replica.slot.is_none());
+        new.replicas.iter_mut().for_each(|replica| replica.renews_images = kind != UpdateKind::Scaling);
         let mut was_held = Vec::new();
         let mut old: Vec<Option<Replica>> = std::mem::take(&mut self.replicas).into_iter().map(Some).collect();
         for (before, index) in kept {
@@ -199,9 +198,17 @@ impl IntentState {
                 }
                 _ => {}
             }
-            let Replica { component, is_pod, awaits_others, .. } = &new.replicas[index];
+            let Replica { component, is_pod, awaits_others, has_siblings, renews_images, .. } = &new.replicas[index];
+            let renews_images = replica.renews_images || *renews_images && in_place.iter().any(|(it, _)| *it == index);
             let awaits_others = if self.was_placed { replica.awaits_others } else { *awaits_others };
-            new.replicas[index] = Replica { component: component.clone(), is_pod: *is_pod, awaits_others, ..replica };
+            new.replicas[index] = Replica {
+                component: component.clone(),
+                is_pod: *is_pod,
+                has_siblings: *has_siblings,
+                awaits_others,
+                renews_images,
+                ..replica
+            };
         }
         self.replicas = new.replicas;
         self.resume_trials(context);
@@ -223,7 +230,10 @@ impl IntentState {
             (name, known.unwrap_or(context.now))
         };
         self.scheduled = new.scheduled.into_keys().map(since).collect();
-        self.intent = new.intent;
+        let comparable = |intent: &Intent, name: &str| intent.component(name).map(|it| it.workload.comparable());
+        self.implied_restarts.retain(|name| comparable(&self.intent, name) == comparable(&new.intent, name));
+        let before = std::mem::replace(&mut self.intent, new.intent);
+        self.apply_rules(context);
         self.steps = Steps::default();
         self.events.add(context.now, None, crate::view::Change::Changed);
         if !self.has_run {
@@ -238,8 +248,20 @@ impl IntentState {
         for index in 0..self.replicas.len() {
             let replica = &self.replicas[index];
             if matches!(replica.state, State::Empty) && replica.exit.is_none() && replica.slot.is_none() {
+                let is_moved = before.place.moves(&self.intent.place, !replica.workload.resources.gpu.is_zero());
+                let parting = partings.iter().find(|(old, _)| successor(**old) == index).map(|(_, parting)| *parting);
+                if !is_moved && parting.is_none_or(|parting| parting == Parting::Returns) {
+                    self.claim_data(context, index);
+                }
                 self.request_capacity(context, index);
             }
+        }
+        // Only a replica that has ended can still return to its idle data.
+        let keep = self.keep(usize::MAX, Stop::Removal);
+        for idle in
+            self.idle.iter_mut().filter(|idle| !self.replicas.iter().any(|it| idle.is_of(it) && it.exit.is_some()))
+        {
+            idle.lower(keep);
         }
         self.end_services(context);
         self.advance(context);
@@ -247,10 +269,65 @@ impl IntentState {
         Ok(())
     }
 
+    /// Sets the data of those replicas aside that a change parts from their contracts, and returns them by index.
+    fn part_from_data(
+        &mut self,
+        context: &mut Context<'_>,
+        new: &Self,
+        successors: &BTreeMap<usize, usize>,
+        kind: UpdateKind,
+    ) -> Result<BTreeMap<usize, Parting>, Refusal> {
+        let (mut partings, deletes_data) = (BTreeMap::new(), kind == UpdateKind::Submission { deletes_data: true });
+        for index in 0..self.replicas.len() {
+            let next = successors.get(&index).map(|next| &new.replicas[*next]);
+            partings.extend(self.parting(index, new, next, deletes_data)?.map(|parting| (index, parting)));
+        }
+        self.keep_addresses(&new.intent);
+        for (&index, parting) in &partings {
+            match parting {
+                Parting::Returns => self.stop_for_good(context, index, Stop::Release),
+                Parting::Deletes => self.stop_for_good(context, index, Stop::DeleteData),
+                // It serves for a while, as one without data does.
+                Parting::Leaves if successors.contains_key(&index) => self.leave_data(context.now, index),
+                Parting::Leaves => self.set_aside(context.now, index, self.keep(index, Stop::Removal)),
+            }
+        }
+        Ok(partings)
+    }
+
+    /// Returns whether the tags of a replica mean other images in a changed intent. One that was not on this machine says nothing.
+    pub(super) fn has_newer_image(&self, new: &Intent, replica: &Replica) -> bool {
+        self.intent.images(&replica.component).zip(new.images(&replica.component)).is_some_and(|(old, new)| old != new)
+    }
+
+    /// Takes the rules for data from an intent that is otherwise the same.
+    pub(crate) fn learn_rules(&mut self, context: &mut Context<'_>, same: &Intent) {
+        for (stored, same) in self.intent.workloads.iter_mut().zip(&same.workloads) {
+            self.is_dirty |= std::mem::replace(&mut stored.workload.data, same.workload.data) != same.workload.data;
+        }
+        self.apply_rules(context);
+    }
+
+    /// Gives the replicas the rules of their workloads, without a restart.
+    fn apply_rules(&mut self, context: &mut Context<'_>) {
+        for replica in &mut self.replicas {
+            let rules = self.intent.component(&replica.component).map(|it| it.workload.data).unwrap_or_default();
+            if std::mem::replace(&mut replica.rules, rules) != rules
+                && let State::Deployed { request, place, .. } = &replica.state
+            {
+                let (workload, options) = (Box::new(replica.workload.clone()), replica.options());
+                context.emit(Effect::Vfabric(ToVfabric::Deploy { request: *request, on: place.on, workload, options }));
+                self.changed = true;
+            }
+        }
+    }
+
     /// Notes the ids of images that were not on this machine before, so that their next change is noticed.
     pub(crate) fn learn_images(&mut self, same: &Intent) {
         for workload in self.intent.workloads.iter_mut().map(|component| &mut component.workload) {
-            if let (None, Some(images)) = (workload.images, same.images(&workload.name)) {
+            if let (None, Some(images)) = (workload.images, same.images(&workload.name))
+                && same.component(&workload.name).is_some_and(|it| it.workload.image == workload.image)
+            {
                 workload.images = Some(images);
                 self.is_dirty = true;
             }
@@ -370,7 +447,7 @@ impl IntentState {
             // A silent provider learns of the end of its contract as soon as it responds.
             let stopping = left.is_none();
             context.emit(if stopping {
-                Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep: Keep::Data })
+                Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep: self.keep(by, Stop::Removal) })
             } else if self.replicas.get(by).is_some_and(|it| matches!(it.on(), Some(Placement::Remote(_)))) {
                 // Another node has responded, so the silence was not that of this node's network.
                 Effect::Rear(ToRear::GiveUp { request })

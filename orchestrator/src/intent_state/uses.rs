@@ -11,7 +11,6 @@ use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
-use manager_messages::Keep;
 use rear_proto::{
     local::Placement,
     workload::{Image, Restart, Status},
@@ -145,8 +144,9 @@ impl IntentState {
                 _ => false,
             };
             // A workload that may run only once continues without the service.
-            if may_run && !replica.is_service() && replica.workload.restart != Restart::Never {
-                self.redeploy(context, index, Keep::Data);
+            if may_run && !replica.is_service() && (replica.workload.restart != Restart::Never || replica.rules.resumes)
+            {
+                self.redeploy(context, index);
             }
         }
     }
@@ -167,7 +167,6 @@ impl IntentState {
         if self.target != TargetState::Live || is_stopped || self.replicas.iter().any(is_left) {
             return;
         }
-        // Accounts go only with a success. Those of a failed intent stay at their sellers, like all its data.
         if let Some(why) = self.failure().filter(|_| self.used_services().next().is_some()) {
             if self.intent.schedules.is_empty() {
                 self.fail(context, why);

@@ -6,7 +6,7 @@ use kernel::IntentId;
 
 use super::Manager;
 use crate::{
-    intent::{Image, Intent},
+    intent::{DataRules, Image, Intent},
     intent_state::IntentState,
 };
 
@@ -53,12 +53,17 @@ impl Manager {
     /// Returns whether an intent is the same as when it was submitted or changed last, and nothing of it has failed.
     pub fn is_submitted(&self, id: &IntentId, intent: &Intent) -> bool {
         let Some(state) = self.intents.get(id).filter(|state| state.failure().is_none()) else { return false };
-        let mut intent = intent.clone().without_new_defaults(state.intent());
+        let mut intent = state.as_stored(intent.clone());
         for workload in intent.workloads.iter_mut().map(|component| &mut component.workload) {
             let known = state.intent().images(&workload.name);
             // An image that was not on this machine at one of the two times says nothing.
             if known.is_none() || workload.images.is_none() {
                 workload.images = known;
+            }
+            // Earlier versions have stored no rules.
+            let has_none = state.intent().component(&workload.name).is_some_and(|it| it.workload.data.is_default());
+            if has_none && [DataRules::COMPOSE, DataRules::DOCKER].contains(&workload.data) {
+                workload.data = DataRules::default();
             }
         }
         *state.intent() == intent

@@ -7,6 +7,8 @@ mod applications;
 mod capacity_intents;
 mod data;
 mod deletion;
+mod idle_data;
+mod image_volumes;
 mod jobs;
 mod networks;
 mod order;
@@ -211,7 +213,7 @@ fn short(effect: &Effect) -> Option<String> {
         Effect::Rear(ToRear::Avoid { request }) => format!("avoid {}", request.0),
         Effect::Rear(ToRear::Release { request }) => format!("release {}", request.0),
         Effect::Rear(ToRear::GiveUp { request }) => format!("give up {}", request.0),
-        Effect::Vfabric(ToVfabric::Deploy { request, on, workload }) => {
+        Effect::Vfabric(ToVfabric::Deploy { request, on, workload, .. }) => {
             format!("deploy {} {} {}", request.0, workload.name, place(on))
         }
         Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, .. }) => {

@@ -39,6 +39,8 @@ const VERSION_11: &str = include_str!("whole.v11.hex");
 const VERSION_12: &str = include_str!("whole.v12.hex");
 /// The same intent with an order, an alias and a replica that waits, written by version 13.
 const VERSION_13: &str = include_str!("whole.v13.hex");
+/// The same intent with rules for data, and with idle data, written by version 14.
+const VERSION_14: &str = include_str!("whole.v14.hex");
 /// A replica that succeeded and one that failed, written by version 1.
 const ENDED: &str = include_str!("ended.v1.hex");
 
@@ -136,7 +138,7 @@ fn a_record_of_version_9_is_read_whole() {
 
 #[test]
 fn intent_record_encoding_is_stable() {
-    let whole = bytes(VERSION_13);
+    let whole = bytes(VERSION_14);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
     assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
     let mut intent = with_protocols();
@@ -151,6 +153,9 @@ fn intent_record_encoding_is_stable() {
     assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_12)).unwrap().intent(), &intent);
     intent.workloads[0].after = [("db".to_owned(), crate::intent::Condition::Succeeded)].into();
     intent.workloads[0].aliases = vec!["my_db".to_owned()];
+    assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_13)).unwrap().intent(), &intent);
+    intent.workloads[1].workload.data = crate::intent::DataRules::COMPOSE;
+    assert_eq!(state.kept_data()[0].workload, "old-2");
     assert_eq!(state.intent(), &intent);
 }
 

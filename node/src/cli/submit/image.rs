@@ -7,7 +7,7 @@ use clap::Args;
 use daemon::documents::{Described, Origin};
 use kernel::{Quantity, Span};
 use orchestrator::{
-    intent::{Constraints, DEFAULT_WAIT, MAX_REPLICAS, PERMITTED_HOSTS},
+    intent::{Constraints, DEFAULT_WAIT, DataRules, MAX_REPLICAS, PERMITTED_HOSTS},
     parse,
 };
 use rear_proto::{Money, Rate, Selector, price::Currency};
@@ -23,7 +23,7 @@ const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Without a file")]
-#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "gpu", "replicas", "place", "max_price", "reach", "env", "env_file", "detach"])]
+#[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "ephemeral", "gpu", "replicas", "place", "max_price", "reach", "env", "env_file", "detach"])]
 pub(super) struct ImageArgs {
     /// Run this container image, and wait until it runs; further words are the arguments of its program
     #[arg(long)]
@@ -37,6 +37,12 @@ pub(super) struct ImageArgs {
     /// The memory of each replica
     #[arg(long, default_value = "512Mi", value_name = "BYTES")]
     memory: Quantity,
+    /// The most that each replica may write; it reserves nothing
+    #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES")]
+    disk: Quantity,
+    /// Start from the image each time, also in its volumes, so that it can move to another provider
+    #[arg(long)]
+    ephemeral: bool,
     /// The GPUs of each replica
     #[arg(long, value_name = "NUMBER")]
     gpu: Option<u16>,
@@ -98,6 +104,8 @@ struct Workload {
     env: BTreeMap<String, String>,
     replicas: u16,
     reach: Vec<String>,
+    lifetimes: &'static str,
+    disk: Quantity,
 }
 
 #[derive(Debug, Serialize)]
@@ -162,6 +170,8 @@ impl ImageArgs {
             ports: self.ports(),
             env: self.variables.read()?,
             replicas: self.replicas,
+            lifetimes: if self.ephemeral { "kubernetes" } else { "docker" },
+            disk: self.disk,
             reach: if self.reach.is_empty() { vec![PERMITTED_HOSTS.to_owned()] } else { self.reach.clone() },
         };
         let place = fields(&self.place.clone().map(constraints).transpose()?.unwrap_or_default())?;

@@ -38,6 +38,7 @@ pub(crate) struct Patience {
 struct Printed {
     steps: BTreeSet<Step>,
     places: BTreeSet<String>,
+    notes: BTreeSet<String>,
     /// The last reason, and the number of restarts at that time.
     trouble: (Option<String>, u32),
     /// The last sentence about it; several reasons have the same one.
@@ -111,6 +112,10 @@ impl Printed {
             for place in places.into_iter().filter(|place| self.places.insert(place.clone())) {
                 terminal::print_line(&place)?;
             }
+        }
+        for replica in intent.workloads.iter().filter(|_| !global.json()) {
+            let notes = replica.notes.iter().map(|note| format!("note: {}: {}", replica.workload.cell(), note.cell()));
+            notes.filter(|note| self.notes.insert(note.clone())).for_each(|note| terminal::eprint_line(&note));
         }
         let has_ended = matches!(&*intent.phase, "Running" | "Succeeded" | "Failed" | "Deleted");
         let trouble = (intent.reason.clone(), intent.restarts);

@@ -4,7 +4,7 @@
 //!  placed ── gets a task ──► deployed ── its end is counted ──► restarting ── the provider has removed it ──► placed
 //! ```
 
-use manager_messages::{Keep, ToVfabric};
+use manager_messages::ToVfabric;
 use rear_proto::workload::{Cause, LogLine, Status};
 
 use crate::{
@@ -26,7 +26,7 @@ impl IntentState {
             match (slot.running, slot.instance) {
                 (Some(_), _) => self.deploy(context, index),
                 // This node has restarted before the provider had removed it.
-                (None, Some(_)) => self.redeploy(context, index, Keep::Nothing),
+                (None, Some(_)) => self.redeploy(context, index),
                 (None, None) if slot.takes_tasks() && self.take_instance(context, index, node) => {
                     self.deploy(context, index)
                 }
@@ -100,7 +100,7 @@ impl IntentState {
         self.count_instance(context, index, status, lines);
         self.slot_started(index);
         self.job.iter_mut().for_each(|job| job.is_unsaved = true);
-        self.redeploy(context, index, Keep::Nothing);
+        self.redeploy(context, index);
     }
 
     /// Lets a slot go on after its workload has been removed. Without the provider's confirmation, that may still take the capacity.

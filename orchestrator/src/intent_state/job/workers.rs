@@ -4,7 +4,6 @@
 //! which this node is away.
 
 use kernel::{RequestId, Span};
-use manager_messages::Keep;
 use rear_proto::{
     tasks::{Plan, Progress, Share},
     workload::{Cause, Status},
@@ -247,7 +246,7 @@ impl IntentState {
 
     /// Handles the end of a worker. One that had no work while this node was away starts again, with its results.
     pub(super) fn worker_finished(&mut self, context: &mut Context<'_>, index: usize, status: &Status) {
-        let Status::Failed { reason } = status else { return self.redeploy(context, index, Keep::Data) };
+        let Status::Failed { reason } = status else { return self.redeploy(context, index) };
         if self.slot(index).is_some_and(|slot| !slot.has_reported) {
             return self.slot_unstarted(context, index, reason);
         }

@@ -3,22 +3,24 @@
 use kernel::{FlavourId, Key};
 use manager_messages::{DataPlace, DataTerms, Keep, RemoteData};
 use rear_proto::{
+    data::{DataOptions, Deletion, VolumeState},
     pod::{Container, Pod, Volume, VolumeSource},
-    workload::Restart,
+    workload::{Cause, Reason, Restart},
 };
 
 use super::*;
 use crate::intent::{Image, UsedService};
 
-const WEEK: Span = Span::secs(7 * 86_400);
+pub(super) const WEEK: Span = Span::secs(7 * 86_400);
+pub(super) const DELETED: Keep = Keep::Nothing(Deletion::Owner);
 /// A silence after which each replica acts that ever does.
-const LONG: Span = Span::secs(3600);
+pub(super) const LONG: Span = Span::secs(3600);
 
 pub(super) fn send(harness: &mut Harness, message: ToOrchestrator) -> Vec<Effect> {
     harness.handle(Input::Manager(message))
 }
 
-fn pod(volumes: Vec<Volume>) -> Image {
+pub(super) fn pod(volumes: Vec<Volume>) -> Image {
     let container = Container { name: "db".into(), image: "postgres:17".into(), ..Container::default() };
     Image::Pod(Box::new(Pod { volumes, ..Pod::single(container) }))
 }
@@ -39,8 +41,13 @@ fn job(restart: Restart) -> Intent {
 
 /// Gives a request a place at the provider with this number, which keeps data for a week.
 pub(super) fn place(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
+    send(harness, ToOrchestrator::LookedUp { request: RequestId(request), local: None });
+    sell(harness, request, number)
+}
+
+/// The same for a request that has left this node already.
+pub(super) fn sell(harness: &mut Harness, request: u64, number: u8) -> Vec<Effect> {
     let request = RequestId(request);
-    send(harness, ToOrchestrator::LookedUp { request, local: None });
     send(
         harness,
         ToOrchestrator::Ready {
@@ -49,7 +56,7 @@ pub(super) fn place(harness: &mut Harness, request: u64, number: u8) -> Vec<Effe
             provider: NodeId([number; 32]),
             price: rate(),
             place: Some(DataPlace::Remote(RemoteData { origin: FlavourId([number; 16]), channel: Key([number; 16]) })),
-            data: Some(DataTerms { kept_for: WEEK, is_there: true }),
+            data: Some(DataTerms { kept_for: WEEK, is_there: true, becomes_overdue: false }),
         },
     )
 }
@@ -65,6 +72,43 @@ pub(super) fn finish(harness: &mut Harness, request: u64, end: Status) -> Vec<Ef
 
 pub(super) fn silent(harness: &mut Harness, lasts: Span) -> Vec<String> {
     requests_in(&send(harness, ToOrchestrator::Silent { request: RequestId(1), lasts }))
+}
+
+/// Confirms the stop of a replica, and the release of its place.
+pub(super) fn release(harness: &mut Harness, request: u64) -> Vec<Effect> {
+    confirm(harness, request);
+    send(harness, ToOrchestrator::Released { request: RequestId(request) })
+}
+
+pub(super) fn confirm(harness: &mut Harness, request: u64) -> Vec<Effect> {
+    send(harness, ToOrchestrator::Undeployed { request: RequestId(request), is_confirmed: true })
+}
+
+pub(super) fn report(harness: &mut Harness, request: u64, state: VolumeState) {
+    send(harness, ToOrchestrator::Volumes { request: RequestId(request), state });
+}
+
+/// Reports the terms of request 1: those of a loan, or without `longest_grace` those of an earlier version.
+pub(super) fn terms(harness: &mut Harness, longest_grace: Option<Span>) {
+    let data = Some(DataTerms { kept_for: WEEK, is_there: false, becomes_overdue: longest_grace.is_some() });
+    send(harness, ToOrchestrator::Terms { request: RequestId(1), data, longest_grace });
+}
+
+pub(super) fn update(harness: &mut Harness, intent: Intent) -> Vec<Effect> {
+    harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent })
+}
+
+/// Returns what stays of each stopped replica.
+pub(super) fn keeps(out: &[Effect]) -> Vec<Keep> {
+    out.iter()
+        .filter_map(|it| if let Effect::Vfabric(ToVfabric::Undeploy { keep, .. }) = it { Some(*keep) } else { None })
+        .collect()
+}
+
+pub(super) fn options(out: &[Effect]) -> DataOptions {
+    out.iter()
+        .find_map(|it| if let Effect::Vfabric(ToVfabric::Deploy { options, .. }) = it { Some(*options) } else { None })
+        .unwrap()
 }
 
 /// Runs an intent with request 1 at provider 5.
@@ -85,7 +129,7 @@ pub(super) fn asked(out: &[Effect]) -> Option<(RequestId, u8)> {
 }
 
 /// Refuses each search for data, until the replica no longer asks for it; returns how long that has taken.
-fn refuse_all(harness: &mut Harness, mut out: Vec<Effect>) -> Span {
+pub(super) fn refuse_all(harness: &mut Harness, mut out: Vec<Effect>) -> Span {
     let began = harness.now;
     while let Some((request, _)) = asked(&out) {
         send(harness, ToOrchestrator::Failed { request, refusal: no_capacity() });
@@ -191,6 +235,7 @@ fn a_failed_pod_that_is_submitted_again_gets_its_data() {
     status(&mut harness, 1, Status::Running);
     status(&mut harness, 2, Status::Running);
     finish(&mut harness, 1, Status::Failed { reason: "exit 3".into() });
+    release(&mut harness, 1);
     let out = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: application });
     assert_eq!(asked(&out).map(|(_, provider)| provider), Some(5));
 }
@@ -213,9 +258,8 @@ fn jobs_with_an_account() -> (Harness, Intent) {
 }
 
 #[test]
-fn an_account_stays_unless_all_jobs_have_succeeded() {
-    for (first, kept) in [(Status::Succeeded, Keep::Nothing), (Status::Failed { reason: "exit 3".into() }, Keep::Data)]
-    {
+fn an_account_outlasts_its_jobs() {
+    for (first, kept) in [(Status::Succeeded, Keep::Data), (Status::Failed { reason: "exit 3".into() }, Keep::Wanted)] {
         let (mut harness, _) = jobs_with_an_account();
         finish(&mut harness, 1, first);
         let keep = finish(&mut harness, 2, Status::Succeeded).into_iter().find_map(|effect| match effect {
@@ -297,4 +341,81 @@ fn a_job_that_may_run_once_is_not_repeated_while_it_waits_for_its_account_after_
     harness.handle(ready(RequestId(1), 5));
     harness.handle(ended(RequestId(1)));
     assert_eq!(harness.view().phase, Phase::Failed);
+}
+
+fn deployed() -> Harness {
+    let mut harness = Harness::new();
+    harness.submit_intent(database());
+    assert!(!options(&place(&mut harness, 1, 5)).expects_data);
+    harness
+}
+
+fn fail_to_start(harness: &mut Harness) -> Vec<String> {
+    let failure =
+        |seconds| Status::BackingOff { reason: Reason::new(Cause::NotStarted, "no"), delay: Span::secs(seconds) };
+    (1..=3).flat_map(|seconds| requests_in(&status(harness, 1, failure(seconds)))).collect()
+}
+
+#[test]
+fn a_pod_that_was_never_ready_returns_to_its_volumes() {
+    for is_reported in [true, false] {
+        let mut harness = deployed();
+        if is_reported {
+            report(&mut harness, 1, VolumeState::Present)
+        } else {
+            terms(&mut harness, None)
+        }
+        let end = ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() };
+        assert_eq!(asked(&send(&mut harness, end)), Some((RequestId(2), 5)));
+        assert_eq!(options(&place(&mut harness, 2, 5)).expects_data, is_reported);
+    }
+}
+
+#[test]
+fn a_pod_whose_image_cannot_be_pulled_tries_another_provider() {
+    for longest_grace in [None, Some(LONG)] {
+        let mut harness = deployed();
+        terms(&mut harness, longest_grace);
+        assert_eq!(fail_to_start(&mut harness).last().unwrap(), "look up 2");
+    }
+}
+
+#[test]
+fn a_missing_volume_stops_a_replica_until_its_owner_starts_afresh() {
+    let mut harness = deployed();
+    report(&mut harness, 1, VolumeState::Missing);
+    assert_eq!(fail_to_start(&mut harness), [""; 0]);
+    assert!(harness.view().standing.problem.unwrap().ends_with("with --delete-data"));
+    assert_eq!(keeps(&harness.handle(Input::DeleteData { ticket: Ticket(2), id: ID })), [DELETED]);
+    assert!(!options(&confirm(&mut harness, 1)).expects_data);
+}
+
+#[test]
+fn data_that_was_not_there_is_looked_for_again_within_seconds() {
+    let mut harness = running(database());
+    harness.handle(ended(RequestId(1)));
+    let Input::Manager(mut empty) = ready(RequestId(2), 5) else { panic!("expected a message") };
+    if let ToOrchestrator::Ready { data, .. } = &mut empty {
+        *data = Some(DataTerms { kept_for: WEEK, ..DataTerms::default() });
+    }
+    assert_eq!(requests_in(&send(&mut harness, empty)), ["release 2"]);
+    let began = harness.now;
+    assert_eq!((asked(&harness.wake()), harness.now.since(began)), (Some((RequestId(3), 5)), Span::secs(2)));
+}
+
+#[test]
+fn a_replica_of_an_earlier_version_is_protected_once_its_provider_is_upgraded() {
+    let (mut harness, request) = (Harness::new(), RequestId(1));
+    harness.submit_intent(database());
+    send(&mut harness, ToOrchestrator::LookedUp { request, local: None });
+    harness.handle(ready(request, 5));
+    harness.restart();
+    let place = DataPlace::Remote(RemoteData { origin: FlavourId([5; 16]), channel: Key([5; 16]) });
+    send(&mut harness, ToOrchestrator::Place { request, place });
+    harness.handle(ready(request, 5));
+    send(&mut harness, ToOrchestrator::Terms { request, data: None, longest_grace: None });
+    assert_eq!(harness.manager.data_at_risk(harness.now).count(), 1);
+    terms(&mut harness, Some(LONG));
+    assert_eq!(harness.manager.data_at_risk(harness.now).count(), 0);
+    assert_eq!(asked(&harness.handle(ended(request))), Some((RequestId(2), 5)));
 }

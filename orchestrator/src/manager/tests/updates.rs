@@ -234,7 +234,7 @@ fn a_database_stays_when_only_its_image_or_its_retries_are_known_now() {
     (database.images, database.retries) = (Some(Digest([1; 32])), Some(6));
     assert_eq!(update(&mut harness, application.clone()), ["respond 2"]);
     application.workloads[0].workload.images = Some(Digest([2; 32]));
-    assert_eq!(update(&mut harness, application.clone()), ["respond 2"], "its data counts more than a new image");
+    assert!(update(&mut harness, application.clone())[0].contains("its provider may remove the data"));
     application.workloads[0].workload.args = vec!["-c".into()];
     let refused = harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: application });
     assert!(matches!(&refused[..], [Effect::Respond { result: Err(_), .. }]), "{refused:?}");

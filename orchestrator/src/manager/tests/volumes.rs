@@ -8,13 +8,13 @@ use rear_proto::{
 };
 
 use super::{
-    data::{asked, database, finish, place, running, send, silent, status},
+    data::{asked, confirm, database, finish, options, place, running, send, silent, status, terms},
     *,
 };
-use crate::intent::Image;
+use crate::intent::{DataRules, Image};
 
 const NOTHING: [&str; 0] = [];
-const STOP: &str = "stop 1 with Data";
+const STOP: &str = "stop 1 with Wanted";
 
 /// Returns a version of a database that restarts as a service of a compose file does.
 fn version(name: &str) -> Intent {
@@ -39,7 +39,7 @@ fn orders(out: &[Effect]) -> Vec<String> {
             Some(format!("start {} as {}", request.0, Pod::from_json(text).unwrap().hostname.unwrap()))
         }
         Effect::Vfabric(ToVfabric::Undeploy { request, keep, .. }) => {
-            assert_eq!(*keep, Keep::Data);
+            assert_eq!(*keep, Keep::Wanted);
             Some(format!("stop {} with {keep:?}", request.0))
         }
         Effect::Respond { result: Ok(_), .. } => None,
@@ -114,24 +114,23 @@ fn a_second_change_meanwhile_takes_the_place_of_the_first() {
 }
 
 #[test]
-fn a_new_version_that_ends_keeps_the_data_and_its_owner_can_go_back() {
-    for end in [Status::Failed { reason: "no such image".into() }, Status::Succeeded] {
-        let mut harness = changing();
-        for restarts in [false, true] {
-            if restarts {
-                assert_eq!(restart(&mut harness), [STOP]);
-            }
-            assert_eq!(stopped(&mut harness, true), ["start 1 as b"]);
-            status(&mut harness, 1, Status::Running);
-            assert_eq!(orders(&finish(&mut harness, 1, end.clone())), NOTHING);
-            assert!(harness.view().reason.unwrap().contains("keeps its data"));
-            assert_eq!(orders(&harness.wake()), [STOP]);
+fn a_new_version_that_fails_keeps_the_data_and_its_owner_can_go_back() {
+    let end = Status::Failed { reason: "no such image".into() };
+    let mut harness = changing();
+    for restarts in [false, true] {
+        if restarts {
+            assert_eq!(restart(&mut harness), [STOP]);
         }
-        stopped(&mut harness, true);
-        finish(&mut harness, 1, end);
-        assert_eq!(change(&mut harness, version("a")), [STOP]);
-        assert_eq!(stopped(&mut harness, true), ["start 1 as a"]);
+        assert_eq!(stopped(&mut harness, true), ["start 1 as b"]);
+        status(&mut harness, 1, Status::Running);
+        assert_eq!(orders(&finish(&mut harness, 1, end.clone())), NOTHING);
+        assert!(harness.view().reason.unwrap().contains("keeps its data"));
+        assert_eq!(orders(&harness.wake()), [STOP]);
     }
+    stopped(&mut harness, true);
+    finish(&mut harness, 1, end);
+    assert_eq!(change(&mut harness, version("a")), [STOP]);
+    assert_eq!(stopped(&mut harness, true), ["start 1 as a"]);
 }
 
 #[test]
@@ -141,7 +140,7 @@ fn a_version_that_has_ended_does_not_pass_its_trial_by_waiting() {
     status(&mut harness, 1, Status::Running);
     // Its trial would be over before its next try.
     harness.now = harness.now + Span::secs(40);
-    assert_eq!(orders(&finish(&mut harness, 1, Status::Succeeded)), NOTHING);
+    assert_eq!(orders(&finish(&mut harness, 1, Status::Failed { reason: "exit 3".into() })), NOTHING);
     assert_eq!(orders(&harness.wake()), NOTHING);
     assert_eq!(orders(&harness.wake()), [STOP]);
 }
@@ -205,4 +204,80 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
     refuses(&mut harness, version("b"), "may remove the data");
     harness.restart();
     refuses(&mut harness, version("b"), "may remove the data");
+}
+
+#[test]
+fn a_new_version_that_succeeds_keeps_its_data() {
+    let service = |name| {
+        let mut intent = version(name);
+        intent.workloads[0].workload.data = DataRules::COMPOSE;
+        intent
+    };
+    let mut harness = running(service("a"));
+    change(&mut harness, service("b"));
+    stopped(&mut harness, true);
+    assert_eq!(orders(&finish(&mut harness, 1, Status::Succeeded)), [STOP]);
+    assert_eq!((harness.view().phase, harness.view().kept.len()), (Phase::Succeeded, 1));
+}
+
+#[test]
+fn a_newer_image_reaches_a_workload_with_a_volume() {
+    let built = |image: Option<u8>| {
+        let mut intent = version("a");
+        intent.workloads[0].workload.images = image.map(|image| Digest([image; 32]));
+        intent
+    };
+    let mut harness = running(built(Some(1)));
+    // A change while this machine lacks the image must not hide the next one.
+    assert_eq!(change(&mut harness, Intent { away: Some(Span::secs(9)), ..built(None) }), NOTHING);
+    assert_eq!(change(&mut harness, built(Some(2))), [STOP]);
+    assert!(options(&confirm(&mut harness, 1)).renews_images);
+}
+
+#[test]
+fn a_volume_keeps_its_position_until_an_engine_has_run_it() {
+    let mut harness = running(version("a"));
+    let mut intent = version("b");
+    pod_of(&mut intent).open_unready = true;
+    change(&mut harness, intent.clone());
+    stopped(&mut harness, true);
+    let scratch = Volume { name: "scratch".into(), source: VolumeSource::Empty { memory: false, size: 0 } };
+    pod_of(&mut intent).volumes.insert(0, scratch);
+    assert!(change(&mut harness, intent.clone())[0].contains("same persistent volumes"));
+    status(&mut harness, 1, Status::Running);
+    assert_eq!(change(&mut harness, intent), [STOP]);
+}
+
+#[test]
+fn a_grace_period_that_the_provider_cuts_is_reported() {
+    let mut intent = version("a");
+    pod_of(&mut intent).grace_seconds = Some(120);
+    let mut harness = running(intent);
+    terms(&mut harness, Some(Span::secs(120)));
+    assert_eq!(harness.view().workloads[0].notes, NOTHING);
+    terms(&mut harness, Some(Span::secs(60)));
+    assert!(harness.view().workloads[0].notes[0].contains("from 2m to 1m"));
+}
+
+#[test]
+fn a_compose_file_from_before_an_upgrade_is_unchanged_and_gets_the_new_rules() {
+    for shows_origin in [false, true] {
+        let mut intent = version("a");
+        pod_of(&mut intent).open_unready = shows_origin;
+        let mut stored = intent.clone();
+        stored.workloads[0].workload.restart = Restart::Always;
+        let mut harness = running(stored);
+        for row in harness.rows.values_mut() {
+            let record = rear_proto::record::decode(Table::Intents, row).unwrap();
+            *row = rear_proto::record::encode(&crate::record::IntentRecord { custody: None, ..record });
+        }
+        harness.restart();
+        let sent = options(&harness.handle(ready(RequestId(1), 5)));
+        assert_eq!((sent.resumes, sent.expects_data), (shows_origin, true));
+        intent.workloads[0].workload.data = DataRules::COMPOSE;
+        assert!(harness.manager.is_submitted(&ID, &intent));
+        assert_eq!(change(&mut harness, intent.clone()), Vec::from_iter((!shows_origin).then_some("start 1 as a")));
+        harness.restart();
+        assert!(options(&harness.handle(ready(RequestId(1), 5))).resumes && harness.manager.is_submitted(&ID, &intent));
+    }
 }

@@ -1,0 +1,94 @@
+//! The rules for the files that a workload writes. They are no part of its program or its contract, so they change without a restart.
+
+use kernel::Quantity;
+use rear_proto::{
+    data::{DataOptions, Lifetimes},
+    workload::Restart,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Component, Image, Intent, PERMITTED_HOSTS, Workload,
+    check::{Checked, wrong},
+};
+
+/// Enough for the packages that people install in a container. Providers charge only what is written.
+const DEFAULT_DISK: Quantity = Quantity::bytes(4 << 30);
+
+/// The rules for the files of a workload. The default ones are those of Kubernetes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DataRules {
+    /// How long files outside of its declared volumes last.
+    pub lifetimes: Lifetimes,
+    /// How much each replica may write beyond the storage that it reserves.
+    pub disk: Quantity,
+    /// Whether `restart: never` applies only when it ends by itself, so that it runs again after its provider has stopped it.
+    pub resumes: bool,
+}
+
+impl DataRules {
+    /// Those of a container that Docker runs.
+    pub const DOCKER: Self = Self { lifetimes: Lifetimes::Docker, disk: DEFAULT_DISK, resumes: false };
+    /// Those of a service in a compose file.
+    pub const COMPOSE: Self = Self { resumes: true, ..Self::DOCKER };
+
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Returns whether the volumes of images, and the containers' own files, outlast a restart.
+    pub(crate) fn keeps_files(self) -> bool {
+        self.lifetimes == Lifetimes::Docker
+    }
+
+    pub(crate) fn options(self) -> DataOptions {
+        let mut options = DataOptions::default();
+        (options.lifetimes, options.allowance, options.resumes) = (self.lifetimes, self.disk.to_units(), self.resumes);
+        options
+    }
+}
+
+impl Workload {
+    /// Returns whether it asks for persistent volumes.
+    pub fn declares_volumes(&self) -> bool {
+        matches!(&self.image, Image::Pod(pod) if pod.keeps_data())
+    }
+
+    /// Returns whether it must never start a second time.
+    pub(crate) fn runs_once(&self) -> bool {
+        self.restart == Restart::Never && !self.data.resumes
+    }
+}
+
+impl Component {
+    pub(super) fn check_data_rules(&self, path: &str) -> Checked {
+        if !self.workload.data.is_default()
+            && (self.tasks.is_some() || matches!(self.workload.image, Image::Wasm { .. }))
+        {
+            return wrong(path, "only containers without tasks can have 'lifetimes' and 'disk': remove them");
+        }
+        Ok(())
+    }
+}
+
+impl Intent {
+    /// Sets the rules of an intent that was stored without any, if its form shows where it came from.
+    pub(crate) fn infer_data_rules(&mut self) {
+        // Manifests don't open all ports, and the container of an intent file has another name.
+        let is_service = |Component { workload, .. }: &Component| {
+            let Image::Pod(pod) = &workload.image else { return false };
+            pod.needs_compose() || workload.all_ports && pod.all_containers().any(|it| it.name != "main")
+        };
+        let is_image =
+            |it: &Workload| matches!(it.image, Image::Oci(_)) && it.name == self.name && it.reach == [PERMITTED_HOSTS];
+        let rules = match &self.workloads[..] {
+            _ if self.within.is_some() || self.job().is_some() => return,
+            all if all.iter().any(is_service) => DataRules::COMPOSE,
+            [single] if is_image(&single.workload) => DataRules::DOCKER,
+            _ => return,
+        };
+        let containers = self.workloads.iter_mut().filter(|it| !matches!(it.workload.image, Image::Wasm { .. }));
+        containers.for_each(|it| it.workload.data = rules);
+    }
+}

@@ -1,0 +1,79 @@
+//! Passes data from one intent to the next, and commands about data from an application to the runs of its schedules.
+
+use std::cmp::Reverse;
+
+use kernel::{IntentId, Time};
+use manager_messages::{DataPlace, ToOrchestrator};
+use rear_proto::{Code, Refusal, local::Placement};
+
+use super::{Manager, is_live};
+use crate::{
+    intent::Intent,
+    intent_state::{IntentState, OrderNews},
+    messages::Effect,
+    view::DataRisk,
+};
+
+impl Manager {
+    /// Returns the intents whose volumes a new one takes over, newest first: the earlier runs of its schedule, or else the ended
+    /// intents of its name that nobody has deleted.
+    pub fn predecessors(&self, new: &Intent) -> Vec<IntentId> {
+        let precedes = |state: &&IntentState| match (state.intent(), &new.run) {
+            (Intent { run: Some(earlier), .. }, Some(run)) => {
+                (earlier.of, &earlier.schedule) == (run.of, &run.schedule)
+            }
+            (old @ Intent { run: None, .. }, None) => {
+                old.name == new.name && old.namespace() == new.namespace() && !state.is_deleting() && !is_live(state)
+            }
+            _ => false,
+        };
+        let with_data = self.intents.values().filter(|state| state.has_idle_data() && new.within.is_none());
+        let mut earlier: Vec<_> = with_data.filter(precedes).collect();
+        earlier.sort_by_key(|state| Reverse(state.number()));
+        earlier.into_iter().map(IntentState::id).collect()
+    }
+
+    /// Returns the intents whose data may be lost without their owner's command.
+    pub fn data_at_risk(&self, now: Time) -> impl Iterator<Item = (IntentId, DataRisk)> {
+        self.known().filter_map(move |(id, state)| Some((id, state.data_risk(now)?)))
+    }
+
+    /// Deletes the data for which an intent or one of its runs waits, or that an ended intent has left.
+    pub(super) fn delete_data(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) -> Result<(), Refusal> {
+        let is_run =
+            |state: &IntentState| state.intent().run.as_ref().is_some_and(|run| run.of == id) && is_live(state);
+        let runs: Vec<_> = self.known().filter(|(_, state)| is_run(state)).map(|(id, _)| id).collect();
+        let mut result = self.change_data(cx, id, IntentState::delete_data);
+        for run in runs {
+            result = self.change_data(cx, run, IntentState::delete_data).or(result);
+        }
+        result
+    }
+
+    /// Handles a message about an order for idle data; returns `None` if it is about something else.
+    pub(super) fn follow_order(
+        &mut self,
+        cx: &mut kernel::Context<'_, Effect>,
+        message: &ToOrchestrator,
+    ) -> Option<()> {
+        let (ToOrchestrator::LookedUp { request, .. }
+        | ToOrchestrator::Ready { request, .. }
+        | ToOrchestrator::Failed { request, .. }
+        | ToOrchestrator::Ended { request, .. }
+        | ToOrchestrator::Undeployed { request, .. }) = *message
+        else {
+            return None;
+        };
+        let id = self.requests.owner(request)?.intent;
+        let is_local = matches!(self.intents.get(&id)?.ordered_data(request)?, DataPlace::Local(_));
+        let news = match message {
+            ToOrchestrator::LookedUp { local: Some(allocation), .. } => OrderNews::Found(Placement::Local(*allocation)),
+            ToOrchestrator::Ready { contract, data, .. } => OrderNews::of(Placement::Remote(*contract), *data),
+            ToOrchestrator::Failed { refusal, .. } if is_local && refusal.code() == Code::NotFound => OrderNews::Gone,
+            ToOrchestrator::Undeployed { is_confirmed: true, .. } => OrderNews::Confirmed,
+            _ => OrderNews::Failed,
+        };
+        self.with(cx, id, |state, context| state.order_news(context, request, news));
+        Some(())
+    }
+}

@@ -1,0 +1,118 @@
+//! Replicas with Docker's lifetimes: the volumes of their images, and their containers' files.
+
+use kernel::Quantity;
+use manager_messages::Keep;
+use rear_proto::data::VolumeState;
+
+use super::{data::*, *};
+use crate::intent::DataRules;
+
+fn service() -> Intent {
+    let mut intent = database();
+    let workload = &mut intent.workloads[0].workload;
+    (workload.image, workload.data) = (pod(Vec::new()), DataRules::COMPOSE);
+    intent
+}
+
+fn with_volume(intent: Intent) -> Harness {
+    let mut harness = running(intent);
+    report(&mut harness, 1, VolumeState::Present);
+    harness
+}
+
+fn control(harness: &mut Harness, control: Control) -> Vec<Effect> {
+    harness.handle(Input::Control { ticket: Ticket(2), id: ID, control })
+}
+
+fn scale(harness: &mut Harness, replicas: u16) -> Vec<Effect> {
+    control(harness, Control::Scale([("db".to_owned(), replicas)].into()))
+}
+
+#[test]
+fn scaling_up_finds_the_volume_of_a_removed_replica_under_its_name() {
+    let mut harness = with_volume(service());
+    assert_eq!(keeps(&scale(&mut harness, 0)), [Keep::Data]);
+    assert_eq!(requests_in(&harness.restart()), ["adopt 1 contract 5", "undeploy 1 db contract 5"]);
+    release(&mut harness, 1);
+    assert_eq!(requests_in(&scale(&mut harness, 2)), ["acquire 2 Direct", "look up 3", "respond 2"]);
+    place(&mut harness, 2, 5);
+    assert_eq!(requests_in(&confirm(&mut harness, 2)), ["deploy 2 db contract 5"]);
+}
+
+#[test]
+fn a_replica_that_gets_another_host_name_keeps_its_volume() {
+    let mut intent = service();
+    intent.workloads[0].workload.all_ports = true;
+    let mut harness = with_volume(intent);
+    assert_eq!(keeps(&scale(&mut harness, 2)), [Keep::Wanted]);
+    assert_eq!(requests_in(&confirm(&mut harness, 1)), ["deploy 1 db contract 5"]);
+}
+
+#[test]
+fn other_resources_get_a_new_contract_at_the_same_place() {
+    let mut harness = with_volume(service());
+    let mut larger = service();
+    larger.workloads[0].workload.resources.cpu = Quantity::units(2);
+    let out = update(&mut harness, larger);
+    assert_eq!((keeps(&out), asked(&out)), (vec![Keep::Wanted], None));
+    // `submit --delete-data` for another workload must not hit it on its way.
+    assert!(requests_in(&harness.handle(Input::DeleteData { ticket: Ticket(2), id: ID }))[0].contains("NotFound"));
+    release(&mut harness, 1);
+    assert_eq!(asked(&harness.wake()), Some((RequestId(2), 5)));
+    // There is no room, so its owner goes back.
+    send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() });
+    assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(3), 5)));
+}
+
+#[test]
+fn a_single_replica_moves_only_at_its_owners_command() {
+    let mut harness = with_volume(service());
+    let mut moved = service();
+    moved.place.domains = vec!["elsewhere".into()];
+    assert!(requests_in(&update(&mut harness, moved.clone()))[0].contains("--delete-data"));
+    let out = control(&mut harness, Control::UpdateDeletingData(Box::new(moved)));
+    assert_eq!((keeps(&out), asked(&out)), (vec![DELETED], None));
+
+    assert_eq!(silent(&mut with_volume(service()), LONG), ["acquire 2 Direct"]);
+}
+
+#[test]
+fn one_of_several_replicas_leaves_a_silent_provider_unless_that_responds_first() {
+    let mut harness = with_volume(service());
+    scale(&mut harness, 2);
+    assert_eq!(silent(&mut harness, Span::secs(60)), ["look up 3"]);
+    assert!(harness.manager.events(&ID).any(|event| format!("{event:?}").contains("empty copy")));
+    assert_eq!(harness.view().kept.len(), 1);
+    assert!(options(&send(&mut harness, ToOrchestrator::Heard { request: RequestId(1) })).expects_data);
+    assert_eq!(harness.view().kept, []);
+}
+
+#[test]
+fn a_container_returns_to_its_files_after_a_lapse_but_does_not_wait_for_them() {
+    let mut harness = running(service());
+    let out = harness.handle(ended(RequestId(1)));
+    assert!((Span::secs(45)..Span::secs(180)).contains(&refuse_all(&mut harness, out)));
+
+    assert_eq!(silent(&mut running(service()), Span::secs(60)), ["look up 2"]);
+    let drain = ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() };
+    assert_eq!(asked(&send(&mut running(service()), drain)), None);
+}
+
+#[test]
+fn more_disk_restarts_nothing() {
+    let (mut harness, mut intent) = (with_volume(service()), service());
+    intent.workloads[0].workload.data.disk = Quantity::bytes(9 << 30);
+    let out = update(&mut harness, intent);
+    assert_eq!(requests_in(&out), ["deploy 1 db contract 5", "respond 2"]);
+    assert_eq!(options(&out).allowance, 9 << 30);
+}
+
+#[test]
+fn a_named_volume_that_may_hide_that_of_the_image_is_reported_and_can_be_removed_again() {
+    let (mut harness, mut named) = (with_volume(service()), database());
+    named.workloads[0].workload.data = DataRules::COMPOSE;
+    update(&mut harness, named);
+    confirm(&mut harness, 1);
+    assert!(harness.view().workloads[0].notes[0].contains("hides the earlier files"));
+    assert_eq!(keeps(&update(&mut harness, service())), [Keep::Wanted]);
+}
