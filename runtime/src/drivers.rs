@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions};
 use driver::logs::LogChunk;
 use driver::pod::PodSpec;
 use driver::spec::Spec;
@@ -43,6 +44,30 @@ impl Driver for Drivers {
 
     async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
         self.containers.start_pod(pod).await
+    }
+
+    async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
+        self.containers.start_pod_with(pod, options).await
+    }
+
+    async fn adjust(&self, id: &str, options: DataOptions) {
+        self.containers.adjust(id, options).await;
+    }
+
+    fn data(&self, id: &str) -> Option<DataReport> {
+        self.containers.data(id)
+    }
+
+    async fn halt(&self, id: &str, grace: Duration, files: ContainerFiles) -> Result<Halted, BackendError> {
+        self.of(id).halt(id, grace, files).await
+    }
+
+    async fn delete_data(&self, id: &str, reason: Deletion) -> Result<(), BackendError> {
+        self.containers.delete_data(id, reason).await
+    }
+
+    async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
+        self.containers.with_data().await
     }
 
     async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {

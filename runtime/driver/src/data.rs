@@ -24,6 +24,13 @@ pub struct Halted {
     pub log: Vec<LogLine>,
 }
 
+impl Halted {
+    /// Creates the result for a workload that leaves this data and this log.
+    pub const fn new(data: Option<DataReport>, log: Vec<LogLine>) -> Self {
+        Self { data, log }
+    }
+}
+
 /// The container engine or the cluster did not carry out a request, which can be repeated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]

@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `spec.rs`, `pod.rs`, `pod/` | specifications of components and of pods |
 //! | `lifecycle.rs`, `logs.rs`, `clock.rs` | status, restarts and output of workloads |
-//! | `data.rs` | what stopped workloads leave behind |
+//! | `pod_data.rs`, `data.rs` | the data of a running pod; what stopped workloads leave behind |
+//! | `stops.rs` | stops that keep or delete data in one call |
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
 //! | `turns.rs` | fair shares of costly work |
@@ -26,7 +27,9 @@ pub mod network;
 pub mod outside;
 pub mod patterns;
 pub mod pod;
+pub mod pod_data;
 pub mod spec;
+pub mod stops;
 pub mod tls;
 pub mod turns;
 
@@ -173,7 +176,7 @@ pub trait Driver: Send + Sync {
         Err(CallError::Unsupported)
     }
 
-    /// Stops all workloads that are not in `keep`, including leftovers from before a restart of the node.
+    /// Stops all workloads that are not in `keep`, including leftovers from before a restart of the node. Their persistent data stays.
     async fn sweep(&self, keep: &BTreeSet<String>);
 
     /// Returns the ids of workloads that are starting, running or in back-off, without those that ended by themselves.

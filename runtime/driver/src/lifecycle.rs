@@ -205,12 +205,17 @@ impl Restarts {
             (Ended::Failure(reason), Restart::Always | Restart::OnFailure) => reason,
             (Ended::Success, Restart::Always) => Reason::new(Cause::Exited(0), "finished successfully"),
         };
+        Ok((reason, self.pause(ran)))
+    }
+
+    /// Returns the time until a restart, whatever the policy.
+    pub fn pause(&mut self, ran: Duration) -> Duration {
         if ran >= self.backoff.well_after {
             self.wait = self.backoff.first;
         }
         let wait = self.wait;
         self.wait = wait.saturating_mul(2).min(self.backoff.longest);
-        Ok((reason, wait))
+        wait
     }
 }
 

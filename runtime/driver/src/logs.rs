@@ -70,6 +70,15 @@ impl Logs {
         Self { ring: Mutex::default(), limit, clock, next_line: watch::Sender::new(0) }
     }
 
+    /// Begins the log with the lines of an earlier run.
+    #[must_use]
+    pub fn after(self, earlier: &[rear_proto::workload::LogLine]) -> Self {
+        for line in earlier {
+            self.push(if line.stderr { LogStream::Stderr } else { LogStream::Stdout }, line.text.clone());
+        }
+        self
+    }
+
     /// Appends one line that is within the length limit.
     fn push(&self, stream: LogStream, text: String) {
         let at_ms = self.clock.as_ref().map(|clock| clock());
@@ -107,6 +116,16 @@ impl Logs {
         let lines: Vec<_> = ring.lines.iter().skip(skip).take_while(fits).cloned().collect();
         let next = lines.last().map_or(from.clamp(oldest, ring.next), |line| line.seq + 1);
         LogChunk { lines, next }
+    }
+
+    /// Returns the last lines, as many as fit one chunk.
+    pub fn tail(&self) -> Vec<LogLine> {
+        let (ring, mut bytes) = (lock(&self.ring), 0);
+        let last_dropped = ring.lines.iter().rposition(|line| {
+            bytes += cost(&line.text);
+            bytes > MAX_CHUNK
+        });
+        ring.lines.range(last_dropped.map_or(0, |at| at + 1)..).cloned().collect()
     }
 
     /// Returns a channel with the sequence number of the next line.

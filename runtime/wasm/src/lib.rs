@@ -31,6 +31,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use driver::clock::now;
+use driver::data::{BackendError, ContainerFiles, Halted};
 use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Registry, Reports, stop_all};
 use driver::logs::{Clock, LogChunk, Logs, lock};
@@ -292,6 +293,12 @@ impl Driver for Wasm {
 
     async fn stop(&self, id: &str, grace: Duration) {
         stop_all(self.workloads.get(id).into_iter().collect(), |workload| &workload.lifecycle, grace).await;
+    }
+
+    async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
+        let logs = self.workloads.get(id).map(|workload| Arc::clone(&workload.setup.logs));
+        self.stop(id, grace).await;
+        Ok(Halted::new(None, logs.map(|logs| logs.tail()).unwrap_or_default()))
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {

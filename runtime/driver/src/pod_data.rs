@@ -1,0 +1,124 @@
+//! What a driver knows about the data of one pod: its options, the volumes that must exist, and the latest report.
+
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+use tokio::sync::watch;
+
+use crate::data::{DataOptions, DataReport, PodOptions};
+use crate::lifecycle::{Ended, Lifecycle};
+use crate::logs::lock;
+use crate::spec::Restart;
+use crate::{Cause, Reason};
+
+/// The data of one pod, shared between its driver and its task.
+pub struct PodData {
+    options: watch::Sender<DataOptions>,
+    /// All persistent volumes that the pod has had.
+    known: Mutex<BTreeSet<String>>,
+    report: Mutex<Option<DataReport>>,
+}
+
+impl PodData {
+    /// Creates the state of a pod whose volumes the driver has yet to look at.
+    pub fn new(options: PodOptions) -> Self {
+        Self { options: watch::Sender::new(options.data), known: Mutex::new(options.volumes), report: Mutex::default() }
+    }
+
+    /// Returns the current options.
+    pub fn options(&self) -> DataOptions {
+        *self.options.borrow()
+    }
+
+    /// Replaces the options.
+    pub fn adjust(&self, options: DataOptions) {
+        self.options.send_if_modified(|known| std::mem::replace(known, options) != options);
+    }
+
+    /// Returns the options, with each later change.
+    pub fn follow(&self) -> watch::Receiver<DataOptions> {
+        self.options.subscribe()
+    }
+
+    /// Returns whether a pod with this policy runs again after its provider has stopped it.
+    pub fn resumes(&self, restart: Restart) -> bool {
+        restart != Restart::Never || self.options().resumes
+    }
+
+    /// Returns all persistent volumes that the pod has had.
+    pub fn known(&self) -> BTreeSet<String> {
+        lock(&self.known).clone()
+    }
+
+    /// Returns the latest report.
+    pub fn report(&self) -> Option<DataReport> {
+        lock(&self.report).clone()
+    }
+
+    /// Checks that no expected volume is missing, among those that the pod declares and those of its images.
+    ///
+    /// # Errors
+    /// The reason why the pod must not start. The report then names the missing volumes too, so that later starts expect them.
+    pub fn check(&self, declared: &[String], of_images: &[String], existing: &BTreeSet<String>) -> Result<(), Ended> {
+        let mut known = lock(&self.known);
+        if known.is_empty() && self.options().expects_data {
+            known.extend(if declared.is_empty() { of_images } else { declared }.iter().cloned());
+        }
+        if declared.iter().chain(of_images).all(|name| existing.contains(name) || !known.contains(name)) {
+            return Ok(());
+        }
+        let mut report = lock(&self.report);
+        let report = report.get_or_insert_default();
+        (report.is_missing, report.volumes) = (true, known.clone());
+        Err(Ended::Failure(Reason::new(Cause::NotStarted, "a volume with its data is missing at the provider")))
+    }
+
+    /// Notes the persistent volumes of a pod that has all that it needs, and reports a change.
+    pub async fn found(&self, volumes: BTreeSet<String>, lifecycle: &Lifecycle) {
+        lock(&self.known).extend(volumes.iter().cloned());
+        let has_changed = {
+            let mut report = lock(&self.report);
+            let report = report.get_or_insert_default();
+            let has_changed = report.is_missing || report.volumes != volumes;
+            (report.is_missing, report.volumes) = (false, volumes);
+            has_changed
+        };
+        if has_changed {
+            lifecycle.report(lifecycle.status()).await;
+        }
+    }
+
+    /// Notes the size of the pod's volumes and containers.
+    pub fn measured(&self, bytes: u64) {
+        lock(&self.report).get_or_insert_default().bytes = bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names<T: FromIterator<String>>(letters: &str) -> T {
+        letters.chars().map(String::from).collect()
+    }
+
+    #[test]
+    fn only_volumes_that_the_pod_has_had_and_still_mounts_can_be_missing() {
+        for (known, expects_data, declared, of_images, existing, starts) in [
+            ("", false, "a", "i", "", true),
+            ("ab", false, "ab", "", "a", false),
+            ("ai", true, "a", "i", "a", false),
+            ("ai", true, "ab", "j", "a", true),
+            ("", true, "ab", "", "a", false),
+            ("", true, "a", "i", "a", true),
+            ("", true, "", "i", "", false),
+        ] {
+            let mut options = PodOptions::default();
+            (options.volumes, options.data.expects_data) = (names(known), expects_data);
+            let data = PodData::new(options);
+            let result = data.check(&names::<Vec<_>>(declared), &names::<Vec<_>>(of_images), &names(existing));
+            assert_eq!(result.is_ok(), starts, "{known}, {declared}, {of_images}, {existing}");
+            assert_eq!(data.report().is_some_and(|report| report.is_missing), !starts);
+        }
+    }
+}
