@@ -1,6 +1,6 @@
 # Tombolo in a cluster that also gets virtual nodes from partners, with the default settings. Build the image first
 # (`just release`), and write its name in two places below. Then: kubectl apply -f deploy/kubernetes/virtual-nodes.yaml
-# `just manifest` renders this file from the chart with the digest 0eaadfbc279cf0fd.
+# `just manifest` renders this file from the chart with the digest fd35323148b0caa0.
 apiVersion: v1
 kind: Namespace
 metadata:
@@ -219,6 +219,10 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [create, delete, list]
+  # A namespace stays while it has a customer's data.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [list]
   - apiGroups: [node.k8s.io]
     resources: [runtimeclasses]
     verbs: [get]
@@ -290,10 +294,10 @@ rules:
     resources: [secrets]
     verbs: [create, delete]
   - apiGroups: [""]
-    resources: [configmaps]
+    resources: [configmaps, persistentvolumeclaims]
     verbs: [create, delete, patch]
   - apiGroups: [""]
-    resources: [limitranges, persistentvolumeclaims, resourcequotas, services]
+    resources: [limitranges, resourcequotas, services]
     verbs: [create, patch]
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]

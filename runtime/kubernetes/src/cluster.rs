@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use driver::pod::Place;
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use k8s_openapi::api::node::v1::RuntimeClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope, Resource};
@@ -34,7 +34,7 @@ const OWNER: &str = "tombolo.io/node";
 /// Label of a pod with its own name, for rules about this pod alone.
 pub(super) const POD: &str = "tombolo.io/pod";
 /// Annotation with the id of a workload.
-const WORKLOAD: &str = "tombolo.io/workload";
+pub(super) const WORKLOAD: &str = "tombolo.io/workload";
 /// Annotation with the machine whose capacity was sold.
 const MACHINE: &str = "tombolo.io/machine";
 /// Annotation of a pod that shares the Services behind its names with others.
@@ -139,6 +139,11 @@ impl Cluster {
         (self.namespace_of(contract_of(id)), object_name(name))
     }
 
+    /// Returns the same for a workload of which only the id is known.
+    pub(super) fn key_of(&self, id: &str) -> Key {
+        self.key(id, id.split_once('/').map_or(id, |(_, name)| name))
+    }
+
     /// Creates the object that owns everything of a pod: without an owner, `kubectl drain` refuses a pod.
     pub(super) async fn create_owner(&self, key: &Key) -> Result<OwnerReference, Error> {
         let metadata = ObjectMeta { name: Some(key.1.clone()), ..ObjectMeta::default() };
@@ -151,13 +156,6 @@ impl Cluster {
             controller: Some(true),
             block_owner_deletion: None,
         })
-    }
-
-    /// Separates a claim from its pod's other objects, so that it stays when they are deleted.
-    pub(super) async fn separate_claim(&self, namespace: &str, name: &str) -> Result<(), Error> {
-        let patch = Patch::Merge(serde_json::json!({ "metadata": { "ownerReferences": null } }));
-        let claims = self.api::<PersistentVolumeClaim>(namespace);
-        unless_missing(claims.patch_metadata(name, &PatchParams::default(), &patch).await.map(drop)).map(drop)
     }
 
     /// Returns the annotations of a workload's pod.

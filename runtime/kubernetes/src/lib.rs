@@ -9,6 +9,7 @@
 //! | `manifest.rs`, `status.rs` | a pod as the cluster takes it; the meaning of its status |
 //! | `access.rs`, `cluster.rs`, `errors.rs`, `watching.rs` | access to the API server; calls to it and their errors; the states of all pods |
 //! | `watched.rs`, `copies.rs` | objects of one kind with all changes; copies of this node's tables, for `kubectl get` |
+//! | `claims.rs` | persistent volumes |
 //! | `namespaces.rs`, `isolation.rs` | the namespaces of contracts; a test whether the cluster isolates their pods |
 //! | `machine.rs`, `capacity.rs` | a machine and the requests of a pod; the free capacity of all machines |
 //! | `gpus.rs`, `gpus/` | the GPUs of a machine: from device plugins and labels, or from ResourceSlices |
@@ -29,6 +30,7 @@ mod addresses;
 mod amount;
 mod calls;
 mod capacity;
+mod claims;
 mod cluster;
 mod connections;
 mod copies;
@@ -62,16 +64,18 @@ mod watching;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions};
 use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Lifecycle, Registry, Reports, stop_all};
 use driver::logs::{Clock, LogChunk, Logs, lock};
 use driver::network::Network;
 use driver::pod::PodSpec;
+use driver::pod_data::PodData;
 use driver::spec::Spec;
 use driver::{CallError, ConnectError, Driver, Event, StartError, Status, Usage};
 use futures::future::BoxFuture;
@@ -286,7 +290,7 @@ impl Kubernetes {
             let workloads_of = |contract: &str| self.workloads.select(|id, _| contract_of(id) == contract);
             let mut failure = None;
             for ended in before.difference(&live).filter(|contract| workloads_of(contract).is_empty()) {
-                if let Err(error) = self.cluster.remove_namespace(&self.cluster.namespace_of(ended)).await {
+                if let Err(error) = self.cluster.remove_contract(&self.cluster.namespace_of(ended)).await {
                     // The next call finds it again.
                     lock(&self.contracts).insert(ended.clone());
                     failure = Some(error);
@@ -360,24 +364,39 @@ impl Kubernetes {
         addresses
     }
 
-    /// Stops the pod of a workload without a task, and waits for its end: the next pod must not meet it on its volumes.
-    async fn end_pod(&self, id: &str, grace: Duration) -> Result<(), kube::Error> {
-        let parameters = DeleteParams::default().grace_period(u32::try_from(grace.as_secs()).unwrap_or(u32::MAX));
-        for (_, key) in self.cluster.workloads().await?.into_iter().filter(|(other, _)| other == id) {
-            let pods = self.cluster.api::<Pod>(&key.0);
+    /// Stops a workload without a task, and returns its claims. Waits for its end: the next pod must not meet it on its volumes.
+    async fn end_pod(&self, id: &str, grace: Duration) -> Result<BTreeSet<String>, kube::Error> {
+        let (cluster, all) = (&self.cluster, self.cluster.workloads().await?);
+        let found = all.iter().find(|(other, _)| other == id).map(|(_, key)| key);
+        let key = found.cloned().unwrap_or_else(|| cluster.key_of(id));
+        let pods = cluster.api::<Pod>(&key.0);
+        let delete = async |grace: Duration| {
+            let parameters = DeleteParams::default().grace_period(u32::try_from(grace.as_secs()).unwrap_or(u32::MAX));
             unless_missing(pods.delete(&key.1, &parameters).await.map(drop))?;
             while pods.get_opt(&key.1).await?.is_some() {
                 tokio::time::sleep(task::RETRY_PAUSE).await;
             }
+            Ok::<_, kube::Error>(())
+        };
+        if found.is_some() {
+            match tokio::time::timeout(grace.saturating_add(task::LOST_TIMEOUT), delete(grace)).await {
+                Ok(deleted) => deleted?,
+                // A machine that is gone never reports the end of its pods.
+                Err(_) => with_timeout(delete(Duration::ZERO)).await?,
+            }
+        } else if all.iter().any(|(_, other)| *other == key)
+            || cluster.contracts().await?.iter().all(|(name, _)| *name != key.0)
+        {
+            return cluster.claims_of(id, &key).await;
         }
-        Ok(())
+        cluster.remove_objects(id, &key).await
     }
 
-    /// Removes everything of the workloads that `is_gone` selects, which have no task.
+    /// Removes the workloads without claims that `is_gone` selects, which have no task.
     async fn remove_pods(&self, is_gone: impl Fn(&str) -> bool) -> Result<(), kube::Error> {
         let mut living = BTreeSet::new();
         for (id, key) in self.cluster.workloads().await? {
-            if !is_gone(&id) {
+            if !is_gone(&id) || !self.cluster.claims_of(&id, &key).await?.is_empty() {
                 living.insert(key.0);
                 continue;
             }
@@ -386,11 +405,15 @@ impl Kubernetes {
         }
         for (namespace, contract) in self.cluster.contracts().await? {
             if !living.contains(&namespace) && is_gone(&format!("{contract}/")) {
-                self.cluster.remove_namespace(&namespace).await?;
+                self.cluster.remove_contract(&namespace).await?;
             }
         }
         Ok(())
     }
+}
+
+fn failure(error: kube::Error) -> BackendError {
+    BackendError::new(message(&error))
 }
 
 #[async_trait]
@@ -404,6 +427,10 @@ impl Driver for Kubernetes {
     }
 
     async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
+        self.start_pod_with(pod, PodOptions::default()).await
+    }
+
+    async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
         // A contract made by hand has not asked for the runtime.
         if pod.pod.needs_compose() {
             let text =
@@ -413,15 +440,22 @@ impl Driver for Kubernetes {
         let id = pod.id.clone();
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
-            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone())),
+            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
+            data: PodData::new(options),
             key: self.cluster.key(&id, &pod.name),
             report: watch::Sender::default(),
             cluster: Arc::clone(&self.cluster),
             grace: pod.grace().min(self.longest_grace),
             spec: Arc::new(pod),
-            keeps_data: AtomicBool::new(false),
+            left: OnceLock::new(),
         });
         self.workloads.insert(&id, &workload)?;
+        if workload.data.options().lifetimes == Lifetimes::Docker {
+            workload.logs.note(
+                "its provider is a Kubernetes cluster: files outside of declared volumes are lost at each restart, even those in \
+                 an image's VOLUME, and `disk` doesn't raise their limit",
+            );
+        }
         let backoff =
             Backoff { first: self.config.backoff, longest: self.config.backoff_longest, well_after: Duration::MAX };
         let (workload_of_task, network) = (Arc::clone(&workload), Arc::clone(&self.config.network));
@@ -443,9 +477,8 @@ impl Driver for Kubernetes {
             changes.send_modify(|count| *count += 1);
             if is_last
                 && has_ended
-                && !workload.keeps_data.load(Ordering::Relaxed)
                 && !workload.lifecycle.is_closing()
-                && let Err(error) = cluster.remove_namespace(namespace).await
+                && let Err(error) = cluster.remove_contract(namespace).await
             {
                 tracing::warn!(namespace, error = message(&error), "cannot remove a namespace yet");
             }
@@ -454,27 +487,47 @@ impl Driver for Kubernetes {
         Ok(())
     }
 
-    async fn stop(&self, id: &str, grace: Duration) {
-        let known: Vec<_> = self.workloads.get(id).into_iter().collect();
-        if known.is_empty()
-            && let Err(error) = self.remove_pods(|other| other == id).await
-        {
-            tracing::warn!(id, error = message(&error), "cannot remove a pod of an earlier run");
+    async fn adjust(&self, id: &str, options: DataOptions) {
+        if let Some(workload) = self.workloads.get(id) {
+            workload.data.adjust(options);
         }
-        stop_all(known, |workload| &workload.lifecycle, grace).await;
+    }
+
+    fn data(&self, id: &str) -> Option<DataReport> {
+        self.workloads.get(id)?.data.report()
+    }
+
+    /// The API server doesn't know the bytes in a volume.
+    async fn halt(&self, id: &str, grace: Duration, _files: ContainerFiles) -> Result<Halted, BackendError> {
+        let workload = self.workloads.get(id);
+        stop_all(workload.iter().cloned().collect(), |workload| &workload.lifecycle, grace).await;
+        let mut report = DataReport::default();
+        report.volumes = match workload.as_ref().and_then(|workload| workload.left.get()) {
+            Some(claims) => claims.clone(),
+            None => {
+                let ended =
+                    self.reports.closing.run_until_cancelled(self.end_pod(id, grace.min(self.longest_grace))).await;
+                ended.ok_or_else(|| BackendError::new(StartError::ShuttingDown))?.map_err(failure)?
+            }
+        };
+        let data = Some(report).filter(|report| !report.volumes.is_empty());
+        Ok(Halted::new(data, workload.map(|workload| workload.logs.tail()).unwrap_or_default()))
+    }
+
+    async fn delete_data(&self, id: &str, reason: Deletion) -> Result<(), BackendError> {
+        self.cluster.delete_data(id, &self.cluster.key_of(id), reason).await.map_err(failure)
+    }
+
+    async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
+        self.cluster.with_data().await.map_err(failure)
+    }
+
+    async fn stop(&self, id: &str, grace: Duration) {
+        driver::stops::stop(self, id, grace).await;
     }
 
     async fn stop_and_keep(&self, id: &str, grace: Duration) -> Option<u64> {
-        let Some(workload) = self.workloads.get(id) else {
-            if let Ok(Err(error)) = tokio::time::timeout(grace + task::LOST_TIMEOUT, self.end_pod(id, grace)).await {
-                tracing::warn!(id, error = message(&error), "cannot stop a pod of an earlier run");
-            }
-            self.stop(id, grace).await;
-            return Some(0);
-        };
-        workload.keeps_data.store(true, Ordering::Relaxed);
-        stop_all(vec![Arc::clone(&workload)], |workload| &workload.lifecycle, grace).await;
-        workload.spec.pod.keeps_data().then_some(0)
+        driver::stops::stop_and_keep(self, id, grace).await
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {

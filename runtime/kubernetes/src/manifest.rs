@@ -198,7 +198,7 @@ pub(super) fn changed_files(
 }
 
 /// Returns the name of the object with the data of a pod's volume.
-pub(super) fn claim_name(pod: &str, number: usize) -> String {
+fn claim_name(pod: &str, number: usize) -> String {
     format!("{pod}-{number}")
 }
 

@@ -32,7 +32,7 @@ pub(super) fn of(pod: &Pod, memory: &str) -> Meaning {
     let is_disrupted =
         status.conditions.iter().flatten().any(|it| it.type_ == "DisruptionTarget" && it.status == "True");
     let is_removed = pod.metadata.deletion_timestamp.is_some() || is_disrupted;
-    if is_removed && (phase != "Succeeded" || restarts) {
+    if is_removed && (phase != "Succeeded" || restarts || is_disrupted || ran_when_deleted(pod, &status)) {
         return Meaning::Lost("the cluster is removing its pod".to_owned());
     }
     match phase {
@@ -41,6 +41,18 @@ pub(super) fn of(pod: &Pod, memory: &str) -> Meaning {
         "Failed" => failed(&status, memory),
         _ => Meaning::Status(unfinished(pod, &status, memory)),
     }
+}
+
+/// Returns whether a pod has ended only after its deletion. One that had ended before gets no grace period.
+fn ran_when_deleted(pod: &Pod, status: &PodStatus) -> bool {
+    let ended = containers(status).filter_map(|it| it.state.as_ref()?.terminated.as_ref()?.finished_at.as_ref()).max();
+    pod.metadata.deletion_grace_period_seconds > Some(0) || ended > pod.metadata.deletion_timestamp.as_ref()
+}
+
+/// Returns whether one of a pod's containers has run.
+pub(super) fn has_started(pod: &Pod) -> bool {
+    let mut states = pod.status.iter().flat_map(containers).flat_map(|it| it.state.iter().chain(&it.last_state));
+    states.any(|state| state.running.is_some() || state.terminated.is_some())
 }
 
 /// Returns whether a pod accepts connections.
@@ -210,6 +222,21 @@ mod tests {
             meaning(json!({"phase": "Pending", "containerStatuses": statuses})),
             failed(Cause::NotStarted, "cannot get image 'shop/web:1'")
         );
+    }
+
+    #[test]
+    fn exit_with_zero_after_a_deletion_or_an_eviction_is_no_success() {
+        let deleted = |grace: u32, ended: &str| {
+            let statuses = container(json!({"terminated": {"exitCode": 0, "finishedAt": ended}}), json!({}));
+            let metadata = json!({"deletionTimestamp": "2026-01-01T12:00:00Z", "deletionGracePeriodSeconds": grace});
+            let pod = json!({"metadata": metadata, "status": {"phase": "Succeeded", "containerStatuses": statuses}});
+            of(&serde_json::from_value(pod).unwrap(), "")
+        };
+        assert!(matches!(deleted(30, "2026-01-01T11:59:31Z"), Meaning::Lost(_)));
+        assert!(matches!(deleted(0, "2026-01-01T12:00:01Z"), Meaning::Lost(_)));
+        assert_eq!(deleted(0, "2026-01-01T11:00:00Z"), Meaning::Status(Status::Succeeded));
+        let disrupted = json!([{"type": "DisruptionTarget", "status": "True"}]);
+        assert!(matches!(meaning(json!({"phase": "Succeeded", "conditions": disrupted})), Meaning::Lost(_)));
     }
 
     #[test]

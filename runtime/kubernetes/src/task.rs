@@ -1,7 +1,8 @@
 //! The task of one workload: creates its pod, follows it, and replaces it if the cluster ends it.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use driver::library::{self, Library};
@@ -9,23 +10,24 @@ use driver::lifecycle::{Backoff, Ended, Lifecycle, Restarts, backing_off};
 use driver::logs::Logs;
 use driver::network::Network;
 use driver::pod::{Place, PodSpec};
+use driver::pod_data::PodData;
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use futures::future::join_all;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kernel::Quantity;
 use kube::api::DeleteParams;
 use kube::{Api, Error, ResourceExt as _};
-use rear_proto::pod::{PodReport, VolumeSource};
+use rear_proto::pod::PodReport;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::cluster::{Cluster, POD, contract_of};
+use super::cluster::{Cluster, POD, WORKLOAD, contract_of};
 use super::errors::{code, message, unless_missing};
 use super::files;
 use super::images::{Images, PodImages};
-use super::manifest::{Objects, claim_name};
+use super::manifest::Objects;
 use super::names::PodNames;
 use super::placement::Placement;
 use super::service_slots::NO_SERVICES;
@@ -55,8 +57,9 @@ pub(super) struct Workload {
     pub(super) key: Key,
     /// The state of its containers, for the customer.
     pub(super) report: watch::Sender<PodReport>,
-    /// Whether its claims stay when it is stopped.
-    pub(super) keeps_data: AtomicBool,
+    pub(super) data: PodData,
+    /// The claims that its task has left; unset if that has not removed everything else.
+    pub(super) left: OnceLock<BTreeSet<String>>,
 }
 
 /// The task of one workload.
@@ -90,32 +93,55 @@ impl PodTask {
         if lifecycle.is_closing() {
             return lifecycle.report(Status::Stopped).await;
         }
-        if self.workload.keeps_data.load(Ordering::Relaxed) && !self.keep_claims().await {
-            return lifecycle.report(Status::Stopped).await;
-        }
-        // The objects of the pod go with this one.
-        let removed = cluster.api::<ConfigMap>(&key.0).delete(&key.1, &DeleteParams::background()).await;
-        if let Err(error) = unless_missing(removed.map(drop)) {
-            tracing::warn!(id = self.workload.spec.id, error = message(&error), "cannot remove the objects of a pod");
-        }
+        self.remove_objects().await;
         cluster.pods.forget(key);
         lifecycle.report(Status::Stopped).await;
     }
 
-    /// Lets the claims of a pod outlive its other objects. Repeats it until it succeeds, or returns `false` if the node stops.
-    async fn keep_claims(&self) -> bool {
-        let Workload { spec, lifecycle, cluster, key, .. } = &*self.workload;
-        let volumes = spec.pod.volumes.iter().enumerate();
-        for (number, _) in volumes.filter(|(_, volume)| matches!(volume.source, VolumeSource::Kept { .. })) {
-            while let Err(error) = cluster.separate_claim(&key.0, &claim_name(&key.1, number)).await {
-                tracing::warn!(id = spec.id, error = message(&error), "cannot keep the data of a pod yet");
-                tokio::select! {
-                    () = tokio::time::sleep(RETRY_PAUSE) => {}
-                    () = lifecycle.closing() => return false,
+    /// Removes all objects of the pod except its claims. Repeats that until it succeeds, or the node stops.
+    async fn remove_objects(&self) {
+        let Workload { spec, lifecycle, cluster, key, left, data, .. } = &*self.workload;
+        loop {
+            let removed = if spec.pod.keeps_data() || !data.known().is_empty() {
+                cluster.remove_objects(&spec.id, key).await
+            } else {
+                cluster.remove_owner(key).await.map(|()| BTreeSet::new())
+            };
+            match removed {
+                Ok(claims) => return drop(left.set(claims)),
+                // Without the namespace, this node has no rights there either.
+                Err(error) if code(&error) == 403 => return,
+                Err(error) => {
+                    tracing::warn!(id = spec.id, error = message(&error), "cannot remove the objects of a pod yet")
                 }
             }
+            tokio::select! {
+                () = tokio::time::sleep(RETRY_PAUSE) => {}
+                () = lifecycle.closing() => return,
+            }
         }
-        true
+    }
+
+    /// Checks that no expected claim of the pod is missing.
+    async fn check_claims(&self, claims: &[PersistentVolumeClaim]) -> Result<(), Ended> {
+        let Workload { spec, cluster, key, data, .. } = &*self.workload;
+        let declared: Vec<_> = claims.iter().map(PersistentVolumeClaim::name_any).collect();
+        let (mut existing, mut is_ending) = (BTreeSet::new(), false);
+        for name in &declared {
+            match cluster.adopt_claim(&spec.id, &key.0, name).await.map_err(|error| self.refusal(&error))? {
+                Some(claim) if claim.deletion_timestamp.is_some() => is_ending = true,
+                claim => existing.extend(claim.map(|_| name.clone())),
+            }
+        }
+        data.check(&declared, &[], &existing)?;
+        if is_ending {
+            return Err(Ended::Failure(Reason::new(
+                Cause::NotStarted,
+                "the cluster is still deleting an earlier volume",
+            )));
+        }
+        data.found(&existing & &data.known(), &self.workload.lifecycle).await;
+        Ok(())
     }
 
     /// Runs until the pod ends without a stop; returns the final status.
@@ -159,9 +185,10 @@ impl PodTask {
         let objects = Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref());
         let mut objects = objects.map_err(Ended::Final)?;
         images.rename(&mut objects.pod);
+        let claims = objects.claims.iter().map(PersistentVolumeClaim::name_any).collect();
         Box::pin(self.create(objects, owner, shares_services)).await?;
         tokio::select! {
-            ended = self.follow() => ended,
+            ended = self.follow(&claims) => ended,
             () = files::serve(cluster, key.clone(), folders) => unreachable!("it serves for ever"),
             () = names.follow() => Err(Ended::Failure(Reason::new(Cause::Lost, "the names of other workloads ended"))),
         }
@@ -169,20 +196,25 @@ impl PodTask {
 
     /// Creates the pod, unless it runs already, from before a restart of this node.
     async fn create(&self, objects: Objects, owner: OwnerReference, shares_services: bool) -> Result<(), Ended> {
-        let Workload { spec, cluster, key, .. } = &*self.workload;
+        let Workload { spec, cluster, key, data, .. } = &*self.workload;
+        self.check_claims(&objects.claims).await?;
         let (digest, refusal) = (spec.digest(), |error| self.refusal(&error));
         let pods = cluster.api::<Pod>(&key.0);
         let found = pods.get_opt(&key.1).await.map_err(refusal)?;
-        let is_finished =
-            |pod: &Pod| matches!(status::of(pod, ""), Meaning::Lost(_) | Meaning::Status(Status::Failed { .. }));
+        // A workload without restarts never runs twice: the end of this pod is its result.
+        let is_replaced = |pod: &Pod| match status::of(pod, "") {
+            Meaning::Lost(_) => data.resumes(spec.restart),
+            Meaning::Status(status) => matches!(status, Status::Failed { .. }) && spec.restart != Restart::Never,
+        };
         tokio::spawn(Arc::clone(cluster).remove_old_endpoints(key.0.clone()));
         if let Some(pod) = found {
-            // A workload without restarts never runs twice: the end of this pod is its result.
-            if Cluster::is_same(&pod, spec) && (spec.restart == Restart::Never || !is_finished(&pod)) {
+            if Cluster::is_same(&pod, spec) && !is_replaced(&pod) {
                 cluster.pods.set(key, Some(pod));
                 return Ok(());
             }
             self.remove_pod().await;
+            // Whoever has deleted the pod may have deleted a claim during its grace period.
+            self.check_claims(&objects.claims).await?;
         }
         let owners = Some(vec![owner]);
         let Objects { mut pod, secrets, claims } = objects;
@@ -197,7 +229,7 @@ impl PodTask {
             cluster.replace::<Secret>(&key.0, secret).await.map_err(refusal)?;
         }
         for mut claim in claims {
-            claim.metadata.owner_references.clone_from(&owners);
+            claim.annotations_mut().insert(WORKLOAD.to_owned(), spec.id.clone());
             cluster.apply(&key.0, claim).await.map_err(refusal)?;
         }
         pod.metadata.owner_references = owners;
@@ -237,7 +269,7 @@ impl PodTask {
     }
 
     /// Reports the pod's status until it ends.
-    async fn follow(&self) -> Result<Status, Ended> {
+    async fn follow(&self, claims: &BTreeSet<String>) -> Result<Status, Ended> {
         let Workload { spec, lifecycle, logs, cluster, key, report, .. } = &*self.workload;
         let memory = Quantity::bytes(spec.limits.memory_bytes).to_string();
         let mut pod = cluster.pods.follow(key);
@@ -253,6 +285,10 @@ impl PodTask {
             let now = pod.borrow_and_update().clone();
             if let Some(pod) = &now {
                 report.send_if_modified(|known| std::mem::replace(known, report::of(pod)) != *known);
+                // Until then the claims are empty, and must not tie the workload to this provider.
+                if status::has_started(pod) {
+                    self.workload.data.found(claims.clone(), lifecycle).await;
+                }
             }
             let meaning = match &now {
                 Some(pod) => status::of(pod, &memory),
@@ -263,7 +299,7 @@ impl PodTask {
             };
             match meaning {
                 // It may have done a part of its work.
-                Meaning::Lost(reason) if spec.restart == Restart::Never => {
+                Meaning::Lost(reason) if !self.workload.data.resumes(spec.restart) => {
                     break Ok(Status::Failed { reason: Reason::new(Cause::Lost, reason) });
                 }
                 Meaning::Lost(reason) => break Err(Ended::Failure(Reason::new(Cause::Lost, reason))),

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use driver::{Driver as _, Status};
+use driver::data::{ContainerFiles, DataOptions, PodOptions};
+use driver::{Cause, Driver as _, Status};
 use memory_cluster::Fault;
+use rear_proto::workload::LogLine;
 use serde_json::json;
 use tokio::join;
 
-use crate::provider::{Provider, WEB, beside, namespace, pass, room, soon, web, web_with, workload};
+use crate::provider::{Provider, WEB, beside, job, namespace, pass, room, soon, web, web_with, workload};
 
 /// Waits until the pod is deleted with this grace period.
 async fn until_grace(provider: &Provider, pod: &str, seconds: u64) {
@@ -145,4 +147,33 @@ async fn wait_before_a_stop_fits_into_the_grace_period_of_the_provider() {
     let wait = Some(rear_proto::pod::PreStop::Sleep(15));
     let pod = provider.run(web_with(|spec| spec.pod.containers[0].pre_stop = wait)).await;
     assert_eq!(provider.object(&pod)["spec"]["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"], 10);
+}
+
+#[tokio::test(start_paused = true)]
+async fn halt_fails_while_a_pod_of_an_earlier_run_may_be_running() {
+    let (mut provider, pod) = Provider::running(web()).await;
+    provider.restart().await;
+    let _ = provider.fail(1, "DELETE", &pod, Fault::Refused(500));
+    let halt = || soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Keep));
+    halt().await.unwrap_err();
+    assert_eq!((halt().await.unwrap().data, provider.api.find(&pod)), (None, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn halt_returns_the_log_with_the_lines_of_the_earlier_run() {
+    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    options.earlier_log = vec![LogLine { seq: 7, stderr: false, text: "saved".to_owned() }];
+    provider.driver.start_pod_with(web(), options).await.unwrap();
+    let log = soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Keep)).await.unwrap().log;
+    assert_eq!((log[0].seq, log[0].text.as_str()), (0, "saved"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_without_restarts_runs_again_after_a_deletion_if_it_resumes() {
+    let ((provider, pod), mut options) = (Provider::running(job()).await, DataOptions::default());
+    options.resumes = true;
+    provider.driver.adjust(WEB, options).await;
+    provider.remove(&pod);
+    assert_eq!(provider.back_off(WEB).await.cause, Some(Cause::Lost));
+    provider.scheduled(WEB).await;
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use driver::data::{ContainerFiles, Deletion, PodOptions};
 use driver::pod::PodSpec;
-use driver::{CallError, Driver as _};
+use driver::{CallError, Cause, Driver as _};
 use memory_cluster::Fault;
 use rear_proto::pod::{Bundle, File, Mount, Value, Volume, VolumeSource};
 use serde_json::json;
@@ -156,19 +157,22 @@ async fn data_is_kept_although_the_node_shuts_down_during_the_stop() {
         provider.driver.shutdown().await;
     };
     tokio::join!(stop_and_keep(&provider), closing);
-    assert!(provider.stays(&beside(&pod, "configmaps/web")), "it still owns the claim");
+    assert!(provider.stays(&beside(&pod, "configmaps/web")), "it may own a claim of an earlier version");
 }
 
 #[tokio::test(start_paused = true)]
-async fn data_of_an_earlier_run_is_kept_until_its_contract_is_gone() {
+async fn data_of_an_earlier_run_is_kept_until_it_is_deleted() {
     let (mut provider, pod) = Provider::running(database()).await;
     provider.restart().await;
     assert_eq!(stop_and_keep(&provider).await, Some(0));
     provider.driver.remove_leftovers(&|_| false).await;
     assert!(provider.api.find(&pod).is_none() && provider.stays(&beside(&pod, CLAIM)));
-    assert!(provider.stays(&namespace(&pod)) && provider.stays(&beside(&pod, "configmaps/web")));
     provider.driver.remove_leftovers(&|_| true).await;
+    assert!(provider.stays(&namespace(&pod)) && provider.stays(&beside(&pod, CLAIM)));
+    provider.driver.delete_data(WEB, Deletion::Expired).await.unwrap();
     provider.until_gone(&beside(&pod, CLAIM)).await;
+    provider.driver.remove_leftovers(&|_| true).await;
+    provider.until_gone(&namespace(&pod)).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,4 +193,55 @@ async fn changed_pod_gets_the_data_after_that_of_an_earlier_run_has_had_its_grac
 async fn workload_without_a_kept_volume_leaves_no_data() {
     let (provider, _) = Provider::running(web()).await;
     assert_eq!(stop_and_keep(&provider).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_outlives_a_sweep_and_the_end_of_its_contract() {
+    let (provider, pod) = Provider::running(database()).await;
+    provider.hold(&[&room("shop", 1000)]).await;
+    soon(provider.driver.sweep(&[].into())).await;
+    provider.hold(&[]).await;
+    provider.until_gone(&beside(&pod, "services/web-names")).await;
+    assert!(provider.stays(&namespace(&pod)) && provider.stays(&beside(&pod, CLAIM)));
+    assert_eq!(provider.driver.with_data().await, Ok([WEB.to_owned()].into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_of_an_earlier_version_is_found_and_outlives_its_owner() {
+    let (mut provider, pod) = Provider::running(database()).await;
+    let (claim, owners) = (beside(&pod, CLAIM), provider.object(&pod)["metadata"]["ownerReferences"].take());
+    provider.restart().await;
+    provider.api.edit(&claim, |claim| {
+        claim["metadata"]["annotations"] = json!({});
+        claim["metadata"]["ownerReferences"] = owners;
+    });
+    assert_eq!(provider.driver.with_data().await, Ok([WEB.to_owned()].into()));
+    let halted = soon(provider.driver.halt(WEB, Duration::ZERO, ContainerFiles::Remove)).await.unwrap();
+    provider.until_gone(&beside(&pod, "services/web-names")).await;
+    assert!(halted.data.is_some() && provider.stays(&claim));
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_waits_while_one_of_its_claims_is_missing() {
+    let mut spec = with_volume(VolumeSource::Kept { size: 1 });
+    spec.pod.volumes.push(Volume { name: "more".to_owned(), source: VolumeSource::Kept { size: 1 } });
+    let (provider, pod) = Provider::running(spec).await;
+    let (claim, backup) = (beside(&pod, CLAIM), provider.object(&beside(&pod, CLAIM)));
+    provider.remove(&claim);
+    provider.remove(&pod);
+    let is_missing = || provider.driver.data(WEB).unwrap().is_missing;
+    provider.until("it misses the claim", is_missing).await;
+    assert_eq!((provider.api.find(&claim), provider.pod_of(WEB)), (None, None));
+    provider.api.create(&claim, backup).unwrap();
+    provider.scheduled(WEB).await;
+    assert!(!is_missing());
+}
+
+#[tokio::test(start_paused = true)]
+async fn pod_that_expects_data_gets_no_new_claim() {
+    let (provider, mut options) = (Provider::new().await, PodOptions::default());
+    options.data.expects_data = true;
+    provider.driver.start_pod_with(database(), options).await.unwrap();
+    assert_eq!(provider.back_off(WEB).await.cause, Some(Cause::NotStarted));
+    assert_eq!(provider.driver.with_data().await, Ok([].into()));
 }
