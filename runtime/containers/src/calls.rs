@@ -46,7 +46,9 @@ impl Workload {
     /// Carries out a call. `clock` returns the time in milliseconds.
     pub(super) async fn call(self: &Arc<Self>, PodCall { action, upgrade }: PodCall, clock: Option<&Clock>) -> Answer {
         match action {
-            PodAction::Read { container, path } => Ok(self.read_files(self.container(&container)?, &path).await),
+            PodAction::Read { container, path } => {
+                Ok(self.read_files(&container, self.container(&container)?, &path).await)
+            }
             PodAction::Write { container, path } => Ok(self.write_files(self.container(&container)?, &path).await),
             PodAction::Usage => self.usage().await,
             PodAction::Logs { container, lines } => self.output(&self.container(&container)?, &lines, clock).await,

@@ -1,12 +1,13 @@
 //! Gives each pod its GPUs among those of its contract.
 //!
 //! The manager chooses the devices of a contract. A label on the container of a pod's namespace names the pod's share of them,
-//! so it has the same ones after a restart of the node or of the engine. No other pod gets a device while that container exists.
+//! so it has the same ones after a restart of the node or of the engine. No other pod gets a device while that container runs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::time::Duration;
 
 use bollard::models::DeviceRequest;
+use driver::data::ContainerFiles;
 use driver::lifecycle::Ended;
 use driver::pod::PodSpec;
 use driver::{Cause, Reason};
@@ -14,6 +15,7 @@ use tokio::sync::Mutex;
 
 use super::engine::Engine;
 use super::errors::lost;
+use super::parts::Parts;
 
 /// The GPUs of the pods of this run, by their ids. A pod has them before its containers exist.
 #[derive(Default)]
@@ -28,11 +30,11 @@ pub(super) struct Claim {
 }
 
 impl Claims {
-    /// Chooses the GPUs of a pod. `folders` has the files of all pods.
+    /// Chooses the GPUs of a pod.
     ///
     /// # Errors
     /// A final one if the contract lacks them; otherwise, other pods have yet to end.
-    pub(super) async fn take(&self, engine: &Engine, spec: &PodSpec, folders: &Path) -> Result<Claim, Ended> {
+    pub(super) async fn take(&self, engine: &Engine, spec: &PodSpec) -> Result<Claim, Ended> {
         let count = usize::try_from(spec.place.gpus).unwrap_or(usize::MAX);
         if count == 0 {
             return Ok(Claim::default());
@@ -41,21 +43,25 @@ impl Claims {
             return Err(Ended::Final("the provider's machine has no GPU for this contract".to_owned()));
         }
         let mut claims = self.0.lock().await;
-        let mut labelled = engine.labelled_gpus().await.map_err(lost)?;
-        let before = labelled.remove(&spec.id).unwrap_or_default();
+        let mut pods = engine.pods().await.map_err(lost)?;
+        let before = pods.remove(&spec.id).unwrap_or_default().gpus;
         claims.remove(&spec.id);
         // The manager has given these devices to this contract, so a pod of another one without a task is a leftover.
-        let is_leftover = |id: &String, devices: &mut Vec<String>| {
+        let is_leftover = |id: &String, parts: &mut Parts| {
             contract(id) != contract(&spec.id)
                 && !claims.contains_key(id)
-                && devices.iter().any(|it| spec.place.devices.contains(it))
+                && parts.gpus.iter().any(|it| spec.place.devices.contains(it))
         };
-        let leftovers: BTreeMap<_, _> = labelled.extract_if(.., is_leftover).collect();
-        if !leftovers.is_empty() {
-            engine.remove_pods(folders, |id| leftovers.contains_key(id), false).await.map_err(lost)?;
+        let leftovers: Vec<_> = pods.extract_if(.., is_leftover).collect();
+        for (id, parts) in leftovers {
+            engine.release(&id, parts, Duration::ZERO, ContainerFiles::Keep).await.map_err(lost)?;
         }
-        let taken = labelled.values().chain(claims.values()).flatten().collect();
-        let Some(devices) = choose(&spec.place.devices, &before, &taken, count) else {
+        let beside = |holds: fn(&&Parts) -> bool| {
+            let taken = pods.values().filter(holds).map(|parts| &parts.gpus).chain(claims.values()).flatten().collect();
+            choose(&spec.place.devices, &before, &taken, count)
+        };
+        // A stopped pod that only keeps its files gives way if there are no other devices.
+        let Some(devices) = beside(|_| true).or_else(|| beside(|it| !it.keeps_files || !it.running.is_empty())) else {
             return Err(Ended::Failure(Reason::new(Cause::NotStarted, "another workload still has the GPU")));
         };
         claims.insert(spec.id.clone(), devices.clone());

@@ -5,12 +5,13 @@
 //! | `facts.rs` | the engine's folder, its free space, and whether it has quotas |
 //! | `floor.rs` | the space that must stay free, and the stages of a shortage |
 //! | `accounts.rs` | decides which pod must stop |
-//! | `meter.rs` | measures one pod |
+//! | `meter.rs`, `stopped.rs` | measures a running pod; a stopped one |
 
 mod accounts;
 mod facts;
 mod floor;
 mod meter;
+mod stopped;
 
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, Weak};

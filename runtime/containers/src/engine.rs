@@ -1,48 +1,36 @@
 //! Calls to the container engine, Docker or Podman.
 #![allow(clippy::disallowed_types, reason = "the engine's client takes hash maps, and their order doesn't matter")]
 
-use std::collections::{BTreeMap, HashMap};
-use std::path::Path;
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use bollard::Docker;
 use bollard::errors::Error;
 use bollard::exec::{CreateExecOptions, StartExecResults};
-use bollard::models::{
-    ContainerCreateBody, ContainerInspectResponse, ContainerStateStatusEnum, SystemInfo, VolumeCreateRequest,
-};
+use bollard::models::{ContainerCreateBody, ContainerInspectResponse, SystemInfo, VolumeCreateRequest};
 use bollard::query_parameters::{
-    CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, ListContainersOptionsBuilder,
-    ListVolumesOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder, RemoveVolumeOptions,
+    CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, RemoveContainerOptionsBuilder,
     StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
-use bollard::{Docker, container::LogOutput};
-use driver::pod::PodSpec;
-use futures::{Stream, StreamExt as _};
+use futures::StreamExt as _;
+use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
 
 use super::cgroups;
 use super::disk::{Disk, EngineFacts};
-use super::errors::{NO_DEVICES, is_missing};
+use super::errors::{NO_DEVICES, is_missing, unless_missing};
 use super::finding;
 use super::images::Images;
+use super::labels::{GPUS, KEPT, OWNER, SPEC, WORKLOAD};
 use super::processors::Processors;
-use super::volumes::{PlannedVolume, Storage};
+use super::volumes::PlannedVolume;
 
 /// The start of the names of all containers, volumes and folders of pods.
 pub(super) const NAME_PREFIX: &str = "tombolo-";
-/// Label with the node that owns a container or a volume.
-const OWNER: &str = "io.tombolo.node";
-/// Label with the workload's id.
-const WORKLOAD: &str = "io.tombolo.workload";
-/// Label with the digest of the pod's specification, by which a restarted node recognises its containers.
-const SPEC: &str = "io.tombolo.spec";
-/// Label with the GPUs of a pod, separated by spaces.
-const GPUS: &str = "io.tombolo.gpus";
-/// Label of volumes that survive restarts of the pod.
-const KEPT: &str = "io.tombolo.kept";
 /// Pause between two looks at a container whose wait has ended early.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks at a container before an engine that doesn't respond counts as lost.
@@ -55,7 +43,11 @@ pub(super) struct Engine {
     pub(super) docker: Docker,
     pub(super) images: Images,
     pub(super) disk: Arc<Disk>,
-    owner: String,
+    pub(super) owner: String,
+    /// The folder with the folders of all pods.
+    pub(super) folder: PathBuf,
+    /// Whether it is Docker, and not Podman.
+    pub(super) is_docker: bool,
     pub(super) processors: Processors,
     /// Whether namespaces start without the engine's network ([`has_slow_network`]).
     pub(super) skips_network: AtomicBool,
@@ -65,7 +57,7 @@ pub(super) struct Engine {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Exit {
     /// Its program has ended.
-    Ended { code: i64, out_of_memory: bool },
+    Ended { code: i64, out_of_memory: bool, at: Option<Timestamp> },
     /// It runs again, since somebody else has restarted it.
     Restarted,
 }
@@ -81,7 +73,10 @@ impl Engine {
         let disk = Arc::new(Disk::new(EngineFacts::read(&info)));
         let images = Images::open(docker.clone(), Arc::clone(&disk), folder);
         let skips_network = AtomicBool::new(has_slow_network(&info) && cgroups::are_visible());
-        Ok(Self { docker, images, disk, owner, processors: Processors::read(&info), skips_network })
+        // Containers that keep their files are recognised by their mounts, among other things.
+        let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
+        let is_docker = finding::is_docker(&info);
+        Ok(Self { docker, images, disk, owner, folder, is_docker, processors: Processors::read(&info), skips_network })
     }
 
     /// Returns the start of the names of a workload's containers and volumes. It is unique on this machine, also if
@@ -96,15 +91,18 @@ impl Engine {
         format!("{}-{number}", self.name(id))
     }
 
-    /// Returns the name of the container that holds a pod's network namespace.
+    /// Returns the folder that the node shares with a pod.
+    pub(super) fn pod_folder(&self, id: &str) -> PathBuf {
+        self.folder.join(self.name(id))
+    }
+
+    /// Returns the usual name of the container that holds a pod's network namespace.
     pub(super) fn namespace(&self, id: &str) -> String {
         format!("{}-net", self.name(id))
     }
 
     /// Creates a container, whose name must be free.
-    pub(super) async fn create(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
-        // Podman waits this long when it removes a running container; `stop` names its own time.
-        let mut body = ContainerCreateBody { stop_timeout: Some(0), ..body };
+    pub(super) async fn create(&self, name: &str, mut body: ContainerCreateBody) -> Result<(), Error> {
         let options = CreateContainerOptionsBuilder::default().name(name).build();
         if let Err(error) = self.docker.create_container(Some(options.clone()), body.clone()).await {
             // An engine may lack the rights for the quotas of its file system.
@@ -121,7 +119,7 @@ impl Engine {
     pub(super) async fn start(&self, name: &str, needs_devices: bool) -> Result<Option<String>, Error> {
         self.docker.start_container(name, None).await?;
         if needs_devices && !self.has_devices(name).await? {
-            self.remove(name).await?;
+            self.stop(name, Duration::ZERO).await?;
             return Err(Error::DockerStreamError { error: NO_DEVICES.to_owned() });
         }
         self.started_at(name).await
@@ -144,29 +142,18 @@ impl Engine {
         read(self.docker.inspect_container(name, None).await)
     }
 
-    /// Returns whether a container of this very pod has started; `running`: and still runs.
-    pub(super) async fn has(&self, name: &str, spec: &PodSpec, running: bool) -> Result<bool, Error> {
-        let found = match self.inspect(name).await {
-            Err(error) if is_missing(&error) => return Ok(false),
-            found => found?,
-        };
-        let labels = found.config.and_then(|config| config.labels).unwrap_or_default();
-        let state = found.state.unwrap_or_default();
-        let was_started = state.status != Some(ContainerStateStatusEnum::CREATED);
-        let is_same = labels.get(SPEC).is_some_and(|known| spec.has_digest(known));
-        Ok(is_same && was_started && (!running || state.running == Some(true)))
+    /// Returns a container, if it exists.
+    pub(super) async fn find(&self, name: &str) -> Result<Option<ContainerInspectResponse>, Error> {
+        match self.inspect(name).await {
+            Err(error) if is_missing(&error) => Ok(None),
+            found => found.map(Some),
+        }
     }
 
     /// Returns whether a container runs, as far as the engine responds.
     pub(super) async fn runs(&self, name: &str) -> bool {
         let state = self.inspect(name).await.ok().and_then(|found| found.state);
         state.is_some_and(|state| state.running == Some(true))
-    }
-
-    /// Returns the output of a container from its last `tail` lines on, or `all`.
-    pub(super) fn output(&self, name: &str, tail: &str) -> impl Stream<Item = Result<LogOutput, Error>> + use<> {
-        let options = LogsOptionsBuilder::default().follow(true).stdout(true).stderr(true).tail(tail).build();
-        self.docker.logs(name, Some(options))
     }
 
     /// Waits until a container that has started at this time ends. It may run again by then.
@@ -181,7 +168,8 @@ impl Engine {
                     let state = found.state.unwrap_or_default();
                     if state.running != Some(true) {
                         let out_of_memory = state.oom_killed.unwrap_or_default();
-                        return Ok(Exit::Ended { code: state.exit_code.unwrap_or_default(), out_of_memory });
+                        let at = time(state.finished_at.as_deref());
+                        return Ok(Exit::Ended { code: state.exit_code.unwrap_or_default(), out_of_memory, at });
                     }
                     if started_at.is_some() && state.started_at.as_deref() != started_at {
                         return Ok(Exit::Restarted);
@@ -217,81 +205,45 @@ impl Engine {
     }
 
     /// Asks a container to stop, and kills it after the grace period.
-    pub(super) async fn stop(&self, name: &str, grace: Duration) {
+    pub(super) async fn stop(&self, name: &str, grace: Duration) -> Result<(), Error> {
         let seconds = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
         let options = StopContainerOptionsBuilder::default().t(seconds).build();
-        if let Err(error) = self.docker.stop_container(name, Some(options)).await {
-            tracing::debug!(name, %error, "cannot stop a container");
-        }
+        let docker = self.docker.clone().with_timeout(self.docker.timeout().saturating_add(grace));
+        unless_missing(docker.stop_container(name, Some(options)).await)
     }
 
     /// Removes a container with its anonymous volumes, running or not.
     pub(super) async fn remove(&self, name: &str) -> Result<(), Error> {
+        if !self.is_docker {
+            // Podman would wait for the container's own grace period.
+            let _ = self.stop(name, Duration::ZERO).await;
+        }
         let options = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
-        match self.docker.remove_container(name, Some(options)).await {
-            Err(error) if !is_missing(&error) => Err(error),
-            _ => Ok(()),
-        }
+        unless_missing(self.docker.remove_container(name, Some(options)).await)
     }
 
-    /// Returns the names of this node's containers on the engine, each with its workload's id.
-    pub(super) async fn containers(&self) -> Result<Vec<(String, String)>, Error> {
-        let options = ListContainersOptionsBuilder::default().all(true).filters(&self.owned()).build();
-        let all = read(self.docker.list_containers(Some(options)).await)?;
-        let name = |names: Vec<String>| Some(names.first()?.trim_start_matches('/').to_owned());
-        Ok(all.into_iter().filter_map(|it| Some((name(it.names?)?, it.labels?.remove(WORKLOAD)?))).collect())
+    /// Returns the name of a pod's volume.
+    pub(super) fn volume(&self, id: &str, volume: &PlannedVolume) -> String {
+        format!("{}-{}", self.name(id), &hex::encode(Sha256::digest(&volume.key))[..12])
     }
 
-    /// Returns the GPUs of this node's pods on the engine, by the ids of their workloads.
-    pub(super) async fn labelled_gpus(&self) -> Result<BTreeMap<String, Vec<String>>, Error> {
-        let options = ListContainersOptionsBuilder::default().all(true).filters(&self.owned()).build();
-        let all = read(self.docker.list_containers(Some(options)).await)?.into_iter().filter_map(|it| it.labels);
-        Ok(all
-            .filter_map(|mut it| Some((it.remove(WORKLOAD)?, it.get(GPUS)?.split(' ').map(str::to_owned).collect())))
-            .collect())
-    }
-
-    /// Creates a volume of a pod, unless it exists, and returns its name.
-    pub(super) async fn create_volume(&self, id: &str, volume: &PlannedVolume) -> Result<String, Error> {
-        let key = hex::encode(Sha256::digest(&volume.key));
-        let name = format!("{}-{}", self.name(id), &key[..12]);
+    /// Creates a volume of a pod, unless it exists.
+    pub(super) async fn create_volume(&self, id: &str, volume: &PlannedVolume, is_kept: bool) -> Result<(), Error> {
         let mut labels = self.labels(id, "");
-        if volume.place == Storage::Kept {
-            labels.insert(KEPT.to_owned(), String::new());
-        }
+        labels.extend(is_kept.then(|| (KEPT.to_owned(), String::new())));
         let options = volume.options().into_iter().map(|(option, value)| (option.to_owned(), value)).collect();
         let request = VolumeCreateRequest {
-            name: Some(name.clone()),
+            name: Some(self.volume(id, volume)),
             driver_opts: Some(options),
             labels: Some(labels),
             ..VolumeCreateRequest::default()
         };
-        self.docker.create_volume(request).await?;
-        Ok(name)
+        self.docker.create_volume(request).await.map(drop)
     }
 
     /// Returns the folder of this machine in which the engine stores a volume.
     pub(super) async fn folder_of(&self, volume: &str) -> Result<String, Error> {
         Ok(self.docker.inspect_volume(volume).await?.mountpoint)
-    }
-
-    /// Removes the volumes of the workloads that `is_gone` selects; `all`: also those that survive restarts of the pod.
-    pub(super) async fn remove_volumes(&self, is_gone: impl Fn(&str) -> bool, all: bool) -> Result<(), Error> {
-        let options = ListVolumesOptionsBuilder::default().filters(&self.owned()).build();
-        for volume in self.docker.list_volumes(Some(options)).await?.volumes.unwrap_or_default() {
-            let is_of_gone = volume.labels.get(WORKLOAD).is_some_and(|id| is_gone(id));
-            if is_of_gone && (all || !volume.labels.contains_key(KEPT)) {
-                match self.docker.remove_volume(&volume.name, None::<RemoveVolumeOptions>).await {
-                    Err(error) if !is_missing(&error) => return Err(error),
-                    _ => {}
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn owned(&self) -> HashMap<String, Vec<String>> {
-        HashMap::from([("label".to_owned(), vec![format!("{OWNER}={}", self.owner)])])
     }
 
     pub(super) fn labels_with_gpus(&self, id: &str, spec: &str, gpus: &[String]) -> HashMap<String, String> {
@@ -306,6 +258,16 @@ impl Engine {
     }
 }
 
+/// Reads a time as engines write it.
+pub(super) fn time(text: Option<&str>) -> Option<Timestamp> {
+    text?.parse().ok()
+}
+
+/// Returns a label of a container.
+pub(super) fn label<'a>(container: &'a ContainerInspectResponse, name: &str) -> Option<&'a str> {
+    container.config.as_ref()?.labels.as_ref()?.get(name).map(String::as_str)
+}
+
 /// Returns whether an engine takes longer for the network `none` than for the rest of a container. The runtime creates the same
 /// namespace without it, but the engine then has no statistics of the containers in there.
 fn has_slow_network(info: &SystemInfo) -> bool {
@@ -315,7 +277,7 @@ fn has_slow_network(info: &SystemInfo) -> bool {
 
 /// Reads a response about containers again if it has a status that only Podman knows: a container is `stopped` until
 /// Podman has cleaned up after it.
-fn read<T: DeserializeOwned>(response: Result<T, Error>) -> Result<T, Error> {
+pub(super) fn read<T: DeserializeOwned>(response: Result<T, Error>) -> Result<T, Error> {
     match response {
         Err(Error::JsonDataError { contents, .. }) => {
             let known = [r#""Status":"#, r#""State":"#].iter().fold(contents, |text, field| {
@@ -330,6 +292,8 @@ fn read<T: DeserializeOwned>(response: Result<T, Error>) -> Result<T, Error> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use bollard::models::ContainerStateStatusEnum;
 
     use super::*;
 

@@ -19,6 +19,11 @@ pub(super) fn is_missing(error: &Error) -> bool {
     matches!(error, Error::DockerResponseServerError { status_code: 404, .. })
 }
 
+/// Treats an object that doesn't exist as success.
+pub(super) fn unless_missing(result: Result<(), Error>) -> Result<(), Error> {
+    result.or_else(|error| if is_missing(&error) { Ok(()) } else { Err(error) })
+}
+
 /// Why an image can't be had. Engines tell it only in sentences.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PullFailure {

@@ -1,11 +1,15 @@
 //! Copies files from and into containers with the engine's archive calls, so that images need no `tar`.
 //!
-//! Archives wait in a temporary file: Docker locks a container during these calls, so a slow customer could otherwise prevent the
+//! Volumes are read as a stream (`volumes.rs`).
+//!
+//! Other archives wait in a temporary file: Docker locks a container during these calls, so a slow customer could otherwise prevent the
 //! measurement and the removal of its pod. Each pod has one such file at a time, within its limit on the disk; pods that share
 //! the storage of their contract have one together. No file takes a disk below its floor.
 //!
 //! The provider's stream begins with one line: [`COPIED`], or the reason of a failure. The archive of a read follows that line, and
 //! the customer sends the archive of a write before it.
+
+mod volumes;
 
 use std::io::{self, Seek as _};
 use std::path::{Component, Path, PathBuf};
@@ -37,8 +41,8 @@ pub const COPIED: &str = "copied";
 const NO_ROOM: &str = "the provider's disk has too little free space for the files";
 /// Bytes that are passed on at once.
 const PIECE: usize = 256 << 10;
-/// Time limit for the engine to unpack an archive.
-const UNPACK_TIMEOUT: Duration = Duration::from_secs(600);
+/// Time limit for the engine to pack or unpack an archive: a slow disk writes some hundred GB in this time.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The bit of folders in the modes that engines report.
 const FOLDER: u32 = 1 << 31;
 /// The most bytes of `/etc/passwd` in which a user is looked up.
@@ -50,12 +54,22 @@ type Answer = (PodAnswer, Box<dyn Stream>);
 type Refused = (u16, String);
 
 impl Workload {
-    /// Returns a file or a folder of the container with this name in the engine.
-    pub(super) async fn read_files(self: &Arc<Self>, name: String, path: &str) -> Answer {
+    /// Returns a file or a folder of a container, which has this `name` in the engine.
+    pub(super) async fn read_files(self: &Arc<Self>, container: &str, name: String, path: &str) -> Answer {
+        let volumes = self.volumes_of(container);
+        let is_in_volume = |path: &Path| volumes.iter().any(|(_, mount)| path.starts_with(mount));
+        let runs = self.engine.runs(&name).await;
         let path = match self.engine.find_path(&name, path).await {
             Ok((path, _)) => path,
+            // Volumes outlive their containers.
+            Err(_) if !runs && is_in_volume(Path::new(path)) => path.into(),
             Err((status, reason)) => return text_answer(status, reason),
         };
+        if is_in_volume(&path) {
+            return self.transfer(200, async move |workload, mut stream| {
+                workload.read_volume(runs.then_some(&name), volumes, &path, &mut stream).await
+            });
+        }
         self.transfer(200, async move |workload, mut stream| {
             let _turn = workload.copying.lock().await;
             match workload.download(&name, &path).await {
@@ -94,6 +108,10 @@ impl Workload {
         (PodAnswer { status, headers: Vec::new() }, Box::new(near))
     }
 
+    fn disk_limit(&self) -> u64 {
+        self.engine.disk.accounts().limit(&self.spec.id)
+    }
+
     fn temporary_folder(&self) -> &Path {
         self.folder.parent().unwrap_or(&self.folder)
     }
@@ -103,13 +121,17 @@ impl Workload {
     }
 
     async fn download(&self, name: &str, path: &Path) -> Result<File, String> {
-        let (mut file, limit) = (File::from_std(self.temporary_file()?), self.spec.disk_bytes());
+        // A pod may have exceeded its limit.
+        let limit = self.disk_limit().saturating_add(self.data.report().map_or(0, |report| report.bytes));
+        let mut file = File::from_std(self.temporary_file()?);
         let (mut pieces, mut size) = (std::pin::pin!(self.engine.archive(name, path)), 0);
         while let Some(piece) = pieces.try_next().await.map_err(|error| refusal(&error))? {
             size += piece.len() as u64;
             if size > limit {
-                let limit = Quantity::bytes(limit);
-                return Err(format!("the files exceed the workload's storage of {limit}: copy them in parts"));
+                let limit = Quantity::bytes(self.disk_limit());
+                return Err(format!(
+                    "the files exceed the workload's storage of {limit}: copy them in parts, and each volume by itself"
+                ));
             }
             if self.engine.disk.spare_at(self.temporary_folder()) < piece.len() as u64 {
                 return Err(NO_ROOM.to_owned());
@@ -135,7 +157,7 @@ impl Workload {
 
     async fn upload(&self, name: &str, to: Destination, stream: &mut DuplexStream) -> Result<(), String> {
         let disk = &self.engine.disk;
-        let room = self.spec.disk_bytes().saturating_sub(self.engine.disk_use(name).await.unwrap_or_default());
+        let room = self.disk_limit().saturating_sub(self.engine.disk_use(name).await.unwrap_or_default());
         let room = room.min(disk.accounts().headroom(&self.spec.id).unwrap_or(u64::MAX));
         let room = room.min(disk.spare_at(self.temporary_folder()));
         let (mut file, mount) = (self.temporary_file()?, to.mount().to_string_lossy().into_owned());
@@ -162,7 +184,7 @@ impl Workload {
         }
         let options = UploadToContainerOptionsBuilder::default().path(&mount).no_overwrite_dir_non_dir("true").build();
         let archive = bollard::body_try_stream(ReaderStream::with_capacity(File::from_std(file), PIECE));
-        let docker = self.engine.docker.clone().with_timeout(UNPACK_TIMEOUT);
+        let docker = self.engine.docker.clone().with_timeout(ARCHIVE_TIMEOUT);
         docker.upload_to_container(name, Some(options), archive).await.map_err(|error| refusal(&error))
     }
 }
@@ -194,7 +216,7 @@ impl Engine {
 
     fn archive(&self, name: &str, path: &Path) -> impl futures::Stream<Item = Result<Bytes, Error>> + use<> {
         let options = DownloadFromContainerOptionsBuilder::default().path(&path.to_string_lossy()).build();
-        self.docker.download_from_container(name, Some(options))
+        self.docker.clone().with_timeout(ARCHIVE_TIMEOUT).download_from_container(name, Some(options))
     }
 
     /// Returns the ids of a container's user. Docker's own option for this looks the user up on this machine.

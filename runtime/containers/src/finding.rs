@@ -90,9 +90,14 @@ pub const fn start_remedy(is_podman: bool) -> &'static str {
     if is_podman { "`systemctl --user enable --now podman.socket`" } else { "`sudo systemctl start docker`" }
 }
 
-/// Returns whether an engine is Docker, and starts containers with runc by default. Podman names no program for init.
+/// Returns whether an engine is Docker. Podman names no program for init.
+pub(super) fn is_docker(info: &SystemInfo) -> bool {
+    info.init_binary.as_deref().is_some_and(|name| !name.is_empty())
+}
+
+/// Returns whether an engine is Docker, and starts containers with runc by default.
 pub(super) fn is_docker_with_runc(info: &SystemInfo) -> bool {
-    info.init_binary.as_deref().is_some_and(|name| !name.is_empty()) && info.default_runtime.as_deref() == Some("runc")
+    is_docker(info) && info.default_runtime.as_deref() == Some("runc")
 }
 
 fn is_podman(socket: &Path) -> bool {

@@ -59,7 +59,7 @@ pub(super) struct Image {
     /// Its `HEALTHCHECK`.
     pub(super) check: Option<Probe>,
     /// Paths at which it wants volumes.
-    pub(super) volumes: Vec<String>,
+    pub(super) volumes: BTreeSet<String>,
     entry_point: Vec<String>,
     args: Vec<String>,
 }
@@ -362,7 +362,7 @@ impl From<ImageInspect> for Image {
             is_root,
             user,
             check: config.healthcheck.and_then(|health| image_check::probe(health, config.shell)),
-            volumes: config.volumes.unwrap_or_default(),
+            volumes: BTreeSet::from_iter(config.volumes.unwrap_or_default()),
             entry_point: config.entrypoint.unwrap_or_default(),
             args: config.cmd.unwrap_or_default(),
         }

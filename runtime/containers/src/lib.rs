@@ -7,6 +7,9 @@
 //! |---|---|
 //! | `workload.rs` | the state of a pod |
 //! | `task.rs`, `supervisor.rs` | the task of one pod, and of one of its containers |
+//! | `planning.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
+//! | `interruptions.rs`, `output.rs` | stops by somebody else; the output of a container |
+//! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
 //! | `setup.rs`, `member.rs` | the start of a pod's namespace, and of one of its containers |
 //! | `board.rs`, `probes.rs` | the states of containers; their probes |
 //! | `finding.rs`, `engine.rs` | the engine of this machine; calls to it |
@@ -20,7 +23,7 @@
 //! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
 //! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
 //! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
-//! | `pod_folder.rs` | damage to the folder that the node shares with that program |
+//! | `pod_folder.rs` | the folder that the node shares with that program |
 //! | `calls.rs` | commands, connections and logs for the pod's owner |
 //! | `files.rs`, `uploads.rs` | copies files from and into containers; checks the owner's archives |
 //! | `disk.rs`, `disk/` | the engine's disk, and the limits of pods on it |
@@ -42,19 +45,26 @@ mod finding;
 mod gpu_watch;
 mod image_check;
 mod images;
+mod interruptions;
+mod labels;
 mod leftovers;
 mod library_images;
 mod member;
 mod more_ports;
 mod names;
 mod namespace;
+mod output;
 mod own_image;
+mod parts;
+mod planning;
 mod pod_folder;
 mod probes;
 mod processors;
 mod program;
 mod pulled;
 mod registry;
+mod removal;
+mod reuse;
 mod rules;
 mod seeds;
 mod settings;
@@ -71,18 +81,22 @@ mod workload;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bollard::errors::Error;
+use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, PodOptions};
 use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Lifecycle, Registry, Reports, stop_all};
 use driver::logs::{Clock, LogChunk, Logs};
 use driver::network::Network;
 use driver::pod::{LEAST_DISK, PodSpec};
+use driver::pod_data::PodData;
 use driver::spec::Spec;
 use driver::{CallError, ConnectError, Driver, Event, StartError, Status, Stream, Usage};
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rear_proto::gpu::Device;
 use rear_proto::pod::{PodAnswer, PodCall};
@@ -94,7 +108,7 @@ use self::devices::Claims;
 use self::engine::Engine;
 use self::gpu_watch::GpuWatch;
 use self::program::Program;
-use self::task::PodTask;
+use self::task::{CLOSING_TIMEOUT, PodTask};
 use self::workload::Workload;
 
 pub use pod_streams::client as command_client;
@@ -108,9 +122,6 @@ pub use self::leftovers::remove_containers;
 pub use self::namespace::serve_sockets;
 pub use self::own_image::{create_image, remove_image};
 pub use self::registry::registry_of;
-
-/// Time for the containers that are stopping when the node stops, so that databases close their files.
-const CLOSING_GRACE: Duration = Duration::from_secs(10);
 
 /// Settings of the driver.
 #[derive(Clone)]
@@ -190,7 +201,7 @@ impl Containers {
             open_engine(&path).map_err(|problem| unusable(problem.to_string()))?;
             let engine = Engine::connect(&path, config.owner.clone(), &config.folder).await;
             let engine = Arc::new(engine.map_err(|error| unusable(errors::message(&error)))?);
-            if let Err(error) = engine.remove_lone_folders(&config.folder).await {
+            if let Err(error) = engine.remove_lone_folders().await {
                 tracing::warn!(%error, "cannot remove the files of earlier pods");
             }
             let program = Arc::new(Program::current().map_err(EngineError::Program)?);
@@ -282,6 +293,33 @@ impl Containers {
         sharing.first().map(|other| Arc::clone(&other.copying)).unwrap_or_default()
     }
 
+    /// Removes everything of a pod except its data, and reports on that. `ended` is the pod, if it has had a task until now.
+    async fn release(
+        &self,
+        id: &str,
+        ended: Option<&Workload>,
+        grace: Duration,
+        files: ContainerFiles,
+    ) -> Result<Option<DataReport>, Error> {
+        let parts = match (ended, ended.and_then(|workload| workload.left.get())) {
+            (_, Some(left)) => left.clone(),
+            (Some(workload), None) => workload.parts().await?,
+            (None, None) => self.engine.parts(id).await?,
+        };
+        let left = self.engine.release(id, parts, grace.min(self.longest_grace), files).await?;
+        if !left.has_data() {
+            return Ok(None);
+        }
+        let in_volumes = match ended.and_then(|workload| workload.bytes_in(&left.persistent)) {
+            Some(bytes) => bytes,
+            None => self.engine.measure_volumes(id, &left.persistent, &self.program, &self.config.serve_args).await,
+        };
+        let mut report = DataReport::default();
+        report.bytes = in_volumes.saturating_add(self.engine.measure_containers(&left.members).await);
+        report.volumes = left.persistent;
+        Ok(Some(report))
+    }
+
     /// Returns a pod that accepts streams now, if it `has` the port.
     fn serving(&self, id: &str, port: u16, has: impl Fn(&PodSpec) -> bool) -> Result<Arc<Workload>, ConnectError> {
         let workload = self.workloads.get(id).ok_or_else(|| ConnectError::UnknownWorkload(id.to_owned()))?;
@@ -296,6 +334,10 @@ impl Containers {
         }
         Ok(workload)
     }
+}
+
+fn failure(error: Error) -> BackendError {
+    BackendError::new(errors::message(&error))
 }
 
 fn not_serving(id: &str, port: u16, error: &io::Error) -> ConnectError {
@@ -314,11 +356,16 @@ impl Driver for Containers {
     }
 
     async fn start_pod(&self, pod: PodSpec) -> Result<(), StartError> {
+        self.start_pod_with(pod, PodOptions::default()).await
+    }
+
+    async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
         let id = pod.id.clone();
         let workload = Arc::new(Workload {
             lifecycle: Lifecycle::new(id.clone(), self.reports.clone()),
-            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone())),
-            folder: self.config.folder.join(self.engine.name(&id)),
+            logs: Arc::new(Logs::new(self.config.log_bytes, self.config.clock.clone()).after(&options.earlier_log)),
+            data: PodData::new(options),
+            folder: self.engine.pod_folder(&id),
             engine: Arc::clone(&self.engine),
             program: Arc::clone(&self.program),
             grace: pod.grace().min(self.longest_grace),
@@ -328,9 +375,12 @@ impl Driver for Containers {
             gpus: self.gpus.clone(),
             creations: TaskTracker::new(),
             has_run: AtomicBool::new(false),
-            kept_volumes: OnceLock::new(),
-            keeps_data: AtomicBool::new(false),
-            kept_bytes: AtomicU64::new(0),
+            clock: self.config.clock.clone(),
+            namespace: watch::Sender::new(self.engine.namespace(&id)),
+            volumes: OnceLock::new(),
+            kept_bytes: watch::Sender::default(),
+            left: OnceLock::new(),
+            reading: tokio::sync::Mutex::default(),
             needs_room: AtomicBool::new(false),
             is_frozen: AtomicBool::new(false),
             seeding: Arc::default(),
@@ -362,27 +412,47 @@ impl Driver for Containers {
         Ok(())
     }
 
+    async fn adjust(&self, id: &str, options: DataOptions) {
+        let Some(workload) = self.workloads.get(id) else { return };
+        workload.data.adjust(options);
+        self.engine.disk.accounts().allow(id, options.allowance);
+        workload.store_lifetimes().await;
+    }
+
+    fn data(&self, id: &str) -> Option<DataReport> {
+        self.workloads.get(id)?.data.report()
+    }
+
+    async fn halt(&self, id: &str, grace: Duration, files: ContainerFiles) -> Result<Halted, BackendError> {
+        let workload = self.workloads.get(id);
+        let halting = async {
+            stop_all(workload.iter().cloned().collect(), |workload| &workload.lifecycle, grace).await;
+            self.release(id, workload.as_deref(), grace, files).await.map_err(failure)
+        };
+        let data = tokio::select! {
+            data = halting => data?,
+            () = self.reports.closing.cancelled().then(|()| tokio::time::sleep(CLOSING_TIMEOUT)) => {
+                return Err(BackendError::new(StartError::ShuttingDown));
+            }
+        };
+        Ok(Halted::new(data, workload.map(|workload| workload.logs.tail()).unwrap_or_default()))
+    }
+
+    async fn delete_data(&self, id: &str, reason: Deletion) -> Result<(), BackendError> {
+        self.engine.delete_data(id, reason).await.map_err(failure)
+    }
+
+    async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
+        let pods = self.engine.pods().await.map_err(failure)?;
+        Ok(pods.into_iter().filter(|(_, parts)| parts.has_data()).map(|(id, _)| id).collect())
+    }
+
     async fn stop(&self, id: &str, grace: Duration) {
-        let known: Vec<_> = self.workloads.get(id).into_iter().collect();
-        if known.is_empty()
-            && let Err(error) = self.engine.remove_pods(&self.config.folder, |other| other == id, true).await
-        {
-            tracing::warn!(id, %error, "cannot remove a pod of an earlier run");
-        }
-        stop_all(known, |workload| &workload.lifecycle, grace).await;
+        driver::stops::stop(self, id, grace).await;
     }
 
     async fn stop_and_keep(&self, id: &str, grace: Duration) -> Option<u64> {
-        let Some(workload) = self.workloads.get(id) else {
-            self.engine.stop_pod(id, grace).await;
-            if let Err(error) = self.engine.remove_pods(&self.config.folder, |other| other == id, false).await {
-                tracing::warn!(id, %error, "cannot remove a pod of an earlier run");
-            }
-            return Some(0);
-        };
-        workload.keeps_data.store(true, Ordering::Relaxed);
-        stop_all(vec![Arc::clone(&workload)], |workload| &workload.lifecycle, grace).await;
-        workload.spec.pod.keeps_data().then(|| workload.kept_bytes.load(Ordering::Relaxed))
+        driver::stops::stop_and_keep(self, id, grace).await
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
@@ -413,7 +483,7 @@ impl Driver for Containers {
 
     async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
         let is_left = |id: &str| self.workloads.get(id).is_none() && is_gone(id);
-        if let Err(error) = self.engine.remove_pods(&self.config.folder, is_left, true).await {
+        if let Err(error) = self.engine.remove_leftovers(is_left).await {
             tracing::warn!(%error, "cannot remove the containers of an earlier run");
         }
         self.engine.images.remove_unused(self.config.clock.as_ref().map_or(0, |clock| clock())).await;
@@ -434,10 +504,8 @@ impl Driver for Containers {
 
     /// Leaves the containers running: the node's next run continues them.
     async fn shutdown(&self) {
-        let all = self.workloads.close();
+        self.workloads.close();
         self.reports.closing.cancel();
-        let stopping = all.iter().filter(|workload| workload.lifecycle.stop_order().borrow().is_some());
-        stopping.for_each(|workload| workload.lifecycle.request_stop(CLOSING_GRACE));
         self.tasks.close();
         self.tasks.wait().await;
     }

@@ -10,6 +10,7 @@ use rear_proto::pod::Container;
 
 use super::errors::{is_refused_for_good, public_message};
 use super::images::Image;
+use super::pod_folder;
 use super::settings::ContainerPlan;
 use super::variables::Variables;
 use super::volumes::PlannedMount;
@@ -21,6 +22,8 @@ pub(super) struct Member {
     /// Its name in the engine.
     pub(super) name: String,
     pub(super) image: Image,
+    /// The digest of its settings.
+    pub(super) digest: String,
     pub(super) limits: Limits,
     /// Its GPUs, by their names for the engine.
     pub(super) gpus: Vec<String>,
@@ -34,21 +37,41 @@ pub(super) struct Member {
 impl Member {
     /// Creates the container of a pod without volumes in advance. After a failure, its start tries again, and reports the cause.
     pub(super) async fn create_early(&self, workload: &Workload) {
+        if self.has_had_files(workload) {
+            return;
+        }
         let Ok(plan) = self.plan(workload) else { return };
         let created = workload.engine.create_container(&self.name, plan, &[]).await;
         self.is_created.store(created.is_ok(), Ordering::Relaxed);
     }
 
-    /// Starts a new container in place of the last one, and returns the time of that. `volumes` has the names of those of the pod.
+    /// Starts the container, and returns the time of that. Unless the pod keeps its files, a new one replaces the last one.
+    /// `volumes` has the names of those of the pod.
     pub(super) async fn start(&self, workload: &Workload, volumes: &[String]) -> Result<Option<String>, Ended> {
-        let engine = &workload.engine;
+        let Workload { engine, folder, logs, .. } = workload;
         let refused = |error| not_started(&workload.spec.id, &error);
-        if !self.is_created.swap(false, Ordering::Relaxed) {
+        let is_there = self.is_created.swap(false, Ordering::Relaxed)
+            || workload.keeps_files() && engine.find(&self.name).await.map_err(refused)?.is_some();
+        if !is_there {
+            if self.has_had_files(workload) {
+                let name = &self.container.name;
+                logs.note(&format!(
+                    "container '{name}' was removed at the provider, so its files outside of volumes are gone"
+                ));
+            }
             let plan = self.plan(workload).map_err(Ended::Final)?;
-            engine.remove(&self.name).await.map_err(refused)?;
+            engine.discard(&workload.spec.id, &self.name).await.map_err(refused)?;
             engine.create_container(&self.name, plan, volumes).await.map_err(refused)?;
         }
+        if workload.keeps_files() {
+            pod_folder::mark(folder, &self.name).await;
+        }
         engine.start(&self.name, !self.gpus.is_empty()).await.map_err(refused)
+    }
+
+    /// Returns whether the container has kept its files so far, and the driver has not removed it.
+    fn has_had_files(&self, workload: &Workload) -> bool {
+        workload.keeps_files() && workload.folder.join(&self.name).exists()
     }
 
     fn plan<'a>(&'a self, workload: &'a Workload) -> Result<ContainerPlan<'a>, String> {
@@ -67,6 +90,10 @@ impl Member {
             command: expand(&self.container.command)?,
             args: expand(&self.container.args)?,
             program: &workload.program,
+            namespace: workload.namespace(),
+            digest: &self.digest,
+            options: workload.data.options(),
+            grace: workload.grace,
         })
     }
 }

@@ -19,7 +19,7 @@ const LEAST: u64 = 10;
 /// With this much, runc is done within the first period of the limit.
 const ENOUGH_TO_START: u64 = 500;
 const ONE_PROCESSOR: u64 = 1000;
-/// Attempts to lower the limit before a container is removed, and the pause in between. The engine refuses while a container is ending.
+/// Attempts to lower the limit before a container is stopped, and the pause in between. The engine refuses while a container is ending.
 const ATTEMPTS: u64 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -59,7 +59,7 @@ pub(super) fn billionths(thousandths: u64) -> i64 {
 }
 
 impl Engine {
-    /// Gives a started container its own limit, in the background. Removes the container if the engine keeps refusing that.
+    /// Gives a started container its own limit, in the background. Stops the container if the engine keeps refusing that.
     pub(super) fn end_start(self: &Arc<Self>, name: &str, limits: Limits, runtime: Option<&str>) {
         let (engine, name, limit) = (Arc::clone(self), name.to_owned(), self.processors.limit(limits));
         if limit == self.processors.limit_at_start(limits, runtime) {
@@ -71,8 +71,8 @@ impl Engine {
                     Err(error) if !is_missing(&error) => error,
                     _ => return,
                 };
-                if attempt >= ATTEMPTS && engine.runs(&name).await && engine.remove(&name).await.is_ok() {
-                    return tracing::warn!(name, %error, "removed a container whose processor time cannot be limited");
+                if attempt >= ATTEMPTS && engine.runs(&name).await && engine.stop(&name, Duration::ZERO).await.is_ok() {
+                    return tracing::warn!(name, %error, "stopped a container whose processor time cannot be limited");
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }

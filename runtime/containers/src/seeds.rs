@@ -1,6 +1,6 @@
 //! Kept volumes that start with files of the pod. The engine itself copies those of images.
 
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::Path;
@@ -8,6 +8,7 @@ use std::path::Path;
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig};
 use bollard::query_parameters::CreateContainerOptionsBuilder;
+use durable::atomic::sync_parent;
 use serde::{Deserialize, Serialize};
 
 use super::engine::Engine;
@@ -15,6 +16,8 @@ use super::uploads::Owner;
 
 /// Any user can add files to the folders: many images start as root, and then change their user.
 const FOLDER_MODE: u32 = 0o777;
+/// A file that exists while a volume gets its first files, and so before any container has used it.
+const UNFINISHED: &str = ".tombolo-unfinished";
 
 /// The first files of a volume, before the ids of their owner are known.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,14 +41,14 @@ pub(super) struct Seed {
 }
 
 impl Engine {
-    /// Finds the ids of the files' owner. No container of the pod with this id may exist.
+    /// Finds the ids of the files' owner.
     pub(super) async fn resolve_seed(&self, id: &str, seed: PlannedSeed) -> Result<Seed, Error> {
         let PlannedSeed { volume, user, image, files } = seed;
         if user.is_empty() {
             return Ok(Seed { volume, owner: Owner::default(), files });
         }
-        // Engines read files only from containers. This one never starts, and its name gets it removed with the pod.
-        let name = self.container(id, 0);
+        // Engines read files only from containers. This one never starts, and its labels get it removed with the pod.
+        let name = format!("{}-users", self.name(id));
         let body = ContainerCreateBody {
             image: Some(image),
             entrypoint: Some(vec!["/".to_owned()]),
@@ -53,6 +56,7 @@ impl Engine {
             host_config: Some(HostConfig { network_mode: Some("none".to_owned()), ..HostConfig::default() }),
             ..ContainerCreateBody::default()
         };
+        self.remove(&name).await?;
         self.docker.create_container(Some(CreateContainerOptionsBuilder::default().name(&name).build()), body).await?;
         let owner = self.owner(&name, &user).await;
         self.remove(&name).await?;
@@ -61,19 +65,23 @@ impl Engine {
 }
 
 impl Seed {
-    /// Writes the files if the folder is empty, so it has no links of containers either. A failure leaves it empty.
+    /// Writes the files if the folder is empty, so it has no links of containers either. An attempt that has failed or was
+    /// interrupted is repeated from the start.
     pub(super) fn fill(self, root: &Path) -> io::Result<()> {
+        let mark = root.join(UNFINISHED);
+        if mark.symlink_metadata().is_ok() {
+            undo(root)?;
+        }
         if fs::read_dir(root)?.next().is_some() {
             return Ok(());
         }
-        let written = self.write(root);
-        if written.is_err() {
-            for entry in fs::read_dir(root)? {
-                let path = entry?.path();
-                fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path))?;
-            }
+        File::create_new(&mark)?;
+        sync_parent(&mark)?;
+        if let Err(error) = self.write(root) {
+            return undo(root).and(Err(error));
         }
-        written
+        fs::remove_file(&mark)?;
+        sync_parent(&mark)
     }
 
     fn write(self, root: &Path) -> io::Result<()> {
@@ -91,10 +99,18 @@ impl Seed {
                 hand_over(folder, FOLDER_MODE)?;
             }
             fs::write(&path, content)?;
+            File::open(&path)?.sync_all()?;
             hand_over(&path, mode)?;
         }
         Ok(())
     }
+}
+
+/// Empties a volume that has only a part of its first files. The mark goes last.
+fn undo(root: &Path) -> io::Result<()> {
+    let mut paths = fs::read_dir(root)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    paths.sort_by_key(|path| path.ends_with(UNFINISHED));
+    paths.iter().try_for_each(|path| fs::remove_file(path).or_else(|_| fs::remove_dir_all(path)))
 }
 
 #[cfg(test)]
@@ -121,6 +137,15 @@ mod tests {
         fill(root.path(), &["etc/app/settings", "other"]).unwrap();
         assert_eq!(fs::read_to_string(&file).unwrap(), "changed");
         assert!(!root.path().join("other").exists());
+    }
+
+    #[test]
+    fn interrupted_attempt_is_repeated() {
+        let root = tempfile::tempdir().unwrap();
+        [UNFINISHED, "a"].iter().for_each(|name| fs::write(root.path().join(name), "").unwrap());
+        fill(root.path(), &["a", "b"]).unwrap();
+        let contents = fs::read_dir(root.path()).unwrap().map(|it| fs::read_to_string(it.unwrap().path()).unwrap());
+        assert_eq!(contents.collect::<Vec<_>>(), ["first"; 2]);
     }
 
     #[test]

@@ -4,10 +4,12 @@
 use std::collections::HashMap;
 use std::path::Path;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use bollard::errors::Error;
 use bollard::models::{ContainerCreateBody, HostConfig, HostConfigLogConfig, Mount, MountType, MountVolumeOptions};
 use bollard::query_parameters::CreateImageOptionsBuilder;
+use driver::data::{DataOptions, Lifetimes};
 use driver::pod::{PodSpec, capabilities};
 use driver::spec::Limits;
 use futures::TryStreamExt as _;
@@ -16,6 +18,7 @@ use rear_proto::pod::Container;
 use super::devices;
 use super::engine::Engine;
 use super::images::Image;
+use super::labels::{KEPT, SETTINGS};
 use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
 use super::processors::billionths;
@@ -25,6 +28,8 @@ use super::volumes::{PlannedMount, Source};
 /// The image of the containers that hold a namespace: an empty file system. No registry can have this name, so that no
 /// workload's image can take its place.
 const EMPTY_IMAGE: &str = "tombolo.invalid/empty";
+/// Folder in the namespace's container that the driver shares with it.
+const SHARED: &str = "/shared";
 /// The end of a tar archive, which is also an empty one.
 const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
 /// Capabilities of the program in the namespace: it adds packet rules there, and fills and measures volumes. Containers that
@@ -50,7 +55,7 @@ pub(super) struct ContainerPlan<'a> {
     pub(super) gpus: &'a [String],
     pub(super) mounts: &'a [PlannedMount],
     /// Numbers of the volumes that it may only read, also through writable mounts.
-    pub(super) frozen: &'a [usize],
+    pub(super) frozen: Vec<usize>,
     /// Folder with the files of [`PodNames`](super::names::PodNames).
     pub(super) names: &'a Path,
     /// Variables, as the engine takes them.
@@ -59,64 +64,42 @@ pub(super) struct ContainerPlan<'a> {
     pub(super) args: Vec<String>,
     /// This program, for a container with a worker.
     pub(super) program: &'a Program,
+    /// The name of the container that holds the pod's namespace.
+    pub(super) namespace: String,
+    /// The digest by which a later start recognises the container as unchanged.
+    pub(super) digest: &'a str,
+    pub(super) options: DataOptions,
+    /// The time that it gets when the engine stops it.
+    pub(super) grace: Duration,
 }
 
 impl Engine {
-    /// Creates the container that holds a pod's network namespace, which has no network but loopback. `program` runs in
-    /// it with `args`, and shares `folder` with the driver.
-    pub(super) async fn create_namespace(
-        &self,
-        spec: &PodSpec,
-        program: &Program,
-        args: &[String],
-        folder: (&Path, &str),
-        volumes: &[String],
-        gpus: &[String],
-    ) -> Result<(), Error> {
+    /// Creates a container that has no files except those of its mounts.
+    pub(super) async fn create_empty(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
         if self.docker.inspect_image(EMPTY_IMAGE).await.is_err() {
             let options = CreateImageOptionsBuilder::default().from_src("-").repo(EMPTY_IMAGE).build();
             let archive = bollard::body_full(EMPTY_ARCHIVE.to_vec().into());
             self.docker.create_image(Some(options), Some(archive), None).try_for_each(|_| async { Ok(()) }).await?;
         }
-        let files = program.files().map(|(source, target)| bound(&source.to_string_lossy(), target, true));
-        let volumes = volumes.iter().enumerate().map(|(number, name)| {
-            let options = MountVolumeOptions { no_copy: Some(true), ..MountVolumeOptions::default() };
-            Mount {
-                typ: Some(MountType::VOLUME),
-                source: Some(name.clone()),
-                target: Some(format!("{VOLUMES}/{number}")),
-                volume_options: Some(options),
-                ..Mount::default()
-            }
-        });
-        let shared = bound(&folder.0.to_string_lossy(), folder.1.to_owned(), false);
-        let host = HostConfig {
-            network_mode: Some("none".to_owned()),
-            mounts: Some(files.chain(volumes).chain([shared]).collect()),
-            // Any user of the workload may listen on any port, as in Kubernetes.
-            sysctls: Some(HashMap::from([("net.ipv4.ip_unprivileged_port_start".to_owned(), "0".to_owned())])),
-            // The engine would copy this machine's name servers into the namespace's files.
-            dns: Some(vec![NAME_SERVER.to_string()]),
-            dns_search: Some(vec![".".to_owned()]),
-            readonly_rootfs: Some(true),
-            pids_limit: Some(MAX_HELPERS),
-            // SELinux hides this program's files from containers. Nothing else runs here.
-            security_opt: Some(vec!["no-new-privileges".to_owned(), "label=disable".to_owned()]),
-            log_config: Some(HostConfigLogConfig { typ: Some("none".to_owned()), config: None }),
-            ..isolated(PROGRAM_CAPABILITIES.map(str::to_owned).to_vec())
-        };
-        let body = ContainerCreateBody {
-            image: Some(EMPTY_IMAGE.to_owned()),
-            entrypoint: Some(program.command(args)),
+        self.create(name, ContainerCreateBody { image: Some(EMPTY_IMAGE.to_owned()), stop_timeout: Some(0), ..body })
+            .await
+    }
+
+    /// Returns the settings of the container that holds a pod's network namespace.
+    pub(super) fn namespace_settings(
+        &self,
+        spec: &PodSpec,
+        gpus: &[String],
+        server: ContainerCreateBody,
+    ) -> ContainerCreateBody {
+        ContainerCreateBody {
             hostname: Some(spec.hostname()),
             // Other runtimes than runc may rely on the engine's network.
             network_disabled: (self.skips_network.load(Ordering::Relaxed) && spec.oci_runtime.is_none())
                 .then_some(true),
             labels: Some(self.labels_with_gpus(&spec.id, &spec.digest(), gpus)),
-            host_config: Some(host),
-            ..ContainerCreateBody::default()
-        };
-        self.create(&self.namespace(&spec.id), body).await
+            ..server
+        }
     }
 
     /// Creates one container in the namespace of its pod.
@@ -139,6 +122,10 @@ impl Engine {
             command,
             args,
             program,
+            namespace,
+            digest,
+            options,
+            grace,
         } = plan;
         // Those of the engine are writable files on this machine's disk, which no limit includes.
         let mut files: Vec<_> = NAME_FILES.iter().map(|file| (names.join(file), format!("/etc/{file}"))).collect();
@@ -172,12 +159,18 @@ impl Engine {
         let processors = self.processors.limit(limits);
         let memory = i64::try_from(limits.memory_bytes).unwrap_or(i64::MAX);
         let log = HashMap::from([("max-size".to_owned(), ENGINE_LOG.to_owned())]);
-        // Unlike measurements, a quota includes deleted files that are still open.
+        let keeps_files = options.lifetimes == Lifetimes::Docker;
+        let mut labels = self.labels(&spec.id, &spec.digest());
+        // A container with frozen volumes suits no later start.
+        labels.insert(SETTINGS.to_owned(), if frozen.is_empty() { digest } else { "" }.to_owned());
+        labels.extend(keeps_files.then(|| (KEPT.to_owned(), String::new())));
+        // Unlike measurements, a quota includes deleted files that are still open. But no engine can change it.
+        let has_fixed_limit = !keeps_files && options.allowance == 0;
         let quota = ("size".to_owned(), spec.disk_bytes().saturating_add(QUOTA_MARGIN).to_string());
         let host = HostConfig {
-            storage_opt: self.disk.facts.has_quotas.then(|| HashMap::from([quota])),
-            network_mode: Some(format!("container:{}", self.namespace(&spec.id))),
-            pid_mode: spec.pod.share_processes.then(|| format!("container:{}", self.namespace(&spec.id))),
+            storage_opt: (self.disk.facts.has_quotas && has_fixed_limit).then(|| HashMap::from([quota])),
+            network_mode: Some(format!("container:{namespace}")),
+            pid_mode: spec.pod.share_processes.then(|| format!("container:{namespace}")),
             nano_cpus: Some(billionths(self.processors.limit_at_start(limits, spec.oci_runtime.as_deref()))),
             memory: Some(memory),
             memory_swap: Some(memory),
@@ -202,7 +195,8 @@ impl Engine {
             working_dir: container.working_dir.clone(),
             open_stdin: Some(container.stdin),
             user: user(container),
-            labels: Some(self.labels(&spec.id, &spec.digest())),
+            labels: Some(labels),
+            stop_timeout: Some(i64::try_from(grace.as_secs()).unwrap_or(i64::MAX)),
             host_config: Some(host),
             ..ContainerCreateBody::default()
         };
@@ -223,6 +217,41 @@ impl Engine {
             volume_options: Some(options),
             ..Mount::default()
         })
+    }
+}
+
+/// Returns the settings of a container without a network, in which `program` serves the driver's requests in `folder`.
+pub(super) fn server(program: &Program, args: &[String], folder: &Path, volumes: &[String]) -> ContainerCreateBody {
+    let files = program.files().map(|(source, target)| bound(&source.to_string_lossy(), target, true));
+    let volumes = volumes.iter().enumerate().map(|(number, name)| volume_at(name, format!("{VOLUMES}/{number}")));
+    let shared = bound(&folder.to_string_lossy(), SHARED.to_owned(), false);
+    let host = HostConfig {
+        network_mode: Some("none".to_owned()),
+        mounts: Some(files.chain(volumes).chain([shared]).collect()),
+        // Any user of the workload may listen on any port, as in Kubernetes.
+        sysctls: Some(HashMap::from([("net.ipv4.ip_unprivileged_port_start".to_owned(), "0".to_owned())])),
+        // The engine would copy this machine's name servers into the namespace's files.
+        dns: Some(vec![NAME_SERVER.to_string()]),
+        dns_search: Some(vec![".".to_owned()]),
+        readonly_rootfs: Some(true),
+        pids_limit: Some(MAX_HELPERS),
+        // SELinux hides this program's files from containers. Nothing else runs here.
+        security_opt: Some(vec!["no-new-privileges".to_owned(), "label=disable".to_owned()]),
+        log_config: Some(HostConfigLogConfig { typ: Some("none".to_owned()), config: None }),
+        ..isolated(PROGRAM_CAPABILITIES.map(str::to_owned).to_vec())
+    };
+    let command = program.command(&[args, &[SHARED.to_owned()]].concat());
+    ContainerCreateBody { entrypoint: Some(command), host_config: Some(host), ..ContainerCreateBody::default() }
+}
+
+/// Returns the mount of a volume that gets no files from the image.
+pub(super) fn volume_at(name: &str, target: String) -> Mount {
+    Mount {
+        typ: Some(MountType::VOLUME),
+        source: Some(name.to_owned()),
+        target: Some(target),
+        volume_options: Some(MountVolumeOptions { no_copy: Some(true), ..MountVolumeOptions::default() }),
+        ..Mount::default()
     }
 }
 

@@ -13,6 +13,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use driver::clock::now;
 use driver::turns::{Turn, Turns};
 use rear_proto::wire::codec;
 use rustix::net::{
@@ -34,6 +35,9 @@ const MAX_REQUEST: u32 = 64 << 20;
 pub(super) const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time until the response to a request that reads or writes many files.
 const FILES_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the program in a new namespace may take until it serves, and the pause between two requests.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+const START_PAUSE: Duration = Duration::from_millis(1);
 
 /// A dial blocks a thread of the whole node, for a second if the pod's server accepts no connections. With fewer for each pod, a
 /// busy server would idle while all of them wait.
@@ -260,6 +264,17 @@ pub(super) async fn send(folder: &Path, command: Command) -> io::Result<u64> {
     let folder = folder.to_owned();
     let asked = tokio::task::spawn_blocking(move || request(&folder, &command)).await.map_err(io::Error::other)?;
     Ok(asked?.0)
+}
+
+/// Does the same with a program that has just started, and may not serve yet.
+pub(super) async fn send_first(folder: &Path, command: Command) -> io::Result<u64> {
+    let since = now();
+    loop {
+        match send(folder, command.clone()).await {
+            Err(_) if now() - since < START_TIMEOUT => tokio::time::sleep(START_PAUSE).await,
+            result => return result,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -4,29 +4,22 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bollard::container::LogOutput;
 use bollard::errors::Error;
 use driver::clock::now;
 use driver::lifecycle::{Backoff, Ended, Restarts};
-use driver::logs::{Lines, LogStream};
 use driver::spec::{Limits, Restart};
 use driver::{Cause, Reason, Status};
-use futures::StreamExt as _;
 use kernel::Quantity;
 use rear_proto::pod::{Container, Mount, PreStop, SeedSource};
 use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, State};
-use super::engine::{Engine, Exit};
+use super::engine::{Engine, Exit, time};
 use super::errors::lost;
+use super::interruptions;
 use super::member::Member;
 use super::probes::Probed;
 use super::workload::Workload;
-
-/// How long the output of an ended container may still arrive.
-const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pause before the output is read again from an engine that has closed the stream.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Exit code of a container that could not start in a pod that has run, as in Kubernetes.
 const START_ERROR: i32 = 128;
@@ -52,8 +45,13 @@ impl Supervisor<'_> {
         let mut restarts = Restarts::new(self.restart, self.backoff);
         let result = loop {
             let since = now();
-            let ended = self.run_once(started).await;
-            match restarts.next(ended, now() - since) {
+            let next = match self.run_once(started).await {
+                Ended::Failure(reason) if self.resumes_after(&reason).await => {
+                    Ok((reason, restarts.pause(now() - since)))
+                }
+                ended => restarts.next(ended, now() - since),
+            };
+            match next {
                 Ok((reason, after)) => {
                     let reason = self.named(reason);
                     self.workload.logs.note(reason.text());
@@ -74,6 +72,13 @@ impl Supervisor<'_> {
         result
     }
 
+    /// Returns whether the provider has caused a failure, and the container runs again whatever its policy.
+    async fn resumes_after(&self, reason: &Reason) -> bool {
+        let Workload { data, engine, .. } = &**self.workload;
+        // No container can start while the engine or the namespace is down.
+        data.options().resumes && (reason.cause == Some(Cause::Lost) || !engine.runs(&self.workload.namespace()).await)
+    }
+
     fn report(&self, state: State) {
         if let Some((board, number)) = self.board {
             board.set(number, state);
@@ -88,13 +93,17 @@ impl Supervisor<'_> {
     }
 
     async fn run_once(&self, started: &CancellationToken) -> Ended {
+        let Member { name, limits, .. } = &**self.member;
+        let engine = &self.workload.engine;
+        let is_adopted = self.member.is_adopted.load(Ordering::Relaxed);
+        let is_unseen = is_adopted && !engine.runs(name).await;
+        let starts_again = !is_adopted && self.workload.keeps_files();
+        let earlier_output = if starts_again { self.workload.end_of_output(name).await } else { None };
         let started_at = match self.start().await {
             Ok(time) => time,
             Err(ended) => return ended,
         };
         self.workload.has_run.store(true, Ordering::Relaxed);
-        let Member { name, limits, .. } = &**self.member;
-        let engine = &self.workload.engine;
         let ended = CancellationToken::new();
         let running = async {
             let mut exit = std::pin::pin!(engine.wait(name, started_at.as_deref()));
@@ -103,6 +112,11 @@ impl Supervisor<'_> {
                 reason = self.probe(started) => Err(reason),
             };
             let result = match probed {
+                Ok(Ok(Exit::Ended { at, .. }))
+                    if self.workload.was_stopped(name, time(started_at.as_deref()).zip(at), is_unseen).await =>
+                {
+                    Ended::Failure(interruptions::stopped())
+                }
                 Ok(exit) => ended_by(exit, *limits),
                 Err(reason) => {
                     stop(engine, name, &self.member.container, self.workload.grace).await;
@@ -113,7 +127,7 @@ impl Supervisor<'_> {
             ended.cancel();
             result
         };
-        let ((), result) = tokio::join!(self.copy_output(&ended), running);
+        let ((), result) = tokio::join!(self.workload.copy_output(name, earlier_output, &ended), running);
         result
     }
 
@@ -184,36 +198,6 @@ impl Supervisor<'_> {
             reason = liveness => reason,
         }
     }
-
-    /// Copies the container's output to the log until it has `ended`. Engines may close the stream early, or never.
-    async fn copy_output(&self, ended: &CancellationToken) {
-        let lines = |stream| Lines::new(Arc::clone(&self.workload.logs), stream);
-        let (mut stdout, mut stderr) = (lines(LogStream::Stdout), lines(LogStream::Stderr));
-        let mut late = std::pin::pin!(async {
-            ended.cancelled().await;
-            tokio::time::sleep(LAST_LINES_TIMEOUT).await;
-        });
-        let mut tail = "all";
-        loop {
-            let mut output = std::pin::pin!(self.workload.engine.output(&self.member.name, tail));
-            loop {
-                let piece = tokio::select! {
-                    piece = output.next() => piece,
-                    () = &mut late => return,
-                };
-                let Some(Ok(piece)) = piece else { break };
-                tail = "0";
-                match piece {
-                    LogOutput::StdErr { message } => stderr.write(&message),
-                    LogOutput::StdOut { message } | LogOutput::Console { message } => stdout.write(&message),
-                    LogOutput::StdIn { .. } => {}
-                }
-            }
-            if tokio::time::timeout(RETRY_PAUSE, ended.cancelled()).await.is_ok() {
-                return;
-            }
-        }
-    }
 }
 
 /// Gives a started container its own limit on processor time.
@@ -236,7 +220,9 @@ pub(super) async fn stop(engine: &Engine, name: &str, container: &Container, gra
     };
     let _ = tokio::time::timeout(grace, prepared).await;
     // The program always gets some time itself, as in Kubernetes.
-    engine.stop(name, grace.saturating_sub(now() - since).max(MIN_GRACE.min(grace))).await;
+    if let Err(error) = engine.stop(name, grace.saturating_sub(now() - since).max(MIN_GRACE.min(grace))).await {
+        tracing::debug!(name, %error, "cannot stop a container");
+    }
 }
 
 /// Returns how a container has ended.

@@ -1,40 +1,36 @@
-//! The task of one pod: prepares its images, namespace and volumes, runs its containers, and removes everything.
+//! The task of one pod: starts its namespace, runs its containers, and in the end leaves only its data.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use driver::library::{self, Library, not_copied};
+use bollard::errors::Error;
+use bollard::models::ContainerCreateBody;
+use driver::data::ContainerFiles;
+use driver::library::Library;
 use driver::lifecycle::{Backoff, Ended, Restarts, backing_off};
 use driver::network::Network;
-use driver::pod::{Pull, content, limits};
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all, select_all};
-use rear_proto::library::Reference;
-use rear_proto::pod::Container;
 use tokio_util::sync::CancellationToken;
 
 use super::board::{Board, status};
-use super::copying::Noting;
-use super::credentials::credentials;
-use super::devices::{self, Claim};
 use super::disk::Excess;
-use super::errors::{PullFailure, lost, public_message};
-use super::images::Image;
+use super::errors::lost;
 use super::member::Member;
 use super::names::PodNames;
-use super::pod_folder;
-use super::setup::{STARTED_AT, Setup};
+use super::parts::Parts;
+use super::planning::{Members, Planner};
+use super::setup::Setup;
 use super::supervisor::Supervisor;
-use super::volumes::{Storage, Volumes};
+use super::volumes::Storage;
 use super::workload::Workload;
+use super::{interruptions, pod_folder, settings};
 
-/// Pause between two attempts to remove a container.
-const REMOVAL_RETRY_PAUSE: Duration = Duration::from_secs(2);
-/// Time limit for removing a pod.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a node that shuts down waits for pods that are stopping. They then have the rest of their grace period without it.
+pub(super) const CLOSING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The task of one pod.
 pub(super) struct PodTask {
@@ -46,25 +42,8 @@ pub(super) struct PodTask {
     pub(super) backoff: Backoff,
 }
 
-/// A pod with its images.
-struct Members {
-    /// Whether the pod runs already, from before a restart of the node.
-    is_adopted: AtomicBool,
-    init: Vec<Arc<Member>>,
-    containers: Vec<Arc<Member>>,
-    volumes: Volumes,
-}
-
-impl Members {
-    /// Returns the containers that start first.
-    fn first(&self) -> &[Arc<Member>] {
-        self.init.get(..1).unwrap_or(&self.containers)
-    }
-}
-
 impl PodTask {
-    /// Runs until the workload is stopped; then nothing of it is left on the engine. If the node stops, its containers run
-    /// on for the next run.
+    /// Runs until the workload is stopped. If the node stops, its containers run on for the next run.
     pub(super) async fn run_until_stopped(self) {
         let Workload { lifecycle, engine, spec, creations, .. } = &*self.workload;
         for container in spec.pod.all_containers() {
@@ -83,36 +62,57 @@ impl PodTask {
         // The engine completes pending creations: a container created after its removal would stay.
         creations.close();
         creations.wait().await;
-        let keeps_data = || self.workload.keeps_data.load(Ordering::Relaxed);
-        let Some(status) = ended else {
-            self.stop().await;
-            self.remove(!keeps_data()).await;
-            return lifecycle.report(Status::Stopped).await;
-        };
-        // The owner learns the result before the containers are gone. A node that stops earlier learns it from them later.
         tokio::select! {
-            biased;
-            () = lifecycle.closing() => return lifecycle.report(Status::Stopped).await,
-            () = self.stop() => lifecycle.report(status).await,
-        }
-        // Some volumes stay until the owner has confirmed the end.
-        self.remove(false).await;
-        tokio::select! {
-            biased;
-            () = lifecycle.stop_requested() => self.remove_volumes(!keeps_data()).await,
-            // The next run removes the rest.
-            () = lifecycle.closing() => {}
+            () = self.finish(ended) => {}
+            () = lifecycle.closing().then(|()| tokio::time::sleep(CLOSING_TIMEOUT)) => {}
         }
         lifecycle.report(Status::Stopped).await;
     }
 
+    /// Stops a pod that has `ended` by itself, or whose stop was requested.
+    async fn finish(&self, ended: Option<Status>) {
+        let Workload { lifecycle, engine, spec, folder, left, reading, .. } = &*self.workload;
+        if let Some(status) = &ended {
+            // The owner learns the result before the containers are gone. A node that stops earlier learns it from them later.
+            tokio::select! {
+                biased;
+                () = lifecycle.closing() => return,
+                () = self.stop() => lifecycle.report(status.clone()).await,
+            }
+        } else {
+            pod_folder::forget_start(folder).await;
+            self.stop().await;
+        }
+        // If the namespace is gone, the size from its start must not pass for the final one.
+        self.workload.kept_bytes.send_replace(None);
+        self.workload.settle_account().await;
+        let released = {
+            let _turn = reading.lock().await;
+            self.release().await
+        };
+        for container in spec.pod.all_containers() {
+            engine.images.release(&container.image).await;
+        }
+        match released {
+            // The data of an ended pod may change until its stop.
+            Ok(parts) if ended.is_some() && parts.has_data() => {}
+            Ok(parts) => drop(left.set(parts)),
+            Err(error) => tracing::warn!(id = spec.id, %error, "cannot remove a pod yet"),
+        }
+        tokio::select! {
+            () = lifecycle.stop_requested() => {}
+            () = lifecycle.closing() => {}
+        }
+    }
+
     /// Runs until the pod ends without a stop; returns the final status.
     async fn run(&self) -> Status {
-        let Workload { spec, lifecycle, .. } = &*self.workload;
+        let Workload { spec, lifecycle, folder, data, .. } = &*self.workload;
         lifecycle.report(Status::Starting).await;
         let mut retries = Restarts::new(Restart::OnFailure, self.backoff);
+        let planner = Planner { workload: &self.workload, library: &*self.library };
         let members = loop {
-            match self.prepare().await {
+            match planner.plan().await {
                 Ok(members) => break members,
                 Err(ended) => {
                     if let Err(status) = self.back_off(&mut retries, ended).await {
@@ -121,6 +121,9 @@ impl PodTask {
                 }
             }
         };
+        if members.was_stopped && !data.resumes(spec.restart) {
+            return Status::Failed { reason: interruptions::stopped() };
+        }
         let wall = spec.limits.wall;
         let too_long = async {
             match wall {
@@ -131,132 +134,12 @@ impl PodTask {
         tokio::select! {
             biased;
             () = too_long => {
-                self.forget_start().await;
+                pod_folder::forget_start(folder).await;
                 let text = format!("exceeded its time limit of {:?}", wall.unwrap_or_default());
                 Status::Failed { reason: Reason::new(Cause::TimeLimit, text) }
             }
             status = self.repeat(&members) => status,
         }
-    }
-
-    /// Marks the namespace as unusable before the pod is stopped: a run after a restart of the node must not take the stopped
-    /// containers for ended ones.
-    async fn forget_start(&self) {
-        let Workload { spec, folder, .. } = &*self.workload;
-        if let Err(error) = tokio::fs::write(folder.join(STARTED_AT), "").await {
-            tracing::warn!(id = spec.id, %error, "cannot write a file of a pod");
-        }
-    }
-
-    /// Gets the images, and plans the containers.
-    async fn prepare(&self) -> Result<Members, Ended> {
-        let spec = &self.workload.spec;
-        let secrets =
-            spec.pod.pull_secrets.iter().map(|number| content(spec, &rear_proto::pod::Value::Bundled(*number)));
-        let secrets: Vec<_> = secrets.collect::<Result<_, _>>().map_err(Ended::Final)?;
-        let (mut members, mut volumes) = (Vec::new(), Volumes::default());
-        let engine = &self.workload.engine;
-        let folders = self.workload.folder.parent().unwrap_or(&self.workload.folder);
-        let Claim { devices: gpus, is_new } = self.workload.claims.take(engine, spec, folders).await?;
-        let is_adopted = !is_new
-            && engine.has(&engine.namespace(&spec.id), spec, true).await.map_err(lost)?
-            && self.has_old_namespace().await?;
-        let folders = library::folders(&spec.id, library::references(&spec.pod), &self.noting_library()).await?;
-        for (number, container) in spec.pod.all_containers().enumerate() {
-            let image = self.image(container, &secrets, is_adopted).await?;
-            let mounts = volumes.mounts(spec, container, &image, &folders).map_err(Ended::Final)?;
-            let name = engine.container(&spec.id, number);
-            let is_there = is_adopted && engine.has(&name, spec, false).await.map_err(lost)?;
-            let own_check = || image.check.clone().filter(|_| container.image_check);
-            members.push(Arc::new(Member {
-                container: Container {
-                    readiness_probe: container.readiness_probe.clone().or_else(own_check),
-                    ..container.clone()
-                },
-                is_adopted: AtomicBool::new(is_there),
-                is_created: AtomicBool::new(false),
-                name,
-                limits: limits(spec, container),
-                gpus: devices::of_container(spec, &gpus, number),
-                image,
-                mounts,
-            }));
-        }
-        let kept = volumes.0.iter().enumerate().filter(|(_, volume)| volume.place == Storage::Kept);
-        let _ = self.workload.kept_volumes.set(kept.map(|(number, _)| number).collect());
-        let containers = members.split_off(spec.pod.init_containers.len());
-        Ok(Members { is_adopted: AtomicBool::new(is_adopted), init: members, containers, volumes })
-    }
-
-    /// Returns whether the namespace is that of the node's earlier run. If its container was restarted meanwhile, the other
-    /// containers are still in the namespace from before.
-    async fn has_old_namespace(&self) -> Result<bool, Ended> {
-        let Workload { spec, engine, folder, .. } = &*self.workload;
-        if !pod_folder::is_whole(folder) {
-            return Ok(false);
-        }
-        // Earlier versions have stored no time.
-        let Ok(stored) = tokio::fs::read_to_string(folder.join(STARTED_AT)).await else { return Ok(true) };
-        Ok(engine.started_at(&engine.namespace(&spec.id)).await.map_err(lost)?.unwrap_or_default() == stored)
-    }
-
-    fn noting_library(&self) -> Noting<'_> {
-        Noting { library: &*self.library, logs: &self.workload.logs }
-    }
-
-    /// Gets an image from the customer's library.
-    async fn library_image(&self, reference: &str, is_adopted: bool) -> Result<Image, Ended> {
-        let Workload { spec, engine, logs, .. } = &*self.workload;
-        if is_adopted && let Some(image) = engine.images.find(reference).await.map_err(lost)? {
-            return Ok(image);
-        }
-        logs.note(&format!("copying {reference}"));
-        let stored = self.noting_library().image(&spec.id, reference).await;
-        let stored = stored.map_err(|refusal| not_copied(reference, &refusal))?;
-        engine.images.load(reference, stored, logs).await.map_err(|error| {
-            tracing::warn!(id = spec.id, %error, "cannot load an image");
-            if let failure @ (PullFailure::NoRoom | PullFailure::TooLarge) = PullFailure::of(&error) {
-                return failure.end(reference, spec);
-            }
-            let reason = format!("cannot load image '{reference}': {}", public_message(&error));
-            Ended::Failure(Reason::new(Cause::NotStarted, reason))
-        })
-    }
-
-    async fn image(&self, container: &Container, secrets: &[Vec<u8>], is_adopted: bool) -> Result<Image, Ended> {
-        let image = if Reference::is_one(&container.image) {
-            self.library_image(&container.image, is_adopted).await?
-        } else {
-            self.registry_image(container, secrets, is_adopted).await?
-        };
-        if container.non_root && container.user.unwrap_or(u32::from(!image.is_root)) == 0 {
-            let reason = format!("image '{}' runs as root, which the pod forbids: set a user id", container.image);
-            return Err(Ended::Final(reason));
-        }
-        Ok(image)
-    }
-
-    async fn registry_image(
-        &self,
-        container: &Container,
-        secrets: &[Vec<u8>],
-        is_adopted: bool,
-    ) -> Result<Image, Ended> {
-        let Workload { spec, engine, logs, .. } = &*self.workload;
-        let reference = &container.image;
-        let pull = match (is_adopted || spec.local_images.contains(reference), container.always_pull) {
-            (true, _) => Pull::IfMissing,
-            (false, true) => Pull::Always,
-            (false, false) => spec.pull,
-        };
-        if is_adopted && let Some(image) = engine.images.find(reference).await.map_err(lost)? {
-            return Ok(image);
-        }
-        let prepared = engine.images.prepare(reference, pull, credentials(reference, secrets), logs).await;
-        prepared.map_err(|error| {
-            tracing::warn!(id = spec.id, %error, "cannot get an image");
-            PullFailure::of(&error).end(reference, spec)
-        })
     }
 
     /// Runs the pod, again in a new namespace if the engine loses that or the pod has filled the disk.
@@ -292,13 +175,13 @@ impl PodTask {
 
     /// Runs the pod in one namespace; `Err` if that could not be created or has ended, or the pod has filled the disk.
     async fn run_once(&self, members: &Members) -> Result<Status, Ended> {
-        let Workload { spec, engine, folder, logs, .. } = &*self.workload;
+        let Workload { spec, engine, folder, logs, data, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
         let names = PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs));
         let ((volumes, started_at), mut names) =
             tokio::try_join!(self.start_namespace(members, is_adopted), names.map(Ok))?;
         let volumes = Arc::new(volumes);
-        self.workload.open_account(is_adopted).await;
+        self.workload.open_account(is_adopted).await?;
         names.publish().await.map_err(|error| {
             tracing::warn!(id = spec.id, %error, "cannot set the names of a pod");
             Ended::Failure(Reason::new(
@@ -306,23 +189,23 @@ impl PodTask {
                 "this node cannot set names in the network namespace of containers",
             ))
         })?;
-        let namespace = engine.namespace(&spec.id);
-        let on_disk = members.volumes.0.iter().enumerate().filter(|(_, volume)| volume.is_on_disk());
-        let on_disk: Vec<_> = on_disk.map(|(number, _)| number).collect();
+        let namespace = self.workload.namespace();
         let loss = |text| Err(Ended::Failure(Reason::new(Cause::Lost, text)));
         let excess = tokio::select! {
-            excess = self.workload.until_excess(&on_disk) => excess,
+            excess = self.workload.until_excess() => excess,
             status = self.run_containers(members, &volumes) => return Ok(status),
             _ = engine.wait(&namespace, started_at.as_deref()) => {
-                return loss("the container engine lost the network namespace");
+                let reason = interruptions::stopped();
+                return if data.resumes(spec.restart) { Err(Ended::Failure(reason)) } else { Ok(Status::Failed { reason }) };
             }
+            () = self.follow_lifetimes() => unreachable!("it follows them for ever"),
             () = names.follow() => return loss("the names of other workloads ended"),
         };
         if excess == Excess::Floor {
             tracing::warn!(id = spec.id, "stopping a pod to make room on the disk of the container engine");
             self.workload.needs_room.store(true, Ordering::Relaxed);
         }
-        self.evict(members, excess.reason()).await
+        self.evict(members, excess).await
     }
 
     /// Creates the volumes, and a new namespace unless the pod `is_adopted`. Returns the names of the volumes, and the time at
@@ -332,30 +215,62 @@ impl PodTask {
         members: &Members,
         is_adopted: bool,
     ) -> Result<(Vec<String>, Option<String>), Ended> {
-        let Workload { spec, engine, creations, .. } = &*self.workload;
-        if !is_adopted {
-            self.clear(members).await?;
-        }
-        let planned = &members.volumes.0;
-        let mut volumes = Vec::new();
-        for volume in planned {
-            volumes.push(engine.create_volume(&spec.id, volume).await.map_err(lost)?);
-        }
+        let Workload { engine, creations, .. } = &*self.workload;
+        let (planned, volumes) = (self.workload.planned(), self.workload.volume_names(|_| true));
         if is_adopted {
-            return Ok((volumes, engine.started_at(&engine.namespace(&spec.id)).await.map_err(lost)?));
+            self.report_volumes().await;
+            return Ok((volumes, engine.started_at(&self.workload.namespace()).await.map_err(lost)?));
         }
+        let settings = self.clear(members).await.map_err(lost)?;
+        self.create_volumes().await?;
         // An engine checks and fills the volumes of a container when it creates that.
         let can_be_early = planned.is_empty();
         let setup = Setup {
             workload: Arc::clone(&self.workload),
-            serve_args: self.serve_args.clone(),
-            volumes: volumes.clone(),
+            settings,
             preparations: planned.iter().filter_map(|volume| volume.preparation.clone()).collect(),
             seeds: planned.iter().filter_map(|volume| volume.seed.clone()).collect(),
             early: if can_be_early { members.first().to_vec() } else { Vec::new() },
         };
         let started = creations.spawn(setup.run()).await;
         Ok((volumes, started.unwrap_or_else(|error| Err(Ended::Final(error.to_string())))?))
+    }
+
+    /// Creates the volumes that are new, unless an expected one is missing.
+    async fn create_volumes(&self) -> Result<(), Ended> {
+        let workload @ Workload { spec, engine, data, logs, .. } = &*self.workload;
+        if workload.planned().iter().any(|volume| workload.is_persistent(volume)) {
+            let declared = workload.volume_names(|it| it.place == Storage::Kept);
+            let of_images = workload.volume_names(|it| it.place == Storage::Disk && workload.is_persistent(it));
+            let existing = workload.parts().await.map_err(lost)?.persistent;
+            data.check(&declared, &of_images, &existing)?;
+            if existing.iter().any(|name| !declared.contains(name) && !of_images.contains(name)) {
+                logs.note(
+                    "a volume of an earlier version is kept, but no longer mounted: to reach its files, submit that version again \
+                     and use `tombolo cp`",
+                );
+            }
+        }
+        for volume in workload.planned() {
+            engine.create_volume(&spec.id, volume, workload.is_persistent(volume)).await.map_err(lost)?;
+        }
+        self.report_volumes().await;
+        Ok(())
+    }
+
+    async fn report_volumes(&self) {
+        let workload = &*self.workload;
+        let volumes = workload.volume_names(|volume| workload.is_persistent(volume));
+        workload.data.found(volumes.into_iter().collect(), &workload.lifecycle).await;
+    }
+
+    /// Reports the volumes that become persistent while the pod runs.
+    async fn follow_lifetimes(&self) {
+        let mut options = self.workload.data.follow();
+        loop {
+            self.report_volumes().await;
+            let _ = options.changed().await;
+        }
     }
 
     const fn supervisor<'a>(
@@ -431,33 +346,50 @@ impl PodTask {
     }
 
     /// Ends a run for a limit on the disk. The containers get no time to stop, in which they could write on.
-    async fn evict(&self, members: &Members, reason: Reason) -> Result<Status, Ended> {
-        let Workload { spec, engine, .. } = &*self.workload;
-        if spec.restart != Restart::Never {
-            self.forget_start().await;
+    async fn evict(&self, members: &Members, excess: Excess) -> Result<Status, Ended> {
+        let Workload { spec, engine, folder, data, .. } = &*self.workload;
+        let reason = excess.reason(self.workload.keeps_files());
+        let runs_again =
+            if excess == Excess::Floor { data.resumes(spec.restart) } else { spec.restart != Restart::Never };
+        if runs_again {
+            pod_folder::forget_start(folder).await;
         }
         join_all(members.init.iter().chain(&members.containers).map(|it| engine.stop(&it.name, Duration::ZERO))).await;
-        if spec.restart == Restart::Never {
+        if !runs_again {
             return Ok(Status::Failed { reason });
         }
-        // The space must be free during the pause before the next run.
-        self.workload.measure_kept().await;
-        self.clear(members).await?;
+        // Scratch space must be free during the pause before the next run.
+        self.workload.settle_account().await;
+        self.clear(members).await.map_err(lost)?;
         Err(Ended::Failure(reason))
     }
 
-    /// Removes the containers of the last run, and all volumes that don't survive restarts.
-    async fn clear(&self, members: &Members) -> Result<(), Ended> {
-        let Workload { spec, engine, .. } = &*self.workload;
-        for member in members.init.iter().chain(&members.containers) {
+    /// Ends the last run, and removes what doesn't survive a restart. Returns the settings for the namespace's container, unless
+    /// the last one has stayed.
+    async fn clear(&self, members: &Members) -> Result<Option<ContainerCreateBody>, Error> {
+        let Workload { spec, engine, folder, program, claims, reading, .. } = &*self.workload;
+        for member in members.all() {
             member.is_adopted.store(false, Ordering::Relaxed);
             member.is_created.store(false, Ordering::Relaxed);
-            // Podman removes no namespace while a container uses it.
-            engine.remove(&member.name).await.map_err(lost)?;
         }
-        engine.remove(&engine.namespace(&spec.id)).await.map_err(lost)?;
-        self.remove_volumes(false).await;
-        Ok(())
+        let parts = self.workload.parts().await?;
+        pod_folder::forget_start(folder).await;
+        if parts.has_data() {
+            // Its programs may still be saving.
+            self.stop().await;
+            for name in &parts.running {
+                engine.stop(name, Duration::ZERO).await?;
+            }
+        }
+        if let Ok(_turn) = reading.try_lock() {
+            for name in &parts.readers {
+                engine.remove(name).await?;
+            }
+        }
+        let server = settings::server(program, &self.serve_args, folder, &self.workload.volume_names(|_| true));
+        let settings = engine.namespace_settings(spec, &claims.of(&spec.id).await, server);
+        let has_stayed = self.workload.remove_outdated(parts, &members.all(), &settings).await?;
+        Ok((!has_stayed).then_some(settings))
     }
 
     /// Asks all containers to stop, and waits at most for the grace period, which may become shorter meanwhile.
@@ -478,39 +410,11 @@ impl PodTask {
         }
     }
 
-    /// Removes everything of the pod; `all`: also volumes that survive restarts.
-    async fn remove(&self, all: bool) {
-        let Workload { spec, engine, folder, .. } = &*self.workload;
-        if !all {
-            self.workload.measure_kept().await;
-        }
-        let containers = (0..spec.pod.all_containers().count()).map(|number| engine.container(&spec.id, number));
-        let names: Vec<_> = containers.chain([engine.namespace(&spec.id)]).collect();
-        let removal = async {
-            for name in names {
-                while let Err(error) = engine.remove(&name).await {
-                    tracing::debug!(name, %error, "cannot remove a container yet");
-                    tokio::time::sleep(REMOVAL_RETRY_PAUSE).await;
-                }
-            }
-            for container in spec.pod.all_containers() {
-                engine.images.release(&container.image).await;
-            }
-        };
-        if tokio::time::timeout(REMOVAL_TIMEOUT, removal).await.is_err() {
-            tracing::warn!(id = spec.id, "cannot remove a pod; the next start of the node tries again");
-        }
-        self.remove_volumes(all).await;
-        let _ = tokio::fs::remove_dir_all(folder).await;
-    }
-
-    async fn remove_volumes(&self, all: bool) {
-        let id = &self.workload.spec.id;
-        if let Err(error) = self.workload.engine.remove_volumes(|owner| owner == id, all).await {
-            tracing::warn!(id, %error, "cannot remove the volumes of a pod");
-        }
-        let kept = if all { 0 } else { self.workload.kept_bytes.load(Ordering::Relaxed) };
-        self.workload.engine.disk.accounts().stopped(id, kept);
+    /// Removes everything of the pod except its data.
+    async fn release(&self) -> Result<Parts, Error> {
+        let Workload { spec, engine, grace, lifecycle, .. } = &*self.workload;
+        let grace = lifecycle.stop_order().borrow().map_or(*grace, |ordered| ordered.min(*grace));
+        engine.release(&spec.id, self.workload.parts().await?, grace, ContainerFiles::Keep).await
     }
 }
 

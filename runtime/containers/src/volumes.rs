@@ -35,13 +35,16 @@ pub(super) struct PlannedVolume {
     pub(super) preparation: Option<Preparation>,
     /// The files that it gets while it is empty.
     pub(super) seed: Option<PlannedSeed>,
+    /// The names of the containers that mount it, with the paths.
+    pub(super) paths: Vec<(String, String)>,
 }
 
 /// Where a volume stores its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Storage {
+    /// On the disk; persistent only with Docker's lifetimes.
     Disk,
-    /// On the disk, until the workload is stopped for good.
+    /// On the disk, and persistent.
     Kept,
     Memory {
         bytes: u64,
@@ -140,9 +143,20 @@ impl Volumes {
             let covers = |mount: &PlannedMount| mount.path.trim_end_matches('/') == path.trim_end_matches('/');
             if !mounts.iter().any(covers) {
                 let key = format!("{}:{path}", container.name);
-                self.0.push(PlannedVolume { key, place: Storage::Disk, preparation: None, seed: None });
+                self.0.push(PlannedVolume {
+                    key,
+                    place: Storage::Disk,
+                    preparation: None,
+                    seed: None,
+                    paths: Vec::new(),
+                });
                 let (source, path) = (Source::Volume(self.0.len() - 1), path.clone());
                 mounts.push(PlannedMount { source, path, read_only: false, file: None, copies_image: true });
+            }
+        }
+        for mount in &mounts {
+            if let Source::Volume(number) = mount.source {
+                self.0[number].paths.push((container.name.clone(), mount.path.clone()));
             }
         }
         Ok(mounts)
@@ -178,7 +192,7 @@ impl Volumes {
                 (preparation, Some(PlannedSeed { volume: number, user, image: image.id.clone(), files }))
             }
         };
-        self.0.push(PlannedVolume { key, place, preparation, seed });
+        self.0.push(PlannedVolume { key, place, preparation, seed, paths: Vec::new() });
         Ok(number)
     }
 

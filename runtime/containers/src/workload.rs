@@ -1,20 +1,26 @@
 //! The state of one pod, which the driver and the pod's task share.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bollard::errors::Error;
+use driver::data::Lifetimes;
 use driver::lifecycle::Lifecycle;
-use driver::logs::Logs;
+use driver::logs::{Clock, Logs};
 use driver::pod::PodSpec;
+use driver::pod_data::PodData;
 use rear_proto::gpu::Device;
 use tokio::sync::{Mutex, watch};
 use tokio_util::task::TaskTracker;
 
 use super::devices::Claims;
 use super::engine::Engine;
+use super::parts::Parts;
+use super::pod_folder::{self, KEEPS_FILES};
 use super::program::Program;
+use super::volumes::{PlannedVolume, Storage, Volumes};
 
 /// State shared between the driver and a pod's task.
 pub(super) struct Workload {
@@ -35,12 +41,16 @@ pub(super) struct Workload {
     pub(super) creations: TaskTracker,
     /// Whether one of its containers has started.
     pub(super) has_run: AtomicBool,
-    /// Numbers of the volumes that survive restarts of the pod.
-    pub(super) kept_volumes: OnceLock<Vec<usize>>,
-    /// Whether these stay when the pod is stopped.
-    pub(super) keeps_data: AtomicBool,
-    /// Their bytes when the pod last started or ended.
-    pub(super) kept_bytes: AtomicU64,
+    pub(super) data: PodData,
+    pub(super) clock: Option<Clock>,
+    /// The name of the container that holds its namespace.
+    pub(super) namespace: watch::Sender<String>,
+    /// Its volumes, once its images are known.
+    pub(super) volumes: OnceLock<Volumes>,
+    /// The bytes in its persistent volumes when it last started or ended.
+    pub(super) kept_bytes: watch::Sender<Option<u64>>,
+    /// What its task has left in the engine; unset if that has failed to stop it.
+    pub(super) left: OnceLock<Parts>,
     /// Whether it was stopped to make room on the engine's disk, and waits for room.
     pub(super) needs_room: AtomicBool,
     /// Whether its kept volumes are read-only, because they have kept growing beyond their limit.
@@ -49,4 +59,60 @@ pub(super) struct Workload {
     pub(super) seeding: Arc<Mutex<()>>,
     /// Held while files are copied from or into a container.
     pub(super) copying: Arc<Mutex<()>>,
+    /// Held while a container of the driver reads its volumes for a copy.
+    pub(super) reading: Mutex<()>,
+}
+
+impl Workload {
+    /// Returns whether it has Docker's lifetimes.
+    pub(super) fn keeps_files(&self) -> bool {
+        self.data.options().lifetimes == Lifetimes::Docker
+    }
+
+    /// Stores these lifetimes for the time when the pod has no task.
+    pub(super) async fn store_lifetimes(&self) {
+        if self.keeps_files() {
+            pod_folder::mark(&self.folder, KEEPS_FILES).await;
+        }
+    }
+
+    pub(super) fn namespace(&self) -> String {
+        self.namespace.borrow().clone()
+    }
+
+    /// Returns its volumes; none until its images are known.
+    pub(super) fn planned(&self) -> &[PlannedVolume] {
+        self.volumes.get().map_or(&[], |volumes| &volumes.0)
+    }
+
+    pub(super) fn is_persistent(&self, volume: &PlannedVolume) -> bool {
+        match volume.place {
+            Storage::Kept => true,
+            Storage::Disk => {
+                self.keeps_files() || self.data.known().contains(&self.engine.volume(&self.spec.id, volume))
+            }
+            Storage::Memory { .. } => false,
+        }
+    }
+
+    /// Returns the numbers of the volumes that `is_wanted` selects.
+    pub(super) fn volume_numbers(&self, is_wanted: impl Fn(&PlannedVolume) -> bool) -> Vec<usize> {
+        self.planned().iter().enumerate().filter(|(_, volume)| is_wanted(volume)).map(|(number, _)| number).collect()
+    }
+
+    /// Returns the names of these volumes in the engine.
+    pub(super) fn volume_names(&self, is_wanted: impl Fn(&PlannedVolume) -> bool) -> Vec<String> {
+        self.planned().iter().filter(|it| is_wanted(it)).map(|it| self.engine.volume(&self.spec.id, it)).collect()
+    }
+
+    /// Returns what it has in the engine. A volume that has once been persistent stays so.
+    pub(super) async fn parts(&self) -> Result<Parts, Error> {
+        self.store_lifetimes().await;
+        let (mut parts, known) = (self.engine.marked_parts(&self.spec.id).await?, self.data.known());
+        parts.persistent.extend(parts.scratch.extract_if(.., |name| known.contains(name)));
+        if self.keeps_files() {
+            parts.keep_all();
+        }
+        Ok(parts)
+    }
 }

@@ -1,7 +1,9 @@
 //! The disk use of all pods, and the decision which of them must stop.
 //!
 //! Every pod may write [`LEAST_DISK`], or its request if that is more. Pods without a request share the storage of their contract
-//! that the others don't use. Each pod asks for its own verdict after a measurement, so a slow measurement delays no other pod.
+//! that the others don't use. A pod's allowance comes on top of its request or its share.
+//!
+//! Each pod asks for its own verdict after a measurement, so a slow measurement delays no other pod.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,8 +38,8 @@ struct Account {
     request: u64,
     /// The storage of its contract.
     storage: u64,
-    /// The most that it may write while it is alone.
-    limit: u64,
+    /// The bytes that it may write beyond its request, or beyond its share of that storage.
+    allowance: u64,
     bytes: u64,
     runs: bool,
     /// Whether it has grown between its last two measurements.
@@ -58,13 +60,23 @@ struct Overdraft {
 }
 
 impl Account {
+    /// Returns the most that it may write while the other pods of its contract take so much.
+    fn limit(&self, taken: u64) -> u64 {
+        let reserved = if self.request > 0 { self.request } else { self.storage.saturating_sub(taken) };
+        reserved.saturating_add(self.allowance).max(LEAST_DISK)
+    }
+
     /// Returns the bytes that it takes of its contract's storage.
     fn charge(&self) -> u64 {
-        if self.beyond_request() > 0 && self.request == 0 { self.bytes } else { self.bytes.min(self.request) }
+        if self.beyond_request() > 0 && self.request == 0 {
+            self.bytes - self.allowance
+        } else {
+            self.bytes.min(self.request)
+        }
     }
 
     fn beyond_request(&self) -> u64 {
-        self.bytes.saturating_sub(self.request.max(LEAST_DISK))
+        self.bytes.saturating_sub(self.request.saturating_add(self.allowance).max(LEAST_DISK))
     }
 
     fn recent_growth(&self) -> u64 {
@@ -78,13 +90,13 @@ impl Accounts {
     ///
     /// Each run can add the writes between two measurements. So volumes beyond the limit stay writable only until they have grown
     /// further. A worker needs no overdraft: it deletes the files of its last task.
-    pub(crate) fn start(&mut self, spec: &PodSpec, kept: Option<u64>, now: Duration) -> bool {
+    pub(crate) fn start(&mut self, spec: &PodSpec, allowance: u64, kept: Option<u64>, now: Duration) -> bool {
         let before = self.0.get(&spec.id).and_then(|account| account.overdraft);
-        let (bytes, limit) = (kept.unwrap_or_default(), spec.disk_bytes());
+        let bytes = kept.unwrap_or_default();
         let (request, storage) = (spec.limits.storage_bytes, spec.within.storage.to_units());
         let earlier = kept.map(|bytes| ([bytes; 2], now));
         let mut account =
-            Account { request, storage, limit, bytes, runs: true, grows: false, earlier, overdraft: None };
+            Account { request, storage, allowance, bytes, runs: true, grows: false, earlier, overdraft: None };
         let excess = bytes.saturating_sub(self.limit_beside_others(&spec.id, &account));
         let first = before.map_or(bytes, |before| before.first.min(bytes));
         let is_writable = excess == 0 || excess <= MAX_EXCESS && bytes - first < NOTABLE;
@@ -94,6 +106,18 @@ impl Accounts {
         }
         self.0.insert(spec.id.clone(), account);
         is_writable
+    }
+
+    /// Changes the allowance of a pod.
+    pub(crate) fn allow(&mut self, id: &str, allowance: u64) {
+        if let Some(account) = self.0.get_mut(id) {
+            account.allowance = allowance;
+        }
+    }
+
+    /// Returns the most that a pod may write while it is alone.
+    pub(crate) fn limit(&self, id: &str) -> u64 {
+        self.0.get(id).map_or(LEAST_DISK, |account| account.limit(0))
     }
 
     /// Notes a measurement of a pod.
@@ -137,8 +161,8 @@ impl Accounts {
             .filter(|(_, it)| it.runs && it.overdraft.is_none() && it.request == 0 && it.beyond_request() > 0);
         let filling =
             self.0.iter().filter(|(_, it)| it.runs && (it.beyond_request() > 0 || it.recent_growth() >= NOTABLE));
-        if own.bytes > own.overdraft.map_or(own.limit, |overdraft| overdraft.ceiling) {
-            Some(Excess::Own(own.limit))
+        if own.bytes > own.overdraft.map_or(own.limit(0), |overdraft| overdraft.ceiling) {
+            Some(Excess::Own(own.limit(0)))
         } else if own.bytes > self.limit_beside_others(id, own)
             && is_meant(sharing.max_by_key(|(_, it)| (it.grows, it.bytes)))
         {
@@ -151,11 +175,8 @@ impl Accounts {
     }
 
     fn limit_beside_others(&self, id: &str, own: &Account) -> u64 {
-        if own.request > 0 {
-            return own.limit;
-        }
         let others = self.of_contract(id).filter(|(other, _)| *other != id).map(|(_, it)| it.charge());
-        own.storage.saturating_sub(others.fold(0, u64::saturating_add)).max(LEAST_DISK)
+        own.limit(others.fold(0, u64::saturating_add))
     }
 
     fn of_contract<'a>(&'a self, id: &'a str) -> impl Iterator<Item = (&'a String, &'a Account)> {

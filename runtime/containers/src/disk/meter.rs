@@ -1,9 +1,11 @@
 //! Measures one pod until it must stop: regularly, and at once when the engine's disk has lost as much space as the pod has left.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use driver::clock::now;
+use driver::lifecycle::Ended;
 use driver::{Cause, Reason};
 use kernel::Quantity;
 
@@ -11,6 +13,7 @@ use super::accounts::{Excess, NOTABLE};
 use super::floor::Level;
 use crate::errors::is_missing;
 use crate::sockets::{self, Command};
+use crate::volumes::PlannedVolume;
 use crate::workload::Workload;
 
 /// Longest and shortest time between two measurements.
@@ -20,11 +23,17 @@ const LEAST_PAUSE: Duration = Duration::from_secs(1);
 const REST: u32 = 4;
 /// The bytes of kept volumes that can't be measured: beyond every limit, but other writes must still raise the sum.
 const UNMEASURABLE: u64 = 1 << 62;
+/// What the owner of a pod with Docker's lifetimes can do about its limit.
+const REMEDY: &str = "raise it with `x-tombolo: { disk: 10Gi }` or `submit --image … --disk`, within the provider's \
+                      limit for you; `tombolo cp` copies the files";
 
 impl Excess {
     /// Returns the reason for the pod's owner.
-    pub(crate) fn reason(self) -> Reason {
+    pub(crate) fn reason(self, keeps_files: bool) -> Reason {
         let (cause, text) = match self {
+            Self::Own(bytes) if keeps_files => {
+                (Cause::DiskLimit, format!("exceeded the limit of {} on the disk: {REMEDY}", Quantity::bytes(bytes)))
+            }
             Self::Own(bytes) => {
                 (Cause::DiskLimit, format!("exceeded the limit of {} on the disk", Quantity::bytes(bytes)))
             }
@@ -40,10 +49,20 @@ impl Excess {
 
 impl Workload {
     /// Opens the pod's account before its containers run, and decides whether they may write to its kept volumes.
-    pub(crate) async fn open_account(&self, is_adopted: bool) {
-        let disk = &self.engine.disk;
-        let kept = if is_adopted { None } else { Some(self.measure_kept().await.min(UNMEASURABLE)) };
-        let is_writable = disk.accounts().start(&self.spec, kept, disk.age());
+    ///
+    /// # Errors
+    /// If they may not, and keep their files: only new containers can get read-only mounts.
+    pub(crate) async fn open_account(&self, is_adopted: bool) -> Result<(), Ended> {
+        let (disk, id) = (&self.engine.disk, &self.spec.id);
+        let kept = if is_adopted { None } else { Some(self.measure_data().await) };
+        let is_writable = disk.accounts().start(&self.spec, self.data.options().allowance, kept, disk.age());
+        if !is_writable && self.keeps_files() {
+            let mut accounts = disk.accounts();
+            accounts.stopped(id, kept.unwrap_or_default());
+            let limit = Quantity::bytes(accounts.limit(id));
+            let text = format!("its files keep growing beyond the limit of {limit} on the disk: {REMEDY}");
+            return Err(Ended::Failure(Reason::new(Cause::DiskLimit, text)));
+        }
         self.is_frozen.store(!is_writable, Ordering::Relaxed);
         if !is_writable {
             self.logs.note(
@@ -51,33 +70,59 @@ impl Workload {
                  `tombolo cp`, or run `tombolo delete` and `tombolo intents restore` for another chance to delete some",
             );
         }
+        Ok(())
+    }
+
+    /// Notes that the pod's containers have stopped, so that only its data counts.
+    pub(crate) async fn settle_account(&self) {
+        let bytes = self.measure_data().await;
+        self.engine.disk.accounts().stopped(&self.spec.id, bytes);
     }
 
     /// Returns the numbers of the volumes that containers may only read, also through writable mounts.
-    pub(crate) fn frozen_volumes(&self) -> &[usize] {
-        self.kept_volumes.get().filter(|_| self.is_frozen.load(Ordering::Relaxed)).map_or(&[], Vec::as_slice)
+    pub(crate) fn frozen_volumes(&self) -> Vec<usize> {
+        self.volume_numbers(|volume| self.is_frozen.load(Ordering::Relaxed) && self.is_persistent(volume))
     }
 
-    /// Notes and returns the bytes of the volumes that stay. Only the program in the namespace can read them.
-    pub(crate) async fn measure_kept(&self) -> u64 {
-        if let Some(volumes) = self.kept_volumes.get().filter(|volumes| !volumes.is_empty()) {
-            let measured = sockets::send(&self.folder, Command::Measure(volumes.clone()));
+    /// Returns the bytes in the persistent volumes at the pod's last start or end, if it has mounted just these.
+    pub(crate) fn bytes_in(&self, volumes: &BTreeSet<String>) -> Option<u64> {
+        let mounted = BTreeSet::from_iter(self.volume_names(|volume| self.is_persistent(volume)));
+        self.kept_bytes.borrow().filter(|bytes| mounted == *volumes && *bytes < UNMEASURABLE)
+    }
+
+    /// Notes and returns the bytes that survive a restart. Only the program in the namespace can read the volumes.
+    async fn measure_data(&self) -> u64 {
+        let volumes = self.volume_numbers(|volume| self.is_persistent(volume));
+        if !volumes.is_empty() {
+            let measured = sockets::send(&self.folder, Command::Measure(volumes));
             if let Ok(Ok(bytes)) = tokio::time::timeout(MEASURE_INTERVAL, measured).await {
-                self.kept_bytes.store(bytes, Ordering::Relaxed);
+                self.kept_bytes.send_replace(Some(bytes.min(UNMEASURABLE)));
             }
         }
-        self.kept_bytes.load(Ordering::Relaxed)
+        let kept = if self.keeps_files() { self.spec.pod.all_containers().count() } else { 0 };
+        let containers = (0..kept).map(|number| self.engine.container(&self.spec.id, number)).collect();
+        let in_containers = self.engine.measure_containers(&containers).await;
+        let bytes = in_containers.saturating_add(self.kept_bytes.borrow().unwrap_or_default());
+        self.report_size(bytes);
+        bytes
     }
 
-    /// Completes when the pod must stop. `volumes` has the numbers of those on the disk.
-    pub(crate) async fn until_excess(&self, volumes: &[usize]) -> Excess {
+    fn report_size(&self, bytes: u64) {
+        if bytes < UNMEASURABLE {
+            self.data.measured(bytes);
+        }
+    }
+
+    /// Completes when the pod must stop.
+    pub(crate) async fn until_excess(&self) -> Excess {
         let (disk, id) = (&self.engine.disk, &self.spec.id);
         let mut readings = disk.readings.subscribe();
         let (mut before, mut pause) = (*readings.borrow(), LEAST_PAUSE);
         // Read-only volumes don't grow, and one that can't be measured would hide the growth of the others.
         let frozen = self.frozen_volumes();
-        let fixed = if frozen.is_empty() { 0 } else { self.kept_bytes.load(Ordering::Relaxed).min(UNMEASURABLE) };
-        let volumes: Vec<_> = volumes.iter().copied().filter(|number| !frozen.contains(number)).collect();
+        let fixed = if frozen.is_empty() { 0 } else { self.kept_bytes.borrow().unwrap_or_default() };
+        let mut volumes = self.volume_numbers(PlannedVolume::is_on_disk);
+        volumes.retain(|number| !frozen.contains(number));
         // A part that can't be measured keeps its last size.
         let (mut layers, mut in_volumes) = (vec![0; self.spec.pod.all_containers().count()], 0);
         loop {
@@ -100,6 +145,7 @@ impl Workload {
             }
             pause = ((now() - began) * REST).clamp(LEAST_PAUSE, MEASURE_INTERVAL);
             let bytes = layers.iter().copied().fold(fixed.saturating_add(in_volumes), u64::saturating_add);
+            self.report_size(bytes);
             if let Some(excess) = disk.judge(id, bytes) {
                 return excess;
             }

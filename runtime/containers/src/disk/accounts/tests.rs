@@ -17,7 +17,7 @@ fn pod(id: &str, request: u64, storage: u64) -> PodSpec {
 impl Accounts {
     /// Starts a pod that has written this much long ago.
     fn holding(&mut self, id: &str, request: u64, storage: u64, mib: u64) {
-        assert!(self.start(&pod(id, request, storage), None, START));
+        assert!(self.start(&pod(id, request, storage), 0, None, START));
         self.writes(id, mib);
     }
 
@@ -98,7 +98,7 @@ fn growth_of_long_ago_stops_no_pod() {
 #[test]
 fn restarts_let_a_pod_delete_kept_files_but_not_add_to_them() {
     let (mut all, spec) = (Accounts::default(), pod("shop/database", 300, 300));
-    let starts = |all: &mut Accounts, spec: &PodSpec, mib: u64| all.start(spec, Some(mib << 20), START);
+    let starts = |all: &mut Accounts, spec: &PodSpec, mib: u64| all.start(spec, 0, Some(mib << 20), START);
     assert_eq!(
         [0, 400, 400, 410, 420, 420].map(|mib| starts(&mut all, &spec, mib)),
         [true, true, true, true, false, false]
@@ -120,4 +120,16 @@ fn restarts_let_a_pod_delete_kept_files_but_not_add_to_them() {
     let mut worker = spec;
     worker.pod.containers[0].worker = true;
     assert!([400, 900].into_iter().all(|mib| starts(&mut all, &worker, mib)));
+}
+
+#[test]
+fn allowance_comes_on_top_of_the_request_and_changes_while_the_pod_runs() {
+    for (request, allowance, limit) in [(0, 0, 256), (0, 100, 256), (0, 4000, 4000), (1000, 4000, 5000)] {
+        let mut all = Accounts::default();
+        all.holding("shop/web", request, request, limit);
+        all.allow("shop/web", allowance << 20);
+        assert_eq!(all.stopping(true), []);
+        all.writes("shop/web", limit + 1);
+        assert_eq!(all.stopping(false), [("shop/web", Excess::Own(limit << 20))]);
+    }
 }

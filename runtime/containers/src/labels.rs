@@ -1,0 +1,14 @@
+//! The labels of containers and volumes. An engine can't change them later.
+
+/// The node that owns a container or a volume.
+pub(super) const OWNER: &str = "io.tombolo.node";
+/// The workload's id.
+pub(super) const WORKLOAD: &str = "io.tombolo.workload";
+/// The digest of the pod's specification.
+pub(super) const SPEC: &str = "io.tombolo.spec";
+/// The digest of the settings of one container. Those of version 0.3 have none.
+pub(super) const SETTINGS: &str = "io.tombolo.settings";
+/// The GPUs of a pod, separated by spaces.
+pub(super) const GPUS: &str = "io.tombolo.gpus";
+/// Marks persistent volumes, and containers that keep their files.
+pub(super) const KEPT: &str = "io.tombolo.kept";

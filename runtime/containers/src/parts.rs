@@ -1,0 +1,123 @@
+//! Lists the containers and volumes that pods have in the engine, and tells which of them are data.
+#![allow(clippy::disallowed_types, reason = "the engine's client takes hash maps, and their order doesn't matter")]
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use bollard::errors::Error;
+use bollard::models::ContainerSummaryStateEnum as State;
+use bollard::query_parameters::{ListContainersOptionsBuilder, ListVolumesOptionsBuilder};
+
+use super::engine::{Engine, read};
+use super::labels::{GPUS, KEPT, OWNER, WORKLOAD};
+use super::pod_folder::KEEPS_FILES;
+
+/// Length of the id of a container.
+const ID_LENGTH: usize = 64;
+
+/// The containers and volumes of one pod, by their names.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Parts {
+    /// The containers with its programs.
+    pub(super) members: BTreeSet<String>,
+    /// Whether these keep their files.
+    pub(super) keeps_files: bool,
+    /// The container that holds its network namespace.
+    pub(super) namespace: Option<String>,
+    /// Short-lived containers with which the driver reads volumes and images.
+    pub(super) readers: BTreeSet<String>,
+    /// Those of all these containers that may be running.
+    pub(super) running: BTreeSet<String>,
+    pub(super) gpus: Vec<String>,
+    /// The volumes that only a deletion removes.
+    pub(super) persistent: BTreeSet<String>,
+    /// Its other volumes on the disk.
+    pub(super) scratch: BTreeSet<String>,
+    pub(super) in_memory: BTreeSet<String>,
+}
+
+impl Parts {
+    pub(super) fn has_data(&self) -> bool {
+        !self.persistent.is_empty() || self.keeps_files && !self.members.is_empty()
+    }
+
+    /// Applies Docker's lifetimes.
+    pub(super) fn keep_all(&mut self) {
+        self.keeps_files = true;
+        self.persistent.append(&mut self.scratch);
+    }
+}
+
+impl Engine {
+    /// Returns the parts of all pods of this node, by their ids.
+    pub(super) async fn pods(&self) -> Result<BTreeMap<String, Parts>, Error> {
+        let mut pods = self.list(None).await?;
+        pods.iter_mut().for_each(|(id, parts)| self.keep_doubtful(id, parts));
+        Ok(pods)
+    }
+
+    /// Returns the parts of a pod that has no task.
+    pub(super) async fn parts(&self, id: &str) -> Result<Parts, Error> {
+        let mut parts = self.marked_parts(id).await?;
+        self.keep_doubtful(id, &mut parts);
+        Ok(parts)
+    }
+
+    /// Returns the parts of a pod, of which only those that are marked count as data.
+    pub(super) async fn marked_parts(&self, id: &str) -> Result<Parts, Error> {
+        Ok(self.list(Some(id)).await?.remove(id).unwrap_or_default())
+    }
+
+    /// Without the pod's folder, as after a restore, nothing shows that a volume is mere scratch space.
+    fn keep_doubtful(&self, id: &str, parts: &mut Parts) {
+        if !self.pod_folder(id).is_dir() {
+            parts.persistent.append(&mut parts.scratch);
+        }
+    }
+
+    async fn list(&self, only: Option<&str>) -> Result<BTreeMap<String, Parts>, Error> {
+        // Engines differ in how they combine two labels.
+        let label = only.map_or_else(|| format!("{OWNER}={}", self.owner), |id| format!("{WORKLOAD}={id}"));
+        let filters = HashMap::from([("label", vec![label])]);
+        let (containers, volumes) = tokio::join!(
+            self.docker
+                .list_containers(Some(ListContainersOptionsBuilder::default().all(true).filters(&filters).build())),
+            self.docker.list_volumes(Some(ListVolumesOptionsBuilder::default().filters(&filters).build())),
+        );
+        let id_in = |labels: &HashMap<String, String>| {
+            labels.get(WORKLOAD).filter(|_| labels.get(OWNER) == Some(&self.owner)).cloned()
+        };
+        let mut pods = BTreeMap::<String, Parts>::new();
+        for container in read(containers)? {
+            let labels = container.labels.unwrap_or_default();
+            let (Some(id), Some(name)) = (id_in(&labels), container.names.iter().flatten().next()) else { continue };
+            let (name, prefix) = (name.trim_start_matches('/').to_owned(), format!("{}-", self.name(&id)));
+            let parts = pods.entry(id).or_default();
+            if !matches!(container.state, Some(State::CREATED | State::EXITED | State::DEAD)) {
+                parts.running.insert(name.clone());
+            }
+            parts.keeps_files |= labels.contains_key(KEPT);
+            parts.gpus.extend(labels.get(GPUS).into_iter().flat_map(|all| all.split(' ')).map(str::to_owned));
+            match name.strip_prefix(&prefix) {
+                Some("net") => parts.namespace = Some(name),
+                // A namespace may have the id of its predecessor as its name.
+                None if name.len() == ID_LENGTH => parts.namespace = Some(name),
+                Some(suffix) if suffix.parse::<usize>().is_err() => parts.readers.extend([name]),
+                _ => parts.members.extend([name]),
+            }
+        }
+        for volume in volumes?.volumes.unwrap_or_default() {
+            let Some(parts) = id_in(&volume.labels).map(|id| pods.entry(id).or_default()) else { continue };
+            if volume.labels.contains_key(KEPT) {
+                parts.persistent.insert(volume.name);
+            } else if volume.options.get("type").is_some_and(|kind| kind == "tmpfs") {
+                parts.in_memory.insert(volume.name);
+            } else {
+                parts.scratch.insert(volume.name);
+            }
+        }
+        for (_, parts) in pods.iter_mut().filter(|(id, _)| self.pod_folder(id).join(KEEPS_FILES).exists()) {
+            parts.keep_all();
+        }
+        Ok(pods)
+    }
+}

@@ -1,0 +1,188 @@
+//! Plans the containers of a pod, from its images and from what an earlier run has left in the engine.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use bollard::errors::Error;
+use driver::library::{self, Library, not_copied};
+use driver::lifecycle::Ended;
+use driver::pod::{Pull, content, limits};
+use driver::{Cause, Reason};
+use jiff::Timestamp;
+use rear_proto::library::Reference;
+use rear_proto::pod::{Container, Value};
+
+use super::copying::Noting;
+use super::credentials::credentials;
+use super::devices::{self, Claim};
+use super::engine::{label, time};
+use super::errors::{PullFailure, lost, public_message};
+use super::images::Image;
+use super::labels::SPEC;
+use super::member::Member;
+use super::parts::Parts;
+use super::pod_folder::{self, DIGEST, STARTED_AT};
+use super::reuse;
+use super::volumes::Volumes;
+use super::workload::Workload;
+
+/// A pod with its images.
+pub(super) struct Members {
+    /// Whether the pod runs already, from before a restart of the node.
+    pub(super) is_adopted: AtomicBool,
+    /// Whether somebody has stopped it while the node was down.
+    pub(super) was_stopped: bool,
+    pub(super) init: Vec<Arc<Member>>,
+    pub(super) containers: Vec<Arc<Member>>,
+}
+
+/// Plans one pod.
+pub(super) struct Planner<'a> {
+    pub(super) workload: &'a Workload,
+    pub(super) library: &'a dyn Library,
+}
+
+/// The namespace that the node's earlier run has started for the same specification.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Earlier {
+    /// There is none that the node can use.
+    Absent,
+    /// It runs since this time.
+    Running(Option<Timestamp>),
+    /// Somebody else has stopped or restarted it.
+    Stopped,
+}
+
+impl Members {
+    /// Returns the containers that start first.
+    pub(super) fn first(&self) -> &[Arc<Member>] {
+        self.init.get(..1).unwrap_or(&self.containers)
+    }
+
+    pub(super) fn all(&self) -> Vec<&Arc<Member>> {
+        self.init.iter().chain(&self.containers).collect()
+    }
+}
+
+impl Planner<'_> {
+    /// Gets the images, and plans the containers.
+    pub(super) async fn plan(&self) -> Result<Members, Ended> {
+        let Workload { spec, engine, folder, claims, data, .. } = self.workload;
+        let secrets = spec.pod.pull_secrets.iter().map(|number| content(spec, &Value::Bundled(*number)));
+        let secrets: Vec<_> = secrets.collect::<Result<_, _>>().map_err(Ended::Final)?;
+        let (mut members, mut volumes) = (Vec::new(), Volumes::default());
+        let Claim { devices, is_new } = claims.take(engine, spec).await?;
+        let parts = self.workload.parts().await.map_err(lost)?;
+        let earlier = if is_new { Earlier::Absent } else { self.earlier(&parts).await.map_err(lost)? };
+        let is_adopted = matches!(earlier, Earlier::Running(_));
+        let keeps_images = self.workload.keeps_files() && !data.options().renews_images;
+        let folders = library::folders(&spec.id, library::references(&spec.pod), &self.noting_library()).await?;
+        for (number, container) in spec.pod.all_containers().enumerate() {
+            let (name, gpus) = (engine.container(&spec.id, number), devices::of_container(spec, &devices, number));
+            let digest = reuse::digest(spec, container, &gpus, &folders, folder).map_err(Ended::Final)?;
+            let found = engine.find(&name).await.map_err(lost)?;
+            let found = found.filter(|it| is_adopted || keeps_images && reuse::is_unchanged(it, spec, &digest, &gpus));
+            let found = found.unwrap_or_default();
+            let present = found.image.as_deref().or(is_adopted.then_some(&container.image));
+            let image = self.image(container, &secrets, present).await?;
+            let mounts = volumes.mounts(spec, container, &image, &folders).map_err(Ended::Final)?;
+            // A container that keeps its files may not have started in this namespace yet.
+            let started_at = found.state.and_then(|state| time(state.started_at.as_deref()));
+            let is_there =
+                matches!(earlier, Earlier::Running(since) if started_at > since || parts.running.contains(&name));
+            let own_check = || image.check.clone().filter(|_| container.image_check);
+            members.push(Arc::new(Member {
+                container: Container {
+                    readiness_probe: container.readiness_probe.clone().or_else(own_check),
+                    ..container.clone()
+                },
+                is_adopted: AtomicBool::new(is_there),
+                is_created: AtomicBool::new(false),
+                limits: limits(spec, container),
+                name,
+                digest,
+                gpus,
+                image,
+                mounts,
+            }));
+        }
+        let _ = self.workload.volumes.set(volumes);
+        let containers = members.split_off(spec.pod.init_containers.len());
+        let was_stopped = earlier == Earlier::Stopped && !parts.members.is_empty();
+        Ok(Members { is_adopted: AtomicBool::new(is_adopted), was_stopped, init: members, containers })
+    }
+
+    async fn earlier(&self, parts: &Parts) -> Result<Earlier, Error> {
+        let Workload { spec, engine, folder, namespace, .. } = self.workload;
+        let Some(name) = &parts.namespace else { return Ok(Earlier::Absent) };
+        namespace.send_replace(name.clone());
+        let found = engine.inspect(name).await?;
+        // Earlier versions have stored no digest, and some no time.
+        let digest = tokio::fs::read_to_string(folder.join(DIGEST)).await.ok();
+        let stored = tokio::fs::read_to_string(folder.join(STARTED_AT)).await.ok();
+        let is_same = digest.as_deref().or(label(&found, SPEC)).is_some_and(|digest| spec.has_digest(digest));
+        let started_at = found.state.and_then(|state| state.started_at);
+        Ok(if !is_same || !pod_folder::is_whole(folder) {
+            Earlier::Absent
+        } else if parts.running.contains(name) && (stored.is_none() || stored == started_at) {
+            Earlier::Running(time(started_at.as_deref()))
+        } else if time(stored.as_deref()).is_some() {
+            Earlier::Stopped
+        } else {
+            Earlier::Absent
+        })
+    }
+
+    fn noting_library(&self) -> Noting<'_> {
+        Noting { library: self.library, logs: &self.workload.logs }
+    }
+
+    /// Gets an image from the customer's library.
+    async fn library_image(&self, reference: &str) -> Result<Image, Ended> {
+        let Workload { spec, engine, logs, .. } = self.workload;
+        logs.note(&format!("copying {reference}"));
+        let stored = self.noting_library().image(&spec.id, reference).await;
+        let stored = stored.map_err(|refusal| not_copied(reference, &refusal))?;
+        engine.images.load(reference, stored, logs).await.map_err(|error| {
+            tracing::warn!(id = spec.id, %error, "cannot load an image");
+            if let failure @ (PullFailure::NoRoom | PullFailure::TooLarge) = PullFailure::of(&error) {
+                return failure.end(reference, spec);
+            }
+            let reason = format!("cannot load image '{reference}': {}", public_message(&error));
+            Ended::Failure(Reason::new(Cause::NotStarted, reason))
+        })
+    }
+
+    /// Returns the `present` image if the engine has it, and otherwise gets that of the container.
+    async fn image(&self, container: &Container, secrets: &[Vec<u8>], present: Option<&str>) -> Result<Image, Ended> {
+        let image = if let Some(present) = present
+            && let Some(image) = self.workload.engine.images.find(present).await.map_err(lost)?
+        {
+            image
+        } else if Reference::is_one(&container.image) {
+            self.library_image(&container.image).await?
+        } else {
+            self.registry_image(container, secrets).await?
+        };
+        if container.non_root && container.user.unwrap_or(u32::from(!image.is_root)) == 0 {
+            let reason = format!("image '{}' runs as root, which the pod forbids: set a user id", container.image);
+            return Err(Ended::Final(reason));
+        }
+        Ok(image)
+    }
+
+    async fn registry_image(&self, container: &Container, secrets: &[Vec<u8>]) -> Result<Image, Ended> {
+        let Workload { spec, engine, logs, .. } = self.workload;
+        let reference = &container.image;
+        let pull = match (spec.local_images.contains(reference), container.always_pull) {
+            (true, _) => Pull::IfMissing,
+            (false, true) => Pull::Always,
+            (false, false) => spec.pull,
+        };
+        let prepared = engine.images.prepare(reference, pull, credentials(reference, secrets), logs).await;
+        prepared.map_err(|error| {
+            tracing::warn!(id = spec.id, %error, "cannot get an image");
+            PullFailure::of(&error).end(reference, spec)
+        })
+    }
+}

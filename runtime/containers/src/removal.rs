@@ -1,0 +1,73 @@
+//! Removes the parts of a pod from the engine. Only [`Engine::delete_data`] removes persistent volumes.
+
+use std::mem::take;
+use std::time::Duration;
+
+use bollard::errors::Error;
+use bollard::query_parameters::RemoveVolumeOptions;
+use driver::data::{ContainerFiles, Deletion};
+use futures::future::try_join_all;
+
+use super::engine::Engine;
+use super::errors::unless_missing;
+use super::parts::Parts;
+use super::pod_folder;
+
+impl Engine {
+    /// Stops a pod, and removes everything of it except its data, which it returns.
+    pub(super) async fn release(
+        &self,
+        id: &str,
+        mut parts: Parts,
+        grace: Duration,
+        files: ContainerFiles,
+    ) -> Result<Parts, Error> {
+        let (folder, running) = (self.pod_folder(id), take(&mut parts.running));
+        pod_folder::forget_start(&folder).await;
+        try_join_all(parts.members.intersection(&running).map(|name| self.stop(name, grace))).await?;
+        for name in take(&mut parts.readers) {
+            self.remove(&name).await?;
+        }
+        if files == ContainerFiles::Keep && parts.keeps_files && !parts.members.is_empty() {
+            // The containers refer to the namespace and to all volumes.
+            if let Some(namespace) = parts.namespace.as_ref().filter(|name| running.contains(*name)) {
+                self.stop(namespace, Duration::ZERO).await?;
+            }
+            return Ok(parts);
+        }
+        // Podman removes no namespace while a container uses it.
+        for name in take(&mut parts.members).into_iter().chain(parts.namespace.take()) {
+            self.discard(id, &name).await?;
+        }
+        self.remove_scratch(&mut parts).await?;
+        if !(parts.keeps_files && parts.has_data()) {
+            let _ = tokio::fs::remove_dir_all(folder).await;
+        }
+        Ok(parts)
+    }
+
+    /// Removes a container, so that the next start doesn't miss it.
+    pub(super) async fn discard(&self, id: &str, name: &str) -> Result<(), Error> {
+        let _ = tokio::fs::remove_file(self.pod_folder(id).join(name)).await;
+        self.remove(name).await
+    }
+
+    /// Removes the volumes that are not persistent.
+    pub(super) async fn remove_scratch(&self, parts: &mut Parts) -> Result<(), Error> {
+        for name in take(&mut parts.scratch).union(&take(&mut parts.in_memory)) {
+            unless_missing(self.docker.remove_volume(name, None::<RemoveVolumeOptions>).await)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes everything of a pod that has no task.
+    pub(super) async fn delete_data(&self, id: &str, reason: Deletion) -> Result<(), Error> {
+        let parts = self.parts(id).await?;
+        tracing::info!(id, ?reason, volumes = ?parts.persistent, "deleting the data of a workload");
+        for name in self.release(id, parts, Duration::ZERO, ContainerFiles::Remove).await?.persistent {
+            unless_missing(self.docker.remove_volume(&name, None::<RemoveVolumeOptions>).await)?;
+        }
+        let _ = tokio::fs::remove_dir_all(self.pod_folder(id)).await;
+        Ok(())
+    }
+}
