@@ -96,7 +96,8 @@ impl Custody {
                 Ok(())
             }
             Output::Runtime(RuntimeCommand::Stop { instance, keep: Keep::Nothing(_), .. }) => {
-                let Some(objection) = self.objection(world, node, instance) else { return Ok(()) };
+                let objections = self.owners.of(&instance.workload).map(|it| self.objection(world, node, instance, it));
+                let Some(objection) = objections.reduce(Option::and).flatten() else { return Ok(()) };
                 failed("data", node, format!("{instance} loses its data without a command: {objection}"))
             }
             _ => Ok(()),
@@ -104,8 +105,8 @@ impl Custody {
     }
 
     /// Returns why the volume of an instance must not be deleted now.
-    fn objection(&self, world: &World, node: NodeNo, instance: &Instance) -> Option<String> {
-        let (volume, owner) = (world.volume(node, instance)?, self.owners.of(&instance.workload)?);
+    fn objection(&self, world: &World, node: NodeNo, instance: &Instance, owner: &Owner) -> Option<String> {
+        let volume = world.volume(node, instance)?;
         if owner.has_deleted_data || self.released.contains(&(node, instance.allocation)) {
             return None;
         }
@@ -150,7 +151,7 @@ impl Custody {
                 let Some(volumes) = volumes.get(&*workload.name).filter(|_| workload.status == "Running") else {
                     continue;
                 };
-                if self.owners.of(&workload.name).is_none_or(|it| it.has_deleted_data || it.kind == Kind::OfCluster) {
+                if self.owners.of(&workload.name).any(|it| it.has_deleted_data || it.kind == Kind::OfCluster) {
                     continue;
                 }
                 let starts = world.starts(customer);

@@ -6,7 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use agent::{Batch, Command, Event, Output, Watch};
 use kernel::{IntentId, Span, Time};
 use orchestrator::{Phase, view::WorkloadView};
-use rear_proto::{Table, workload::Restart};
+use rear_proto::{
+    Table,
+    workload::{Cause, Restart},
+};
 
 use super::{Checked, failed};
 use crate::{plan::NodeNo, scenario::Scenario, world::World};
@@ -160,8 +163,10 @@ impl Liveness {
             let phase = managers.orchestrator.phase(&intent);
             // A suspended node decides nothing. Databases, and jobs that may run only once, wait for their provider.
             let stays = |workload: &WorkloadView| workload.silence.is_some_and(|silence| silence.until.is_none());
+            // One whose volume is missing waits for its owner; the simulated runtime starts all others.
+            let lacks_volume = |workload: &WorkloadView| workload.cause == Some(Cause::NotStarted);
             let waits = managers.orchestrator.awaits_data(&intent)
-                || managers.orchestrator.workloads(&intent).iter().any(stays);
+                || managers.orchestrator.workloads(&intent).iter().any(|it| stays(it) || lacks_volume(it));
             // Jobs wait for a day in the line, and those with tasks go on waiting after they have run.
             let is_patient = managers.orchestrator.tasks(&intent).is_some()
                 || tracked.is_job

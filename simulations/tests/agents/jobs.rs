@@ -74,6 +74,7 @@ fn finished_job_frees_capacity_and_keeps_its_log() {
     run_to_the_end(&mut world);
     assert_eq!(phase(&world), Some(Phase::Succeeded));
     assert_eq!(log(&mut world), ["run 1"]);
+    assert_eq!(world.disk(0).count(rear_proto::Table::Workloads, &[]), 0, "a result that has arrived is not kept");
     check_ended(&mut world);
     for node in [0, 1] {
         world.crash(node, CrashKind::Seen);

@@ -1,4 +1,4 @@
-//! What the owners of workloads have asked for, as their commands show. In a world, each workload has a name of its own.
+//! What the owners of workloads have asked for, as their commands show.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::plan::NodeNo;
 
 /// The owners of all pods, by the name of the workload.
 #[derive(Debug, Default)]
-pub(super) struct Owners(BTreeMap<String, Owner>);
+pub(super) struct Owners(BTreeMap<String, BTreeMap<IntentId, Owner>>);
 
 #[derive(Debug)]
 pub(super) struct Owner {
@@ -45,7 +45,7 @@ impl Owners {
                         None => Kind::Server,
                     };
                     let owner = Owner { node, intent: *id, kind, has_deleted_intent: false, has_deleted_data: false };
-                    self.0.insert(component.workload.name.clone(), owner);
+                    self.0.entry(component.workload.name.clone()).or_default().insert(*id, owner);
                 }
             }
             Command::Delete(id) => self.change(id, |it| it.has_deleted_intent = true),
@@ -56,12 +56,12 @@ impl Owners {
     }
 
     fn change(&mut self, intent: &IntentId, change: impl Fn(&mut Owner)) {
-        self.0.values_mut().filter(|owner| owner.intent == *intent).for_each(change);
+        self.0.values_mut().filter_map(|owners| owners.get_mut(intent)).for_each(change);
     }
 
-    /// Returns the owner of a replica, whose name may end with its number.
-    pub(super) fn of(&self, replica: &str) -> Option<&Owner> {
-        self.0.get(replica).or_else(|| self.0.get(replica.rsplit_once('-')?.0))
+    /// Returns the possible owners of a replica, whose name may end with its number. Only tests use a name twice.
+    pub(super) fn of(&self, replica: &str) -> impl Iterator<Item = &Owner> {
+        self.0.get(replica).or_else(|| self.0.get(replica.rsplit_once('-')?.0)).into_iter().flat_map(BTreeMap::values)
     }
 
     pub(super) fn is_empty(&self) -> bool {

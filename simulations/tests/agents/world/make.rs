@@ -95,6 +95,7 @@ pub(crate) fn fast() -> Config {
     config.contract.purchase_within = Span::secs(3);
     config.contract.release_answer_within = Span::secs(2);
     config.contract.capacity_back_within = Span::millis(1500);
+    config.rear.keep_data = Span::secs(15);
     config.vfabric.grace = Span::secs(1);
     config
 }
