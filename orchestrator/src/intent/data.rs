@@ -78,7 +78,13 @@ impl Intent {
         // Manifests don't open all ports, and the container of an intent file has another name.
         let is_service = |Component { workload, .. }: &Component| {
             let Image::Pod(pod) = &workload.image else { return false };
-            pod.needs_compose() || workload.all_ports && pod.all_containers().any(|it| it.name != "main")
+            // The only service of a file gives its name to its container and its host.
+            let is_single = self.workloads.len() == 1
+                && self.services.is_empty()
+                && self.run.is_none()
+                && pod.hostname.as_ref() == Some(&workload.name)
+                && pod.all_containers().all(|it| it.name == workload.name);
+            is_single || pod.needs_compose() || workload.all_ports && pod.all_containers().any(|it| it.name != "main")
         };
         let is_image =
             |it: &Workload| matches!(it.image, Image::Oci(_)) && it.name == self.name && it.reach == [PERMITTED_HOSTS];

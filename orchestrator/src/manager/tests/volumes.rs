@@ -281,3 +281,11 @@ fn a_compose_file_from_before_an_upgrade_is_unchanged_and_gets_the_new_rules() {
         assert!(options(&harness.handle(ready(RequestId(1), 5))).resumes && harness.manager.is_submitted(&ID, &intent));
     }
 }
+
+#[test]
+fn a_stored_service_without_neighbours_is_told_from_a_pod_of_a_manifest() {
+    for (mut intent, rules) in [(version("db"), DataRules::COMPOSE), (database(), DataRules::default())] {
+        intent.infer_data_rules();
+        assert_eq!(intent.workloads[0].workload.data, rules);
+    }
+}
