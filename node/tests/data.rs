@@ -102,20 +102,19 @@ async fn a_changed_service_keeps_its_volume_also_through_versions_that_end() {
     };
     let id = change("first").await;
     // The container runs before its program listens.
-    let page = async || loop {
-        if let Ok(page) = fetch(&running(&pair.consumer, &id).await).await {
+    let page = async |id: &str| loop {
+        if let Ok(page) = fetch(&running(&pair.consumer, id).await).await {
             break page;
         }
     };
-    assert_eq!(page().await, "first\n");
+    assert_eq!(page(&id).await, "first\n");
     assert_eq!(change("second").await, id);
-    assert_eq!(page().await, "first\nsecond\n");
+    assert_eq!(page(&id).await, "first\nsecond\n");
 
     change("quit").await;
-    let has_failed = |intent: &Value| intent["state"] == "restarting" && intent["workloads"][0]["exitCode"] == 0;
-    pair.consumer.follow(&id, has_failed).await.unwrap();
-    assert_eq!(change("third").await, id);
-    assert_eq!(page().await, "first\nsecond\nthird\n");
+    pair.consumer.follow(&id, |intent| intent["phase"] == "Succeeded").await.unwrap();
+    let id = change("third").await;
+    assert_eq!(page(&id).await, "first\nsecond\nthird\n");
     pair.consumer.expect(&["delete", &id, "--delete-data", "--wait"]).await.unwrap();
     assert_eq!(leftovers(pair.provider.id()), "");
     pair.audited().await;

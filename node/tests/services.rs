@@ -141,6 +141,14 @@ async fn seats_are_free(seller: &Node) {
     seller.until("/v1/flavours", |table| rows(table).iter().all(is_free)).await.unwrap();
 }
 
+/// Checks that the account of an intent that has succeeded is still there, and has it removed.
+async fn delete_account(buyer: &Node, intent: &str, seller: &Node, folder: &Path) {
+    assert_eq!(accounts(folder).len(), 1);
+    buyer.expect(&["delete", intent, "--delete-data"]).await.unwrap();
+    seller.until("/v1/status", |_| accounts(folder).is_empty()).await.unwrap();
+    seats_are_free(seller).await;
+}
+
 /// Checks that no file in a folder contains a password.
 fn has_no_secret(folder: &Path) {
     for entry in fs::read_dir(folder).unwrap() {
@@ -156,7 +164,7 @@ fn has_no_secret(folder: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_workload_logs_in_at_a_service_and_its_account_ends_with_the_contract() {
+async fn a_workload_logs_in_at_a_service_and_its_account_stays_until_it_is_deleted() {
     let mut pair = Pair::new("", &format!("{FAST}\n{}", offer("4", "4Gi", 8))).await;
     let service = Service::new(&pair.sandbox);
     service.offer(&pair.provider).await;
@@ -170,7 +178,7 @@ async fn a_workload_logs_in_at_a_service_and_its_account_ends_with_the_contract(
     assert_eq!(names, ["job", "db"]);
 
     seats_are_free(&pair.provider).await;
-    assert!(accounts(&folder).is_empty(), "{:?}", accounts(&folder));
+    delete_account(&pair.consumer, "login", &pair.provider, &folder).await;
     support::released(&pair.provider).await;
     pair.stop().await;
     for node in [&pair.provider, &pair.consumer] {
@@ -189,7 +197,7 @@ async fn workloads_of_another_domain_log_in_through_both_supernodes() {
     let folder = service.start();
     succeeds(&domains.c, &login(&domains.sandbox, "login")).await;
     seats_are_free(&domains.sp).await;
-    assert!(accounts(&folder).is_empty());
+    delete_account(&domains.c, "login", &domains.sp, &folder).await;
     domains.audited().await;
 }
 
@@ -221,7 +229,8 @@ async fn accounts_survive_restarts_and_failures_of_their_commands_are_repeated()
         }
         running(&pair.consumer, &id).await;
         succeeds(&pair.consumer, &login(&pair.sandbox, "again")).await;
-        pair.consumer.expect(&["delete", "again", "--wait"]).await.unwrap();
+        pair.consumer.expect(&["delete", "again", "--delete-data", "--wait"]).await.unwrap();
+        pair.provider.until("/v1/status", |_| accounts(&folder).len() == 1).await.unwrap();
         assert!(accounts(&folder).contains(&account[0]), "{:?}", accounts(&folder));
     }
 
@@ -270,7 +279,7 @@ async fn containers_get_their_account_as_variables_and_files() {
     );
     succeeds(&pair.consumer, &intent(&pair.sandbox, "job", &spec)).await;
     seats_are_free(&pair.provider).await;
-    assert!(accounts(&folder).is_empty());
+    delete_account(&pair.consumer, "job", &pair.provider, &folder).await;
     pair.audited().await;
 }
 
