@@ -118,6 +118,7 @@ pub fn restore(from: &Path, data: &DataDir) -> anyhow::Result<CopyReport> {
     fs::rename(&new, data.path().join(LEDGER)).context("cannot rename the copied ledger")?;
     copied.file(&source.domain_key(), &data.domain_key())?;
     copied.absent_archives = archive::elsewhere(data.path())?;
+    data.mark_restored().context("cannot mark the node as restored")?;
     data.stage_secret(&secret)?;
     data.commit_key()?;
     copied.last_batch = report.last_seq.0;

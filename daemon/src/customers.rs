@@ -29,7 +29,9 @@ impl runtime::Customers for Buyers {
             Some(Role::Node { buyer, .. }) => Some(buyer.to_string()),
             Some(Role::Local { .. }) => None,
             // The allocation has just ended, and the workload's stop follows.
-            Some(Role::VirtualNode { .. } | Role::Forwarding { .. }) | None => Some(allocation.to_string()),
+            Some(Role::VirtualNode { .. } | Role::Forwarding { .. } | Role::Found { .. }) | None => {
+                Some(allocation.to_string())
+            }
         }
     }
 }

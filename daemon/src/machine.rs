@@ -75,6 +75,7 @@ pub(crate) async fn open(
     let containers::Runtimes { driver, cluster, gpus, engine_room } =
         containers::add_driver(components, config, data, &signer, &run.clock, events, environment).await?;
     config.rear.gpus = Some(gpus.as_ref().map(|gpus| gpus.borrow().clone()).unwrap_or_default());
+    config.rear.restore = data.last_restore();
     containers::announce_abilities(config, cluster.as_deref());
     if config.name.is_empty() {
         config.name = measure::host_name();

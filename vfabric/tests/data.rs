@@ -1,9 +1,9 @@
 //! The data of workloads, tested through the manager's inputs and effects.
 
 use kernel::Span;
-use manager_messages::{Keep, LeftData, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{FoundContract, Keep, LeftData, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
-    Extensions,
+    Extensions, Trace,
     data::{DataOptions, DataReport, Deletion, Lifetimes, PodOptions, VolumeState},
     extensions::{fabric_request, resource_offer},
     fabric::{FabricRequest, FabricResponse},
@@ -101,6 +101,20 @@ fn deletion_during_a_stop_follows_it() {
     test.on(closed(), &["stop web in 10s"]).on(clear(), &[]).on(gone_with(&["a"]), &["stop web in 0s"]);
     assert_eq!(stopped(&test), Some(DELETE));
     test.on(gone("web"), &["delete web", "cleared"]);
+}
+
+#[test]
+fn contract_without_capacity_deletes_data_and_runs_nothing() {
+    let mut test = hosting(&["a"]);
+    test.restart().effects_of_request(FabricRequest::ResourceRequest { contract: CONTRACT });
+    let found = test.looked_up(Some(FoundContract { partition: resources(0), ..signed() }));
+    test.effects_of(found);
+    let (allocation, kept_for, trace) = (ALLOCATION, Span::secs(1), Trace::None);
+    test.effects_of(Input::Manager(ToVfabric::Activated { allocation, kept_for, becomes_overdue: false, trace }));
+    let unlimited = Workload { resources: resources(0), ..pod(None) };
+    assert!(test.effects_of_request(FabricRequest::Deploy(unlimited)).concat().contains("can only delete data"));
+    test.receives(FabricRequest::Undeploy { workload: "web".to_owned() }, &["stop web in 10s"]);
+    assert_eq!(stopped(&test), Some(DELETE));
 }
 
 #[test]

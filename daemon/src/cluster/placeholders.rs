@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use agent::Watch;
 use daemon_host::host::AgentHandle;
 use kernel::{AllocationId, FlavourId, NodeId, Resources};
-use rear::{Allocation, Role, Status};
+use rear::{Allocation, Status};
 use runtime::{Kubernetes, Place, Placeholder};
 use tokio::sync::{broadcast, watch};
 
@@ -35,7 +35,8 @@ impl Places {
     pub(crate) async fn of(&self, allocation: AllocationId, agent: &AgentHandle) -> Place {
         let _ = self.cluster.machines().wait_for(Option::is_some).await;
         let bought = agent.read(move |managers, _| {
-            let flavour = managers.rear.allocations().find(|it| it.id == allocation).and_then(flavour)?;
+            let flavour =
+                managers.rear.allocations().find(|it| it.id == allocation).and_then(|it| it.role.flavour())?;
             let offered = managers.rear.flavours().find(|it| it.id == flavour);
             let architecture = offered.and_then(|it| it.kind.architecture().map(str::to_owned));
             Some((flavour, architecture.unwrap_or_default()))
@@ -64,14 +65,6 @@ impl Places {
     }
 }
 
-/// Returns the own flavour that a contract has bought.
-fn flavour(allocation: &Allocation) -> Option<FlavourId> {
-    match allocation.role {
-        Role::Node { flavour, .. } | Role::Local { flavour, .. } => Some(flavour),
-        Role::VirtualNode { .. } | Role::Forwarding { .. } => None,
-    }
-}
-
 impl Seller {
     /// Reserves the capacity of contracts that run nothing yet, until the node shuts down.
     pub(super) async fn keep_placeholders(&self) {
@@ -90,10 +83,10 @@ impl Seller {
             let sold = self.agent.read(|managers, _| {
                 let live = |it: &&Allocation| it.contract.is_some() && it.status != Status::Released;
                 // Others that may have data keep their namespace, and need no capacity here.
-                let has_data = |it: &&Allocation| it.returns && !live(it);
+                let has_data = |it: &&Allocation| !live(it);
                 let kept = managers.rear.living().filter(has_data).map(|it| (it, Resources::default()));
                 let all = managers.rear.living().filter(live).map(|it| (it, it.resources)).chain(kept);
-                all.filter_map(|(it, resources)| Some((it.id, flavour(it)?, resources))).collect::<Vec<_>>()
+                all.filter_map(|(it, resources)| Some((it.id, it.role.flavour()?, resources))).collect::<Vec<_>>()
             });
             let Ok(sold) = sold.await else { return };
             let known = places.sources();

@@ -88,7 +88,7 @@ impl Manager {
             cx.emit(refuse(ticket, Code::NotFound, text));
             return;
         };
-        let FoundContract { allocation, customer, partition, abroad, .. } = found;
+        let FoundContract { id: _, allocation, customer, partition, abroad } = found;
         self.stop_notices(contract);
         let tenant = || {
             let (terms, waiting) = (DataTerms::default(), Vec::new());
@@ -212,6 +212,9 @@ impl Manager {
         let Some(hosted_allocation) = self.hosted_allocations.get_mut(&allocation) else { return Ok(()) };
         let AllocationUser::Tenant(tenant) = &hosted_allocation.user else { return Ok(()) };
         let (partition, abroad, name) = (tenant.partition, tenant.abroad, workload.name.clone());
+        if partition.is_zero() {
+            return Err(Refusal::new(Code::TooLarge, "the contract has no capacity, and can only delete data"));
+        }
         if hosted_allocation.undeployed_since(&name, version) {
             return Err(Refusal::new(Code::Closed, format!("workload '{name}' was undeployed after this was sent")));
         }

@@ -59,14 +59,7 @@ pub fn instance(name: &str) -> Instance {
 }
 
 pub fn signed() -> FoundContract {
-    FoundContract {
-        id: CONTRACT,
-        allocation: ALLOCATION,
-        customer: PEER,
-        partition: resources(2),
-        abroad: false,
-        returns: false,
-    }
+    FoundContract { id: CONTRACT, allocation: ALLOCATION, customer: PEER, partition: resources(2), abroad: false }
 }
 
 pub fn failed(reason: &str) -> Status {
