@@ -124,7 +124,8 @@ impl NodeChecks {
     fn check_epochs(&mut self, node: NodeNo, managers: &Managers) -> Checked {
         for book in managers.rear.books() {
             let before = self.books.insert(book.flavour, book.clone());
-            if before.is_some_and(|before| before.epoch == book.epoch && before != book) {
+            let amounts = |it: &Account| (it.base, it.taken, it.available);
+            if before.is_some_and(|before| before.epoch == book.epoch && amounts(&before) != amounts(&book)) {
                 let detail = format!(
                     "flavour {} changed without a new epoch; it is still at epoch {}",
                     book.flavour, book.epoch

@@ -35,7 +35,7 @@ mod runtime;
 mod trace;
 mod users;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use agent::Event;
 use federation::CatalogueAddress;
@@ -91,6 +91,8 @@ pub struct World {
     last_conn: u64,
     /// Number of volumes that were created.
     volumes: u64,
+    /// The names of the domains that lend their machines.
+    lenders: BTreeSet<String>,
     jobs: jobs::Jobs,
     encodes_messages: bool,
     has_liars: bool,
@@ -209,6 +211,7 @@ impl World {
             cuts: Vec::new(),
             last_conn: 0,
             volumes: 0,
+            lenders: scenario.all_domains().filter(|it| scenario.domains[it.kind].lends()).map(|it| it.name).collect(),
             jobs: jobs::Jobs::default(),
             encodes_messages: as_bytes,
             has_liars,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use agent::{Batch, Managers, Output};
 use kernel::{ContractId, FlavourId, Key, NodeId, Resource, Resources, Span, Time};
-use rear_proto::{Response, Table};
+use rear_proto::{Order, Response, Table};
 
 use super::{Checked, failed};
 use crate::{plan::NodeNo, world::World};
@@ -93,15 +93,15 @@ impl Model {
             _ => return,
         };
         let Some(order) = order.filter(|order| order.seller == world.id(node)) else { return };
-        let is_own = world.managers(node).is_some_and(|it| it.rear.books().any(|book| book.flavour == order.flavour));
+        let Some(flavour) = world.managers(node).and_then(|it| own_flavour(it, order, contract)) else { return };
         let known = self.nodes[node as usize].get(&(order.buyer, order.key));
         let purchased = contract.is_none() && known.is_some_and(|it| it.contract.is_some());
         // A node may repeat an old response, or the response about a hold that was purchased since; neither is a new
         // promise.
-        if is_own && held_until.is_none_or(|until| until > now) && !purchased {
+        if held_until.is_none_or(|until| until > now) && !purchased {
             let held_until = held_until.or(known.and_then(|it| it.held_until));
             let ended = known.filter(|it| it.contract == contract).and_then(|it| it.ended);
-            let promise = Promise { flavour: order.flavour, part: order.partition, contract, held_until, ended };
+            let promise = Promise { flavour, part: order.partition, contract, held_until, ended };
             self.nodes[node as usize].insert((order.buyer, order.key), promise);
             self.changed.insert(node);
         }
@@ -202,6 +202,16 @@ impl Model {
         }
         Ok(())
     }
+}
+
+/// Returns the flavour of an order, if it is one of the node's own.
+fn own_flavour(managers: &Managers, order: &Order, contract: Option<ContractId>) -> Option<FlavourId> {
+    let mut flavours = managers.rear.books().map(|book| book.flavour);
+    // Partners know a supernode's own flavour under another id.
+    flavours.find(|it| *it == order.flavour).or_else(|| {
+        let mut of_buyer = managers.rear.living().filter(|it| it.role.buyer() == Some(order.buyer));
+        of_buyer.find(|it| it.contract == contract && it.resources == order.partition)?.role.flavour()
+    })
 }
 
 /// Returns whether a promise is live.

@@ -34,7 +34,8 @@ pub(super) fn full_plan(scenario: &Scenario) -> FullPlan {
         let mut groups = [0u64; 2];
         for (role, number) in ROLES.into_iter().flat_map(|role| (1..=of.of(role)).map(move |number| (role, number))) {
             let ordinary = role == Role::Node;
-            let offers = ordinary && belongs_to_share(u64::from(number) - 1, offering, MILLION - 1);
+            let offers = ordinary && belongs_to_share(u64::from(number) - 1, offering, MILLION - 1)
+                || of.lends() && of.is_issuer(role, number);
             let group = &mut groups[usize::from(offers)];
             let dials_only = ordinary && belongs_to_share(*group, dialling, MILLION / 2);
             *group += u64::from(ordinary);

@@ -37,8 +37,8 @@ pub(super) fn domains(scenario: &Scenario, whole: &FullPlan, kept: &KeptParts) -
         if of.exposes {
             let rule = Expose { partners: vec!["*".to_owned()], what: Default::default(), resale: of.resells };
             config.discovery.expose.push(rule);
-        } else if of.price.most == 0 {
-            // A lender, whose customers' data becomes overdue even if the scenario shortens the time.
+        } else if of.lends() {
+            // Its borrowers' data becomes overdue even if the scenario shortens the time.
             config.rear.overdue = Some(true);
         }
         DomainPlan { name: domain.name.clone(), config }

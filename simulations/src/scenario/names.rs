@@ -62,6 +62,11 @@ impl DomainSpec {
 }
 
 impl DomainSpec {
+    /// Returns whether it lends its machines, including that of its issuer.
+    pub(crate) const fn lends(&self) -> bool {
+        !self.exposes && self.price.most == 0
+    }
+
     /// Returns whether a node is the first of its domain, which is the issuer: it admits and removes other nodes.
     pub(crate) fn is_issuer(&self, role: Role, number: u32) -> bool {
         number == 1 && ROLES.into_iter().find(|role| self.of(*role) > 0) == Some(role)

@@ -86,7 +86,9 @@ impl World {
                 schedule_end(self, lasts);
             }
             FaultAct::Remove { node } => self.remove(node, 1),
-            FaultAct::Deal { node, drawn } if self.lends(self.domain(node)) => self.act_on_loans(node, drawn),
+            FaultAct::Deal { node, drawn } if self.lenders.contains(self.plan.domain_of(node)) => {
+                self.act_on_loans(node, drawn)
+            }
             FaultAct::Deal { node, drawn } => self.act_on_zones(node, drawn),
             FaultAct::Propose { node, drawn, lasts } => self.propose(node, drawn, lasts),
             FaultAct::Publish { node, drawn } => self.publish(node, drawn),

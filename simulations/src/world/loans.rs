@@ -6,25 +6,15 @@ use federation::{
     interconnect::Obstacle,
 };
 use kernel::Rng;
-use rear_proto::Money;
 
 use super::{
     World,
     operators::{pick, zone_of},
     retries::{INVITED, PendingStep},
 };
-use crate::plan::{DomainNo, NodeNo};
+use crate::plan::NodeNo;
 
 impl World {
-    /// Returns whether a domain lends its machines: they cost nothing, and partners see them only through zones.
-    pub(super) fn lends(&self, domain: DomainNo) -> bool {
-        let mut machines =
-            self.machines(domain).flat_map(|node| self.plan.nodes[node as usize].offers.first()).peekable();
-        self.plan.domains[domain as usize].config.discovery.expose.is_empty()
-            && machines.peek().is_some()
-            && machines.all(|offer| offer.price.amount == Money(0))
-    }
-
     /// Lends a random machine to a random partner. If that has it already, the loan ends one time in three.
     pub(super) fn act_on_loans(&mut self, node: NodeNo, drawn: u64) {
         let (mut rng, lender) = (Rng::from_number(drawn), self.domain(node));
