@@ -35,6 +35,7 @@ mod library_http;
 mod library_hub;
 mod library_workloads;
 mod licences;
+mod lifetimes;
 mod logs;
 mod maintenance;
 mod manual;

@@ -52,7 +52,7 @@ fn offer_with_storage() -> String {
 }
 
 /// Repeats a question to another program, which sends no events, until it has an answer.
-async fn ask_until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
+pub(crate) async fn ask_until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
     let asking = async {
         loop {
             match ask().await {
@@ -64,7 +64,7 @@ async fn ask_until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
     tokio::time::timeout(Duration::from_secs(180), asking).await.expect("must have an answer in time")
 }
 
-async fn until_it_says(node: &Node, id: &str, words: &str) -> Value {
+pub(crate) async fn until_it_says(node: &Node, id: &str, words: &str) -> Value {
     node.follow(id, |intent| intent.to_string().contains(words)).await.unwrap()
 }
 

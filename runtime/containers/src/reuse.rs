@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn digest_of_a_container_changes_only_with_its_own_settings() {
-        let unchanged = "PIN";
+        let unchanged = "6e4f256c8ab1384702e7e6e8828c81b43e69c667f8313b31210160b783bf8548";
         assert_eq!(digest_after(|_| {}), unchanged);
         assert_eq!(digest_after(|spec| spec.within.storage = Quantity::bytes(7)), unchanged);
         assert_eq!(digest_after(|spec| spec.pod.containers[1].stdin = true), unchanged);

@@ -245,3 +245,16 @@ async fn pod_that_expects_data_gets_no_new_claim() {
     assert_eq!(provider.back_off(WEB).await.cause, Some(Cause::NotStarted));
     assert_eq!(provider.driver.with_data().await, Ok([].into()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn volume_keeps_its_claim_at_another_position() {
+    let (provider, _) = Provider::running(database()).await;
+    let mut changed = database();
+    changed.pod.volumes.insert(0, Volume { name: "cache".to_owned(), source: VolumeSource::Kept { size: 1 } });
+    for _ in 0..2 {
+        stop_and_keep(&provider).await;
+        let pod = provider.object(&provider.run(changed.clone()).await);
+        let claims = [0, 1].map(|number| &pod["spec"]["volumes"][number]["persistentVolumeClaim"]["claimName"]);
+        assert_eq!(claims, ["web-64", "web-0"]);
+    }
+}
