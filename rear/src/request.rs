@@ -331,6 +331,12 @@ impl Search {
         if refusal.code() == Code::TooLarge && self.away > Span::ZERO && !attempt.is_plain {
             return self.queue.push_front(Attempt { is_plain: true, ..attempt });
         }
+        // An order that runs nothing needs no room, and the offer may have shown more than is left.
+        let is_idle = self.data.is_some() && self.storage.is_zero() && self.selector.need().is_zero();
+        if is_idle && !attempt.partition.is_zero() && matches!(refusal.code(), Code::Unavailable | Code::QuotaExceeded)
+        {
+            return self.queue.push_front(Attempt { partition: Resources::default(), ..attempt });
+        }
         let refusal = explained(refusal, &self.selector.need(), &attempt.partition);
         let responded = !attempt.silent && !concerns_path(refusal.code());
         // A known offer may be outdated, above all at a relay, whose other side changes. If a discovery reports it

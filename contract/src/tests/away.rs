@@ -192,7 +192,8 @@ fn a_later_order_leads_to_the_allocation_with_its_data_even_on_a_full_disk() {
     world.free();
 
     world.input(P, Input::Storage { ok: false });
-    world.buy(later);
+    // A deletion needs no capacity.
+    world.buy(OrderPlan { partition: kernel::Resources::default(), ..later });
     world.deliver_all();
     assert_eq!((world.live(P).len(), reserved(&world)), (1, vec![allocation]));
 }

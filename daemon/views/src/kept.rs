@@ -5,7 +5,7 @@ use federation::{Warning, WarningKind};
 use kernel::Time;
 use rear::{Allocation, Excess, Expiry, KeptData};
 
-use crate::providers::Names;
+use crate::{providers::Names, tables::partner_names};
 
 const LIST: &str = "`tombolo allocations --state kept`";
 
@@ -32,7 +32,11 @@ pub(crate) fn warnings(managers: &Managers, now: Time) -> impl Iterator<Item = W
 /// Names the workloads of an allocation, and their customer.
 fn described(managers: &Managers, now: Time, allocation: &Allocation) -> String {
     let workloads = managers.vfabric.kept_on(allocation.id).collect::<Vec<_>>().join(", ");
-    match allocation.role.buyer().and_then(|buyer| Names::new(managers, now).of(&buyer)) {
+    let customer = match allocation.share() {
+        Some(share) => partner_names(managers, now).remove(&share.partner),
+        None => allocation.role.buyer().and_then(|buyer| Names::new(managers, now).of(&buyer)),
+    };
+    match customer {
         Some(customer) => format!("workload {workloads} of {customer}"),
         None => format!("workload {workloads}"),
     }

@@ -38,7 +38,8 @@ impl Order {
         if self.buyer == self.seller {
             return Err(malformed("the order", "names the same node as buyer and seller"));
         }
-        if self.partition == Resources::default() {
+        // An order that only deletes data needs no capacity.
+        if self.partition == Resources::default() && !self.returns() {
             return Err(malformed("the order", "has an empty partition"));
         }
         term(self.term)?;

@@ -132,3 +132,21 @@ fn a_search_for_data_orders_from_its_offer_even_if_that_shows_no_room() {
         assert_eq!(placed_order(&out).partition, expected, "{selector}");
     }
 }
+
+#[test]
+fn a_deletion_that_finds_no_room_orders_an_empty_partition() {
+    let mut n = Node::new(Config::default());
+    let Input::Manager(mut message) = acquire("kind=K8Slice", Mode::Direct) else { unreachable!() };
+    if let ToRear::Acquire { data, .. } = &mut message {
+        *data = Some(RemoteData { origin: FlavourId([20; 16]), channel: ORIGIN });
+    }
+    n.handle(Input::Manager(message));
+    let mut found = candidate(20);
+    found.flavour.base.pods = "8".parse().unwrap();
+    found.flavour.available = found.flavour.base;
+    let first = placed_order(&n.handle(Input::Manager(ToRear::Found { request: request(1), candidates: vec![found] })));
+    assert!(!first.partition.is_zero());
+    let refusal = rear_proto::Code::QuotaExceeded.into();
+    let out = n.handle(Input::Manager(ToRear::Refused { request: request(1), key: first.key, refusal }));
+    assert!(placed_order(&out).partition.is_zero());
+}
