@@ -87,6 +87,9 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
 
     assert!(ben.run(&["lend", "--stop"]).await.contains("ended the loan to mira, and 1 contract"));
     assert!(ben.active_contracts().await.is_empty());
+    // The container's own files stay until somebody deletes them.
+    let kept = ben.0.json(&["allocations", "--state", "kept"]).await.unwrap();
+    ben.run(&["release", text(&kept[0], "id"), "--delete-data"]).await;
     let id = text(&ben.0.json(&["status"]).await.unwrap()[0], "id").to_owned();
     while !crate::containers::leftovers(&id).is_empty() {}
     for image in docker(&["images", "--quiet", "library.internal/lent"]).unwrap().lines() {
