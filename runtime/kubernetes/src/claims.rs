@@ -4,15 +4,19 @@
 use std::collections::BTreeSet;
 
 use driver::data::Deletion;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
-use kube::{Api, Error};
+use kube::{Api, Error, ResourceExt as _};
+use rear_proto::pod::MAX_VOLUMES;
 use serde_json::json;
 
 use super::cluster::{Cluster, WORKLOAD};
 use super::errors::unless_missing;
 use super::watching::Key;
+
+/// Annotation with the name of a claim's volume in its pod.
+const VOLUME: &str = "tombolo.io/volume";
 
 /// A claim of this node that nobody has deleted.
 struct Claim {
@@ -21,13 +25,16 @@ struct Claim {
     pod: Key,
     /// The id of its workload. Claims of version 0.3 have none, and may have an owner.
     id: Option<String>,
+    /// The name of its volume; `None` until a version after 0.3 has created a pod with it.
+    volume: Option<String>,
 }
 
 impl Claim {
     fn read(metadata: ObjectMeta) -> Option<Self> {
         let name = metadata.name.filter(|_| metadata.deletion_timestamp.is_none())?;
         let pod = (metadata.namespace?, name.rsplit_once('-')?.0.to_owned());
-        Some(Self { name, pod, id: metadata.annotations.and_then(|mut all| all.remove(WORKLOAD)) })
+        let mut annotations = metadata.annotations.unwrap_or_default();
+        Some(Self { name, pod, id: annotations.remove(WORKLOAD), volume: annotations.remove(VOLUME) })
     }
 
     fn belongs_to(&self, id: &str, key: &Key) -> bool {
@@ -46,6 +53,33 @@ impl Cluster {
         let patch = Patch::Merge(json!({ "metadata": { "ownerReferences": null, "annotations": { WORKLOAD: id } } }));
         let claims = self.api::<PersistentVolumeClaim>(namespace);
         unless_missing(claims.patch_metadata(name, &PatchParams::default(), &patch).await.map(|claim| claim.metadata))
+    }
+
+    /// Gives each persistent volume of a pod the claim that it had before. The `planned` ones are named after the positions of
+    /// their volumes, which another version of the pod may have changed.
+    pub(super) async fn assign_claims(
+        &self,
+        id: &str,
+        key: &Key,
+        pod: &mut Pod,
+        planned: &mut [PersistentVolumeClaim],
+    ) -> Result<(), Error> {
+        if planned.is_empty() {
+            return Ok(());
+        }
+        let mut known = self.claims(self.api(&key.0)).await?;
+        known.retain(|claim| claim.belongs_to(id, key) && claim.volume.is_some());
+        let is_free = |name: &String| known.iter().all(|claim| claim.name != *name);
+        let mut spare = (MAX_VOLUMES..).map(|number| format!("{}-{number}", key.1)).filter(is_free);
+        let volumes = pod.spec.iter_mut().flat_map(|spec| spec.volumes.iter_mut().flatten());
+        let sources = volumes.filter_map(|it| Some((&it.name, it.persistent_volume_claim.as_mut()?)));
+        for ((volume, source), claim) in sources.zip(planned) {
+            let before = known.iter().find(|it| it.volume.as_ref() == Some(volume)).map(|it| it.name.clone());
+            claim.metadata.name = before.or(claim.metadata.name.take().filter(is_free)).or_else(|| spare.next());
+            claim.annotations_mut().insert(VOLUME.to_owned(), volume.clone());
+            source.claim_name = claim.name_any();
+        }
+        Ok(())
     }
 
     /// Returns the names of the claims of a workload.

@@ -185,6 +185,8 @@ impl PodTask {
         let objects = Objects::of(spec, &key.1, resolution, cluster.version, program.as_deref());
         let mut objects = objects.map_err(Ended::Final)?;
         images.rename(&mut objects.pod);
+        let assigned = cluster.assign_claims(&spec.id, key, &mut objects.pod, &mut objects.claims);
+        assigned.await.map_err(|error| self.refusal(&error))?;
         let claims = objects.claims.iter().map(PersistentVolumeClaim::name_any).collect();
         Box::pin(self.create(objects, owner, shares_services)).await?;
         tokio::select! {
