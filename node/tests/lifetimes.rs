@@ -136,3 +136,16 @@ async fn service_that_keeps_growing_beyond_its_limit_stays_stopped_with_its_file
     }
     service.delete().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_by_name_finds_the_data_that_an_ended_application_has_passed_on() {
+    let Some(mut service) = Service::start("").await else { return };
+    service.run("kill 1").await;
+    service.pair.consumer.follow(&service.id, |intent| intent["phase"] == "Succeeded").await.unwrap();
+    service.submit("").await;
+    service.until_starts("ccvv").await;
+    service.pair.consumer.expect(&["delete", &service.id, "--wait"]).await.unwrap();
+    service.pair.consumer.expect(&["intents", "restore", "app"]).await.unwrap();
+    service.until_starts("cvvv").await;
+    service.delete().await;
+}

@@ -210,6 +210,16 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
     Ok(resolve("intent", text, &known.collect::<Vec<_>>())?)
 }
 
+/// Returns the intent to restore. Unless a name is in use, it refers to the newest intent that has left data.
+pub(crate) async fn restored(state: &State, wanted: &str) -> Result<IntentId, Problem> {
+    let all = state.0.reader.intents().await?;
+    let named = || all.views().filter(|view| view.name == wanted);
+    let has_ended = named().all(|view| matches!(view.phase, Phase::Succeeded | Phase::Failed | Phase::Deleted));
+    let newest =
+        named().filter(|view| has_ended && !view.kept.is_empty()).max_by_key(|view| view.arrived).map(|view| view.id);
+    if let Some(id) = newest { Ok(id) } else { intent(state, wanted).await }
+}
+
 /// Returns the contract that a text refers to.
 pub(crate) async fn contract(state: &State, wanted: &str) -> Result<ContractId, Problem> {
     find(state, "contract", wanted, |managers, _| {

@@ -299,7 +299,7 @@ pub(crate) async fn delete_data(Extract(state): Extract<State>, Path(id): Path<S
 }
 
 pub(crate) async fn restore(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Submitted> {
-    let id = resolve::intent(&state, &id).await?;
+    let id = resolve::restored(&state, &id).await?;
     state.0.agent.command(Command::Restore(id)).await?;
     Ok(axum::Json(Submitted { id }))
 }
