@@ -37,8 +37,12 @@ impl Service {
     }
 
     async fn submit(&mut self, keys: &str) {
+        self.submit_image(IMAGE, keys).await;
+    }
+
+    async fn submit_image(&mut self, image: &str, keys: &str) {
         let file = self.pair.sandbox.path().join("compose.yaml");
-        let service = format!("image: '{IMAGE}', command: [sh, -c, '{SERVER}'], mem_limit: 64m, {keys}");
+        let service = format!("image: '{image}', command: [sh, -c, '{SERVER}'], mem_limit: 64m, {keys}");
         fs::write(&file, format!("name: app\nservices: {{ db: {{ {service} }} }}")).unwrap();
         self.id = submit(&self.pair.consumer, &file).await;
     }
@@ -104,6 +108,19 @@ async fn container_keeps_its_files_until_it_is_changed_or_pruned_and_its_volumes
     service.until_starts("cvvvvv").await;
     service.while_node_is_down("rm --force", "").await;
     service.until_starts("cvvvvvv").await;
+    service.until_log(|log| log.contains("was removed at the provider")).await;
+    service.delete().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pruned_container_without_volumes_is_reported() {
+    if !containers::create_image() {
+        return;
+    }
+    let mut service = Service { pair: Pair::new(&container_offer("2", 8), SETTINGS).await, id: String::new() };
+    service.submit_image(containers::IMAGE, "restart: always").await;
+    service.until_log(|log| log.contains("started")).await;
+    service.while_node_is_down("rm --force", "").await;
     service.until_log(|log| log.contains("was removed at the provider")).await;
     service.delete().await;
 }

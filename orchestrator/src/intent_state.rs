@@ -16,6 +16,7 @@ mod in_place;
 mod job;
 mod keep;
 mod local_ports;
+mod moving;
 mod notes;
 mod order;
 mod persistence;

@@ -66,7 +66,7 @@ pub struct PodOptions {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct DataReport {
-    /// The persistent volumes that exist, by names that only the driver interprets.
+    /// The persistent volumes that exist or are missing, by names that only the driver interprets.
     pub volumes: BTreeSet<String>,
     /// Whether the pod can't start because an expected volume doesn't exist.
     pub is_missing: bool,

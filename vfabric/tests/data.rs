@@ -81,13 +81,13 @@ fn hosting(volumes: &[&str]) -> ManagerTest {
 }
 
 #[test]
-fn end_of_a_contract_deletes_nothing_and_only_volumes_are_wanted() {
-    for (volumes, is_wanted) in [(&["a"][..], true), (&[], false)] {
+fn end_of_a_contract_deletes_nothing_and_all_files_are_wanted() {
+    for volumes in [&["a"][..], &[]] {
         let mut test = hosting(volumes);
         assert_eq!(stopped(test.on(closed(), &["stop web in 10s"])), Some(Keep::All));
         assert_eq!(
             left(test.on(gone_with(volumes), &["store web", "cleared"])),
-            Some(LeftData { bytes: 9, is_wanted })
+            Some(LeftData { bytes: 9, is_wanted: true })
         );
         let expiry = Keep::Nothing(Deletion::Expired);
         assert_eq!(stopped(test.on(clear_with(expiry), &["stop web in 10s"])), Some(expiry));

@@ -60,7 +60,10 @@ pub(super) async fn run(
             intent.name = name;
             state.0.bundles.reuse(&bundles, &mut intent);
             let new = intent.clone();
-            let is_same = move |managers: &Managers, _| managers.orchestrator.is_submitted(&id, &new);
+            let is_same = move |managers: &Managers, _| {
+                managers.orchestrator.is_submitted(&id, &new)
+                    && !(deletes_data && managers.orchestrator.is_cut_off(&id))
+            };
             let outcome = if state.0.agent.read(is_same).await? { "unchanged" } else { "changed" };
             // An unchanged intent may know more of its images.
             submission::update(state, id, intent.clone(), deletes_data).await?;

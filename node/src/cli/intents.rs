@@ -69,8 +69,10 @@ async fn list(global: &Global, args: &TableArgs) -> anyhow::Result<()> {
     if global.json() || args.state.is_some() || args.limit.is_some() || terminal::width() == usize::MAX {
         return tables::show(global, &tables::INTENTS, args).await;
     }
-    tables::show_some(global, &tables::INTENTS, args, |row| row["phase"] != "Deleted" || row.get("kept").is_some())
-        .await
+    tables::show_some(global, &tables::INTENTS, args, |row| {
+        row["phase"] != "Deleted" || row.get("kept").is_some() || row["problem"].is_string()
+    })
+    .await
 }
 
 /// Returns the intent when its version exceeds `after`, or after a timeout.
@@ -145,6 +147,18 @@ pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     notes
 }
 
+/// Returns the intents of this name.
+pub(super) async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
+    let mut all: Vec<Intent> = client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await?;
+    // The daemon of an earlier version sends all of them.
+    all.retain(|it| it.name == name);
+    Ok(all)
+}
+
+pub(super) fn is_live(intent: &Intent) -> bool {
+    !matches!(&*intent.phase, "Failed" | "Succeeded" | "Deleted")
+}
+
 /// Starts an ended intent again, with its data.
 async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
     let client = Client::find(global)?;
@@ -153,7 +167,16 @@ async fn restore(global: &Global, id: &str) -> anyhow::Result<()> {
         return Ok(terminal::print_line(&response.to_string())?);
     }
     let Submitted { id } = read(&response)?;
-    Ok(terminal::print_line(&id.to_string())?)
+    terminal::print_line(&id.to_string())?;
+    let Intent { name, .. } = client.read(path(&id.to_string())?).await?;
+    for other in named(&client, &name).await?.iter().filter(|it| it.id != id && is_live(it)) {
+        terminal::eprint_line(&format!(
+            "note: another '{}' is running without this data, and the name refers to the newer of the two. To remove the other one: tombolo delete {}",
+            name.cell(),
+            other.id,
+        ));
+    }
+    Ok(())
 }
 
 /// Describes a replica: its state, its place, its restarts, and its use of processor and memory.

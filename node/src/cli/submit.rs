@@ -221,7 +221,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
 /// Refuses an intent if a live one has its name. Two images of the same name may be two versions or two uses.
 async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::Result<()> {
     for Described { intent, .. } in intents {
-        if named(client, &intent.name).await?.iter().any(is_live) {
+        if intents::named(client, &intent.name).await?.iter().any(intents::is_live) {
             let name = intent.name.cell();
             bail!("the intent '{name}' exists already: `--replace` changes it, and `--name NAME` runs another")
         }
@@ -232,7 +232,7 @@ async fn refuse_taken_names(client: &Client, intents: &[Described]) -> anyhow::R
 /// Changes the live intent of this name, the newest one of several, or submits a new one.
 async fn replace(client: &Client, args: &SubmitArgs, name: &str, intent: Value) -> anyhow::Result<Value> {
     let body = SubmitBody { intent, contract: None };
-    if named(client, name).await?.iter().any(is_live) {
+    if intents::named(client, name).await?.iter().any(intents::is_live) {
         client.put(args.call(intents::path(name)?)?, &body).await
     } else {
         client.post(args.call("/v1/intents".into())?, &body).await
@@ -254,8 +254,8 @@ async fn print_notes(
     ids: &[IntentId],
     waits: bool,
 ) -> anyhow::Result<()> {
-    let (all, name) = (named(client, &intent.name).await?, intent.name.cell());
-    if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| is_live(it)).count() > 1 {
+    let (all, name) = (intents::named(client, &intent.name).await?, intent.name.cell());
+    if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
         terminal::eprint_line(&format!(
             "note: another intent '{name}' is live, and the name means the new one from now on; `--replace` changes an intent instead"
         ));
@@ -271,18 +271,6 @@ async fn print_notes(
         terminal::eprint_line(&format!("note: an earlier '{name}' has left data: {note}"));
     }
     Ok(())
-}
-
-/// Returns the intents of this name.
-async fn named(client: &Client, name: &str) -> anyhow::Result<Vec<Intent>> {
-    let mut all: Vec<Intent> = client.read(ApiPath::from("/v1/intents").with_query("name", name)?).await?;
-    // The daemon of an earlier version sends all of them.
-    all.retain(|it| it.name == name);
-    Ok(all)
-}
-
-fn is_live(intent: &Intent) -> bool {
-    !matches!(&*intent.phase, "Failed" | "Succeeded" | "Deleted")
 }
 
 /// Reads all files, and the components that their intents name.

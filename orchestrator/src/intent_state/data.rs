@@ -7,8 +7,8 @@
 //!     │                                  └─ the owner gives the data up ──► running elsewhere, empty
 //!     └─ it ends, or is removed or deleted ──► its data is idle
 //! ```
-//! A replica also tries to return to a result, to its containers' files, and to its own copy of an image's volume, but it doesn't
-//! wait for these.
+//! A replica also tries to return to a result, to its containers' files, and to its own copy of an image's volume, but it
+//! [moves](super::moving) rather than wait for these.
 
 use kernel::{
     NodeId, Span, Time,
@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
-    view::{Change, Obstacle},
+    view::Obstacle,
 };
 
 /// Number of further searches for the result of a job: their pauses take a minute, in which a woken machine finds its network.
@@ -185,9 +185,7 @@ impl IntentState {
             return false;
         };
         if !replica.has_data_to_find() && !replica.runs_once() {
-            self.leave_data(context.now, index);
-            // The new contract has the same key, which an order for the old data would take from it.
-            self.idle.retain(|idle| idle.data.place != data.place);
+            self.forget_data(context.now, index);
             self.free_slot(context, index);
             return false;
         }
@@ -202,17 +200,6 @@ impl IntentState {
             self.search_later(context, index);
         }
         true
-    }
-
-    /// Lets a replica that doesn't depend on its data start elsewhere.
-    pub(super) fn leave_data(&mut self, now: Time, index: usize) {
-        if self.replicas[index].own_data().is_some() {
-            let name = &self.replicas[index].workload.name;
-            let text = format!("{name} moves, and starts with an empty copy of its image's volume");
-            self.note_event(now, index, Change::Lost(text));
-            self.set_aside(now, index, self.keep(index, Stop::Removal));
-        }
-        self.replicas[index].data = None;
     }
 
     /// Notes that a replica has run or may have run, if it leaves anything that it would miss elsewhere.
@@ -275,7 +262,7 @@ impl IntentState {
         data.is_gone = true;
         let (node, data) = (data.node, *data);
         if !replica.has_data_to_find() && !replica.runs_once() {
-            self.leave_data(context.now, index);
+            self.forget_data(context.now, index);
             // Other slots run the tasks of a slot again.
             if self.replicas[index].slot.is_none() {
                 self.start_attempt(context, index);
@@ -327,23 +314,30 @@ impl IntentState {
         let left = until.map(|until| context.now.until(until)).filter(|left| *left > Span::ZERO);
         let left = left.map_or_else(String::new, |left| format!(", which keeps it for {}", left.rounded()));
         let left = if data.is_overdue(context.now) { ", where it is overdue".to_owned() } else { left };
-        let obstacle = match refusal.code() {
-            Code::Timeout => "the node does not respond".to_owned(),
-            _ => refusal.to_string(),
+        let (cause, obstacle) = match refusal.code() {
+            Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
+            Code::Unavailable => ("it is offline, or has no room", refusal.to_string()),
+            code => (code.sentence(), refusal.to_string()),
         };
-        let awaited = if has_own_data || !has_results(&self.replicas[index]) { "data" } else { "result" };
-        let waits = format!("waits for the provider that has its {awaited}: {}", refusal.code().sentence());
-        let waits = match (has_own_data, self.replicas[index].has_only_image_volumes()) {
-            (true, true) => format!("{waits}. Its image has a volume. {EMPTY_START}"),
-            _ => waits,
-        };
-        let waits = if data.is_overdue(context.now) { format!("{waits}. The data is overdue") } else { waits };
+        let replica = &self.replicas[index];
+        let awaited = if has_own_data || replica.rules.resumes || !has_results(replica) { "data" } else { "result" };
+        let mut waits = format!("waits for the provider that has its {awaited}: {cause}");
+        let mut why = format!("waits for its {awaited} on node {node}{left}: {obstacle}");
+        if data.is_overdue(context.now) {
+            waits += ". The data is overdue";
+        }
+        if has_own_data && data.is_claimed {
+            let remedy = ". If you have raised its resources, submit the previous ones";
+            (waits, why) = (waits + remedy, why + remedy);
+        }
+        if has_own_data {
+            let remedy = format!("{EMPTY_START}, which deletes the data");
+            why = format!("{why}. {remedy}");
+            if replica.has_only_image_volumes() {
+                waits = format!("{waits}. Its image has a volume. {remedy}");
+            }
+        }
         self.note_trouble(context.now, index, Trouble::Data(waits));
-        let why = if has_own_data {
-            format!("waits for its data on node {node}{left}: {obstacle}. {EMPTY_START}")
-        } else {
-            format!("waits for its {awaited} on node {node}{left}: {obstacle}")
-        };
         self.reason = Some(Why { text: self.about(index, &why), obstacle: Some(Obstacle::Refused(refusal.code())) });
         let losses = &mut self.replicas[index].losses;
         *losses = losses.saturating_add(1);
@@ -365,6 +359,10 @@ impl IntentState {
         let searches = self.replicas[index].searches;
         self.replicas[index].searches = searches.saturating_add(1);
         self.wait(context, index, search_pause(searches));
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.replicas.iter().any(Replica::is_cut_off)
     }
 
     /// Deletes data at its owner's command: all of an ended intent, or that from which replicas of a live one are cut off. These

@@ -54,8 +54,9 @@ impl IdleData {
 
     /// Returns whether its key is of no further use. A provider that was off has wanted data for longer than it has said.
     fn is_over(&self) -> bool {
-        let is_deleted = self.keep.deletion().is_some() && self.notice == Notice::Confirmed;
-        self.keep != Keep::Wanted && (is_deleted || self.data.is_gone || self.is_late && !self.becomes_overdue())
+        let is_settled = self.notice == Notice::Confirmed || self.notice == Notice::Due && !self.needs_order();
+        let is_too_late = self.is_late && (!self.becomes_overdue() || self.is_of_containers());
+        self.keep != Keep::Wanted && (self.is_given_up() && is_settled || self.data.is_gone || is_too_late)
     }
 
     const fn request(&self) -> Option<RequestId> {
@@ -144,7 +145,7 @@ impl IntentState {
                 idle.failures = idle.failures.saturating_add(1);
                 let pause = backoff(context.config, idle.failures, self.id.0[0]);
                 // By then, the provider has probably left for good.
-                let is_hopeless = idle.is_late && idle.failures > PROMPT_ORDERS;
+                let is_hopeless = (idle.is_late || idle.is_of_containers()) && idle.failures > PROMPT_ORDERS;
                 idle.next_order = context.now + if is_hopeless { LONGEST_SEARCH_PAUSE } else { pause };
                 return;
             }

@@ -96,6 +96,9 @@ impl IntentState {
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(context, index, Status::Failed { reason }, Vec::new());
         }
+        if may_have_run && !may_have_result && self.replicas[index].container_files().is_some() {
+            self.leave_data(context.now, index);
+        }
         self.replace(context, index, why);
     }
 

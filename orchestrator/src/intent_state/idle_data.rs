@@ -14,7 +14,7 @@ use super::{
     IntentState, TargetState,
     data::RESULT_RETRIES,
     keep::Stop,
-    replica::{Replica, ReplicaData},
+    replica::{Replica, ReplicaData, Volumes},
 };
 use crate::{context::Context, view::KeptData};
 
@@ -38,6 +38,8 @@ pub(crate) struct IdleData {
     pub(super) failures: u32,
     /// Whether the time that its provider has stated is over.
     pub(super) is_late: bool,
+    /// Whether its provider may have come back since its replica last asked for it.
+    pub(super) is_worth_a_try: bool,
 }
 
 kernel::rebase!(IdleData: data, next_order);
@@ -63,9 +65,19 @@ impl IdleData {
         self.data.becomes_overdue && (self.keep == Keep::Wanted || self.notice != Notice::Confirmed)
     }
 
+    /// Returns whether it is only the files of containers.
+    pub(super) fn is_of_containers(&self) -> bool {
+        self.data.volumes == Volumes::None && self.service.is_none()
+    }
+
+    /// Returns whether its provider removes it on learning what should stay.
+    pub(super) fn is_given_up(&self) -> bool {
+        self.keep.deletion().is_some() || self.is_of_containers() && self.keep < Keep::Wanted
+    }
+
     /// Returns whether its owner can count on it.
     fn is_kept(&self) -> bool {
-        self.keep.deletion().is_none() && !self.data.is_gone && (!self.is_late || self.becomes_overdue())
+        !self.is_given_up() && !self.data.is_gone && (!self.is_late || self.becomes_overdue())
     }
 
     /// Lets less of it stay.
@@ -82,17 +94,22 @@ impl IdleData {
         (&self.component, self.number) == (&replica.component, replica.number)
     }
 
+    /// Returns whether it is kept for the return of this replica.
+    pub(super) fn awaits(&self, replica: &Replica) -> bool {
+        self.keep == Keep::Wanted && self.suits(replica)
+    }
+
     /// Returns whether a replica that has yet to start would use it.
     fn suits(&self, replica: &Replica) -> bool {
         let can_use = replica.has_volumes() || replica.rules.keeps_files() || replica.is_service();
-        self.is_of(replica) && self.keep.deletion().is_none() && self.service == service_of(replica) && can_use
+        self.is_of(replica) && !self.is_given_up() && self.service == service_of(replica) && can_use
     }
 }
 
 impl IntentState {
     /// Takes the data from a replica that stops with `keep`, and won't use it for now.
     pub(super) fn set_aside(&mut self, now: Time, index: usize, keep: Keep) {
-        let Some(&data) = self.replicas[index].own_data() else { return };
+        let Some(&data) = self.replicas[index].data_to_leave() else { return };
         let silent = self.replaced.iter().find(|it| it.by == index && it.left.is_some()).map(|it| it.on);
         let stopping = self.releases.iter().filter(|it| it.replica == index && it.stopping).find_map(|it| it.on);
         let replica = &mut self.replicas[index];
@@ -105,12 +122,13 @@ impl IntentState {
             number: replica.number,
             name: replica.workload.name.clone(),
             service: service_of(replica),
-            data: ReplicaData { until: data.until.or(Some(now + data.kept_for)), ..data },
+            data: ReplicaData { is_written: true, until: data.until.or(Some(now + data.kept_for)), ..data },
             keep,
             notice,
             next_order: now,
             failures: 0,
             is_late: false,
+            is_worth_a_try: false,
         }));
         (self.is_dirty, self.changed) = (true, true);
     }
@@ -179,6 +197,14 @@ impl IntentState {
         let keep = self.keep(usize::MAX, stop);
         self.idle.iter_mut().for_each(|idle| idle.lower(keep));
         (self.is_dirty, self.changed) = (true, true);
+    }
+
+    /// Gives up the data that no replica can return to after a change of the intent.
+    pub(super) fn give_up_unawaited(&mut self) {
+        let keep = self.keep(usize::MAX, Stop::Removal);
+        for idle in self.idle.iter_mut().filter(|idle| !self.replicas.iter().any(|it| idle.awaits(it))) {
+            idle.lower(keep);
+        }
     }
 
     /// Starts an ended or deleted intent again, with the data that its providers keep.

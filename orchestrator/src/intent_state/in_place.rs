@@ -59,10 +59,12 @@ impl IntentState {
             |why: &str| Err(Refusal::new(Code::Malformed, format!("cannot change '{}': {why}", replica.component)));
         let is_moved = self.intent.place.moves(&new.intent.place, !replica.workload.resources.gpu.is_zero());
         let (has_volumes, is_of_image) = (self.may_have_volumes(index), replica.has_only_image_volumes());
-        if deletes_data && (replica.is_cut_off() || is_moved && is_of_image) {
+        let turns_ephemeral = next.is_some_and(|next| !next.rules.keeps_files() && !next.has_volumes());
+        if deletes_data && (replica.is_cut_off() || (is_moved || turns_ephemeral) && is_of_image) {
             return Ok(Some(Parting::Deletes));
         }
-        let has_left_data = replica.failure().is_some() && self.idle.iter().any(|idle| idle.is_of(replica));
+        let has_left_data =
+            replica.failure().is_some() && self.idle.iter().any(|idle| idle.is_of(replica) && !idle.is_of_containers());
         if is_moved && !is_of_image && (has_volumes || replica.has_data_to_find() || has_left_data) {
             return refuse("its data can't follow it to another place. Leave `where` as it is");
         }
@@ -74,19 +76,21 @@ impl IntentState {
         if !is_of_image && !replica.data.is_some_and(|data| data.is_claimed || data.began_in_image && goes_back) {
             return self.obstacle_to_change(index, new).map_or(Ok(None), |why| refuse(&why));
         }
-        let Some(next) = next.filter(|next| next.rules.keeps_files() || next.has_volumes()) else {
+        let Some(next) = next.filter(|_| is_of_image || !turns_ephemeral) else {
             return Ok(Some(Parting::Leaves));
         };
         let needs_contract =
             selector(&replica.workload, &self.intent.place, &[]) != selector(&next.workload, &self.intent.place, &[]);
         let why = if is_moved {
             "can't follow it to another place. Leave `where` as it is"
+        } else if turns_ephemeral {
+            "is only kept while it isn't ephemeral. Leave that as it is"
         } else if self.is_silent(index) && replica.workload != next.workload {
             "is at a provider that does not respond. Submit the change when it does"
         } else if needs_contract && replica.data.is_some_and(|data| data.kept_for == Span::ZERO) {
             let key = replica.ephemeral_key();
             return refuse(&format!(
-                "its provider would delete its image's volume with the contract. Keep its resources, or start empty with {key}"
+                "its provider would delete its image's volume with the contract. Keep its resources, or start empty with {key} and --delete-data"
             ));
         } else {
             return Ok(needs_contract.then_some(Parting::Returns));

@@ -44,7 +44,11 @@ impl IntentState {
         }
         let returns = match self.target {
             TargetState::Deleting { .. } => false,
-            TargetState::Live if replica.exit.is_none() => stop == Stop::Restart || replica.needed_data().is_some(),
+            TargetState::Live if replica.exit.is_none() => {
+                stop == Stop::Restart
+                    || replica.needed_data().is_some()
+                    || stop == Stop::Loss && self.idle.iter().any(|idle| idle.awaits(replica))
+            }
             TargetState::Live | TargetState::Failed => {
                 let is_repeated = replica.rules.resumes || replica.rules.keeps_files() || self.intent.run.is_some();
                 let is_server = !replica.is_service() && !is_job(&replica.workload);

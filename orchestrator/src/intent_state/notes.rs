@@ -24,7 +24,7 @@ impl IntentState {
                 )
             });
         } else if replica.own_data().is_some_and(|data| data.began_in_image) {
-            notes.push("a volume that was added at the path of its image's volume hides the earlier files: to get them back, submit it without volumes".to_owned());
+            notes.push("if you have added a volume at the same path as its image's, it hides the earlier files until you submit it without volumes".to_owned());
         }
         if replica.is_unprotected() {
             notes.push("its provider deletes its volumes when the contract ends: ask for an upgrade or for rear.keep-data, and save the files with `tombolo cp`".to_owned());

@@ -329,6 +329,7 @@ impl IntentState {
     /// Handles a refusal for lack of capacity: retries until the intent's wait is over if it has never run, and as long
     /// as the intent lives if it has.
     pub(super) fn refused(&mut self, context: &mut Context<'_>, index: usize, refusal: &Refusal) {
+        self.note_shortage(index);
         if self.refused_at_data(context, index, refusal) {
             return;
         }

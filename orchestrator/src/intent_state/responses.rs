@@ -44,6 +44,9 @@ impl IntentState {
                 context.record_step(request, Action::ResourcesLookedUp);
                 match found {
                     Some(allocation) => {
+                        if self.goes_back(context, index, context.me) {
+                            return;
+                        }
                         self.note_place(context, index, context.me, Some(DataPlace::Local(allocation)), None);
                         let place = here(context.me, Placement::Local(allocation));
                         self.place(context, index, request, place, true);
@@ -83,7 +86,7 @@ impl IntentState {
     ) {
         match self.replicas[index].state {
             State::Acquiring { .. } | State::Buying { .. } => {
-                if self.left_without_data(context, index, data.1) {
+                if self.left_without_data(context, index, data.1) || self.goes_back(context, index, place.node) {
                     return;
                 }
                 self.note_place(context, index, place.node, data.0, data.1);
@@ -190,6 +193,7 @@ impl IntentState {
         if has_run {
             self.replicas[index].unprepared = 0;
             self.note_written(index, volumes);
+            self.note_move(context.now, index);
         }
         self.restart_reason = self.replicas.iter().find_map(super::Replica::restart_reason);
         if matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status == Status::Running) {

@@ -52,7 +52,7 @@ impl IntentState {
     pub(super) fn drain(&mut self, context: &mut Context<'_>, is_removed: impl Fn(usize) -> bool) {
         for index in (0..self.replicas.len()).filter(|index| is_removed(*index)) {
             if !self.replicas[index].workload.ports.is_empty() {
-                self.replace_by(index, usize::MAX);
+                self.replace_by(context.now, index, usize::MAX);
                 context.timers.set(self.timer(TimerKind::Drained), context.now + DRAIN_GRACE);
             }
         }

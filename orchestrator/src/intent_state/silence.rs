@@ -27,7 +27,7 @@ use rear_proto::{
 use super::{
     IntentState, PendingRelease, TargetState,
     keep::Stop,
-    replica::{Replica, State},
+    replica::{Replica, ReplicaData, State},
     update::{Replaced, SilentPlace},
 };
 use crate::{
@@ -135,9 +135,11 @@ impl IntentState {
         if replica.slot.is_some() && matches!(replica.state, State::Restarting { .. }) {
             return self.replace(context, index, why);
         }
+        let files = replica.container_files().map(|data| ReplicaData { is_written: true, ..*data });
         match std::mem::replace(&mut replica.state, State::Empty) {
             State::Deployed { request, place, run } if !run.status.is_final() => {
                 self.replaced.push(Replaced::silent(request, place, run, replica, index));
+                replica.data = files.or(replica.data);
             }
             other => {
                 replica.state = other;
@@ -174,7 +176,7 @@ impl IntentState {
         if self.replicas[by].slot.is_some() && !self.replicas[by].workload.image.has_worker() {
             return self.drop_silent_place(context, request, by, place.on);
         }
-        if self.replicas[by].own_data().is_some_and(|new| data.is_none_or(|old| old.place != new.place)) {
+        if self.replicas[by].data_to_leave().is_some_and(|new| data.is_none_or(|old| old.place != new.place)) {
             self.stop_for_good(context, by, Stop::Removal);
         } else {
             self.stop_and_release(context, by);

@@ -91,9 +91,9 @@ impl IntentState {
             Condition::Failed | Condition::Waiting => self.reason().map(str::to_owned),
             Condition::Running => self.schedule_trouble.clone(),
             Condition::Starting => self.address_trouble().map(str::to_owned),
-            Condition::Deleted | Condition::Stopped | Condition::Done | Condition::Restarting | Condition::Silent => {
-                None
-            }
+            Condition::Deleted => (self.idle.iter().any(|idle| idle.keep.deletion().is_some()))
+                .then(|| "its data will be deleted as soon as its provider responds".to_owned()),
+            Condition::Stopped | Condition::Done | Condition::Restarting | Condition::Silent => None,
         });
         let restarts = self.replicas.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum));
         Standing { condition, restarts, problem }

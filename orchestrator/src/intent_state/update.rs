@@ -161,7 +161,7 @@ impl IntentState {
             // A submission gives a failed replica another try, and the others may need an ended service again.
             if partings.contains_key(&before) {
                 replacement.last_ports.clone_from(&old.last_ports);
-                self.replace_by(before, index);
+                self.replace_by(context.now, before, index);
             } else if is_same && !tries_again(old) && !has_ended {
                 kept.push((before, index));
             } else if self.may_have_volumes(before) {
@@ -169,7 +169,7 @@ impl IntentState {
                 in_place.push((index, replacement.workload.clone()));
             } else {
                 replacement.last_ports.clone_from(&old.last_ports);
-                self.replace_by(before, index);
+                self.replace_by(context.now, before, index);
             }
         }
         // Everything else is not needed any more.
@@ -256,13 +256,7 @@ impl IntentState {
                 self.request_capacity(context, index);
             }
         }
-        // Only a replica that has ended can still return to its idle data.
-        let keep = self.keep(usize::MAX, Stop::Removal);
-        for idle in
-            self.idle.iter_mut().filter(|idle| !self.replicas.iter().any(|it| idle.is_of(it) && it.exit.is_some()))
-        {
-            idle.lower(keep);
-        }
+        self.give_up_unawaited();
         self.end_services(context);
         self.advance(context);
         self.note_running(context);
@@ -288,8 +282,12 @@ impl IntentState {
                 Parting::Returns => self.stop_for_good(context, index, Stop::Release),
                 Parting::Deletes => self.stop_for_good(context, index, Stop::DeleteData),
                 // It serves for a while, as one without data does.
-                Parting::Leaves if successors.contains_key(&index) => self.leave_data(context.now, index),
-                Parting::Leaves => self.set_aside(context.now, index, self.keep(index, Stop::Removal)),
+                Parting::Leaves => {
+                    if successors.contains_key(&index) {
+                        self.note_fresh_start(context.now, index, "it had in its image's volume");
+                    }
+                    self.set_aside(context.now, index, self.keep(index, Stop::Removal));
+                }
             }
         }
         Ok(partings)
@@ -359,7 +357,10 @@ impl IntentState {
 
     /// Lets a running replica serve until the one with the index `by` runs. If it is a replacement that doesn't run yet,
     /// the replica before it goes on instead.
-    pub(super) fn replace_by(&mut self, index: usize, by: usize) {
+    pub(super) fn replace_by(&mut self, now: Time, index: usize, by: usize) {
+        if self.replicas[index].container_files().is_some() {
+            self.set_aside(now, index, self.keep(index, Stop::Removal));
+        }
         let replica = &mut self.replicas[index];
         if let State::Deployed { request, place, run } = &replica.state
             && run.status == Status::Running

@@ -38,6 +38,11 @@ impl Manager {
         self.known().filter_map(move |(id, state)| Some((id, state.data_risk(now)?)))
     }
 
+    /// Returns whether `--delete-data` would let a replica of an intent start empty.
+    pub fn is_cut_off(&self, id: &IntentId) -> bool {
+        self.intents.get(id).is_some_and(IntentState::is_cut_off)
+    }
+
     /// Deletes the data for which an intent or one of its runs waits, or that an ended intent has left.
     pub(super) fn delete_data(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId) -> Result<(), Refusal> {
         let is_run =

@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 
 use super::engine::{Engine, NAME_PREFIX};
 use super::errors::message;
+use super::pod_folder::KEEPS_FILES;
 use super::{EngineError, find_engine};
 
 impl Engine {
@@ -23,11 +24,14 @@ impl Engine {
         Ok(())
     }
 
-    /// Removes the folders of pods that have nothing in the engine. No pod may be starting.
+    /// Removes the folders of pods that have nothing in the engine, except for those that will miss their files. No pod may be
+    /// starting.
     pub(super) async fn remove_lone_folders(&self) -> Result<(), Error> {
         let used: BTreeSet<_> = self.pods().await?.keys().map(|id| self.name(id)).collect();
         for entry in std::fs::read_dir(&self.folder).into_iter().flatten().flatten() {
-            if entry.file_name().to_str().is_some_and(|name| name.starts_with(NAME_PREFIX) && !used.contains(name)) {
+            if entry.file_name().to_str().is_some_and(|name| name.starts_with(NAME_PREFIX) && !used.contains(name))
+                && !entry.path().join(KEEPS_FILES).exists()
+            {
                 let _ = std::fs::remove_dir_all(entry.path());
             }
         }

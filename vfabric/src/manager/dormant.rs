@@ -56,10 +56,11 @@ impl Dormant {
         Some(Self { record: hosted.last_record(hosted.may_have_data()).reduced(Keep::Wanted)?, is_down: false })
     }
 
-    /// Returns whether it has volumes or an account that its owner hasn't given up. The tasks of a worker can run again.
+    /// Returns whether it has files or an account that its owner hasn't given up. The tasks of a worker can run again.
     fn is_wanted(&self) -> bool {
         let workload = Workload::from(self.record.workload.clone());
-        let has_data = self.record.data.is_some() && (!self.record.volumes.is_empty() || declares_data(&workload));
+        let has_files = !self.record.volumes.is_empty() || self.record.lifetimes == Lifetimes::Docker;
+        let has_data = self.record.data.is_some() && (has_files || declares_data(&workload));
         has_data && self.record.keep() >= Keep::Wanted && !workload.image.has_worker()
     }
 

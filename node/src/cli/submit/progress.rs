@@ -135,7 +135,10 @@ fn places(replicas: &[Workload]) -> Vec<String> {
         let name = if replica.workload.is_empty() { &replica.name } else { &replica.workload };
         workloads.entry(name).or_default().push(replica);
     }
-    workloads.retain(|_, replicas| replicas.iter().all(|replica| replica.node.is_some()));
+    // One that has ended no longer shows whether it had a contract.
+    let has_place =
+        |it: &&Workload| it.contract.is_some() || it.node.is_some() && !matches!(&*it.status, "Succeeded" | "Failed");
+    workloads.retain(|_, replicas| replicas.iter().all(has_place));
     workloads.into_iter().map(|(name, replicas)| format!("{}: {}", name.cell(), place(&replicas))).collect()
 }
 
@@ -235,6 +238,7 @@ mod tests {
             replica("web", None),
             replica("web", Some(("ben", "0.02"))),
             Workload { node: None, ..replica("later", None) },
+            Workload { status: "Succeeded".into(), ..replica("done", None) },
         ];
         let expected = [
             "api: contract with ben for 0.02 EUR/hour",

@@ -61,6 +61,8 @@ fn other_resources_get_a_new_contract_at_the_same_place() {
     assert_eq!(asked(&harness.wake()), Some((RequestId(2), 5)));
     // There is no room, so its owner goes back.
     send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() });
+    let problem = harness.view().standing.problem.unwrap();
+    assert!(problem.contains("submit the previous") && problem.contains("which deletes"), "{problem}");
     assert_eq!(asked(&update(&mut harness, service())), Some((RequestId(3), 5)));
 }
 
@@ -81,7 +83,6 @@ fn one_of_several_replicas_leaves_a_silent_provider_unless_that_responds_first()
     let mut harness = with_volume(service());
     scale(&mut harness, 2);
     assert_eq!(silent(&mut harness, Span::secs(60)), ["look up 3"]);
-    assert!(harness.manager.events(&ID).any(|event| format!("{event:?}").contains("empty copy")));
     assert_eq!(harness.view().kept.len(), 1);
     assert!(options(&send(&mut harness, ToOrchestrator::Heard { request: RequestId(1) })).expects_data);
     assert_eq!(harness.view().kept, []);
@@ -94,8 +95,89 @@ fn a_container_returns_to_its_files_after_a_lapse_but_does_not_wait_for_them() {
     assert!((Span::secs(45)..Span::secs(180)).contains(&refuse_all(&mut harness, out)));
 
     assert_eq!(silent(&mut running(service()), Span::secs(60)), ["look up 2"]);
-    let drain = ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() };
-    assert_eq!(asked(&send(&mut running(service()), drain)), None);
+    assert_eq!(asked(&send(&mut running(service()), drain())), None);
+}
+
+fn drain() -> ToOrchestrator {
+    ToOrchestrator::Ended { request: RequestId(1), reason: EndReason::Released, text: String::new() }
+}
+
+fn has_told(harness: &Harness, text: &str) -> bool {
+    harness.manager.events(&ID).any(|event| format!("{event:?}").contains(text))
+}
+
+#[test]
+fn a_container_that_finds_no_other_provider_gets_its_files_back() {
+    for loss in [drain(), ToOrchestrator::Silent { request: RequestId(1), lasts: LONG }] {
+        let mut harness = running(service());
+        terms(&mut harness, Some(LONG));
+        assert!(keeps(&send(&mut harness, loss)).iter().all(|keep| *keep == Keep::Wanted));
+        send(&mut harness, ToOrchestrator::Failed { request: RequestId(2), refusal: no_capacity() });
+        harness.wake();
+        assert_eq!(asked(&place(&mut harness, 3, 5)), Some((RequestId(4), 5)));
+        assert_eq!(requests_in(&sell(&mut harness, 4, 5)), ["deploy 4 db contract 5"]);
+        status(&mut harness, 4, Status::Running);
+        assert!(harness.view().kept.is_empty() && !has_told(&harness, "without"));
+    }
+}
+
+#[test]
+fn the_way_back_to_its_files_survives_a_restart_and_is_tried_only_once() {
+    let mut harness = running(service());
+    send(&mut harness, drain());
+    send(&mut harness, ToOrchestrator::Released { request: RequestId(1) });
+    assert_eq!(requests_in(&harness.restart()), ["look up 1"]);
+    let out = place(&mut harness, 1, 5);
+    assert_eq!(asked(&out), Some((RequestId(2), 5)));
+    refuse_all(&mut harness, out);
+    assert_eq!(requests_in(&place(&mut harness, 11, 5)), ["deploy 11 db contract 5"]);
+}
+
+#[test]
+fn a_container_that_has_moved_says_so_and_gives_up_its_files() {
+    let mut harness = running(service());
+    terms(&mut harness, Some(LONG));
+    send(&mut harness, drain());
+    assert_eq!(asked(&send(&mut harness, ToOrchestrator::Released { request: RequestId(1) })), None);
+    place(&mut harness, 2, 6);
+    assert_eq!(asked(&status(&mut harness, 2, Status::Running)), Some((RequestId(3), 5)));
+    assert!(has_told(&harness, "without the files"));
+    assert_eq!(keeps(&sell(&mut harness, 3, 5)), [Keep::Data]);
+    assert_eq!(harness.view().kept, []);
+}
+
+#[test]
+fn a_deletion_reaches_the_files_at_a_provider_that_was_away() {
+    let mut harness = running(service());
+    harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: true });
+    send(&mut harness, ToOrchestrator::Undeployed { request: RequestId(1), is_confirmed: false });
+    send(&mut harness, ToOrchestrator::Released { request: RequestId(1) });
+    assert!(harness.view().standing.problem.is_some_and(|it| it.contains("will be deleted")));
+    assert_eq!(keeps(&sell(&mut harness, 2, 5)), [DELETED]);
+    confirm(&mut harness, 2);
+    assert!(harness.rows.is_empty());
+}
+
+#[test]
+fn a_changed_container_leaves_nothing_to_return_to() {
+    let (mut harness, mut larger) = (running(service()), service());
+    terms(&mut harness, Some(LONG));
+    larger.workloads[0].workload.resources.cpu = Quantity::units(2);
+    assert_eq!(requests_in(&update(&mut harness, larger)), ["look up 2", "respond 2"]);
+    place(&mut harness, 2, 6);
+    assert_eq!(keeps(&status(&mut harness, 2, Status::Running)), [Keep::Data]);
+    assert_eq!(asked(&release(&mut harness, 1)), None);
+    harness.handle(Input::Delete { ticket: Ticket(2), id: ID, deletes_data: false });
+    release(&mut harness, 2);
+    assert!(harness.rows.is_empty());
+}
+
+#[test]
+fn a_single_replica_becomes_ephemeral_only_if_its_owner_gives_up_its_data() {
+    let (mut harness, mut ephemeral) = (with_volume(service()), service());
+    ephemeral.workloads[0].workload.data = DataRules::default();
+    assert!(requests_in(&update(&mut harness, ephemeral.clone()))[0].contains("--delete-data"));
+    assert_eq!(keeps(&control(&mut harness, Control::UpdateDeletingData(Box::new(ephemeral)))), [DELETED]);
 }
 
 #[test]

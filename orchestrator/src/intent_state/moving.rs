@@ -1,0 +1,92 @@
+//! Replicas that move although they leave something behind: their containers' files, or their own copy of an image's volume.
+//!
+//! ```text
+//!  it loses its place ──► it searches everywhere, and its data is idle ──┬─ it runs elsewhere ──► the data is given up
+//!                                                                        └─ its provider is back first ──► it returns to the data
+//! ```
+
+use kernel::{NodeId, Span, Time};
+use manager_messages::Keep;
+
+use super::{
+    IntentState,
+    data::RESULT_RETRIES,
+    idle_data::IdleData,
+    keep::Stop,
+    replica::{Provider, Replica, ReplicaData, State, Volumes},
+};
+use crate::{context::Context, view::Change};
+
+impl Replica {
+    /// Returns its data if it has no volumes, but containers that keep their files.
+    pub(super) fn container_files(&self) -> Option<&ReplicaData> {
+        let keeps_files = self.rules.keeps_files() && self.provider != Provider::Outdated && self.slot.is_none();
+        let was_deployed =
+            matches!(self.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. });
+        self.data.as_ref().filter(|data| {
+            keeps_files
+                && data.volumes == Volumes::None
+                && data.kept_for > Span::ZERO
+                && (data.is_written || was_deployed)
+        })
+    }
+
+    /// Returns the data that stays at its provider when it leaves.
+    pub(super) fn data_to_leave(&self) -> Option<&ReplicaData> {
+        self.own_data().or_else(|| self.container_files())
+    }
+}
+
+impl IntentState {
+    /// Lets a replica that doesn't depend on its data start anywhere.
+    pub(super) fn leave_data(&mut self, now: Time, index: usize) {
+        self.set_aside(now, index, Keep::Wanted);
+        self.replicas[index].data = None;
+    }
+
+    /// Lets such a replica start afresh, because its provider no longer has the data.
+    pub(super) fn forget_data(&mut self, now: Time, index: usize) {
+        if self.replicas[index].data_to_leave().is_some() {
+            self.note_fresh_start(now, index, "its provider no longer has");
+        }
+        self.replicas[index].data = None;
+    }
+
+    /// Notes that no provider has room for a replica, so the next one may be its own again.
+    pub(super) fn note_shortage(&mut self, index: usize) {
+        let replica = &self.replicas[index];
+        self.idle.iter_mut().filter(|idle| idle.awaits(replica)).for_each(|idle| idle.is_worth_a_try = true);
+    }
+
+    /// Gives up a new place at `node` for the one with the data that the replica has left there; returns whether it has.
+    pub(super) fn goes_back(&mut self, context: &mut Context<'_>, index: usize, node: NodeId) -> bool {
+        let replica = &self.replicas[index];
+        let is_there = |idle: &IdleData| idle.awaits(replica) && idle.is_worth_a_try && idle.data.node == node;
+        let Some(at) = self.idle.iter().rposition(is_there).filter(|_| replica.needed_data().is_none()) else {
+            return false;
+        };
+        self.release(context, index);
+        let IdleData { name, data, .. } = self.take_idle(context, at);
+        let replica = &mut self.replicas[index];
+        (replica.workload.name, replica.data) = (name, Some(data));
+        (replica.losses, replica.result_retries) = (0, RESULT_RETRIES);
+        self.start_attempt(context, index);
+        true
+    }
+
+    /// Gives up the data that a replica has left, now that it has run elsewhere.
+    pub(super) fn note_move(&mut self, now: Time, index: usize) {
+        while let Some(at) = self.idle.iter().position(|idle| idle.awaits(&self.replicas[index])) {
+            let keep = self.keep(index, Stop::Removal);
+            self.idle[at].lower(keep);
+            self.note_fresh_start(now, index, "it had in its previous place");
+        }
+    }
+
+    pub(super) fn note_fresh_start(&mut self, now: Time, index: usize, which: &str) {
+        let text =
+            format!("{} starts from its image, without the files that {which}", self.replicas[index].workload.name);
+        self.note_event(now, index, Change::Lost(text));
+        (self.is_dirty, self.changed) = (true, true);
+    }
+}
