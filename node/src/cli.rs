@@ -27,6 +27,8 @@ mod lend;
 mod library;
 mod logs;
 mod maintenance;
+#[cfg(test)]
+mod manual;
 mod market;
 mod node;
 mod options;
@@ -96,11 +98,11 @@ enum IntentCommand {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Show Tombolo at work on this machine
+    /// Run a demonstration on this machine
     ///
     /// Real daemons run a workload, and then clean up.
     Demo(DemoArgs),
-    /// Lend this machine to another organisation, by one invitation
+    /// Lend this machine to another organisation with an invitation
     ///
     /// Creates and starts a node if necessary, with containers if Docker or Podman is there. Repeat the command to change the
     /// limit, or to replace a lost invitation. In a pipe, it prints only the invitation.
@@ -225,19 +227,19 @@ enum Command {
     Reserve(ReserveArgs),
     /// Purchase a reserved flavour
     Purchase {
-        /// The reservation's id, or its start
+        /// The reservation's id, or a prefix of it
         #[arg(add = complete::reservations())]
         reservation: String,
     },
     /// Renew a contract now
     Renew {
-        /// The contract's id, or its start
+        /// The contract's id, or a prefix of it
         #[arg(add = complete::contracts())]
         contract: String,
     },
     /// End a reservation, a contract or an allocation
     Release {
-        /// The id, or its start
+        /// The id, or a prefix of it
         id: String,
         /// Remove the data that this node keeps there for its customer
         #[arg(long)]
@@ -245,7 +247,7 @@ enum Command {
     },
     /// Run an image, a compose file, Kubernetes manifests or intents
     Submit(SubmitArgs),
-    /// Run a program once or many times, with files there and back
+    /// Run a program once or many times, and fetch its results
     #[command(subcommand)]
     Job(job::JobCommand),
     /// Write the manual pages to a folder; for packages
@@ -254,7 +256,7 @@ enum Command {
         /// The folder
         folder: PathBuf,
     },
-    /// Print an intent to begin with
+    /// Print an example intent to start from
     #[command(subcommand)]
     Intent(IntentCommand),
     /// List the submitted workloads (intents), or show one of them
@@ -263,13 +265,13 @@ enum Command {
     ///
     /// It contains no keys, tokens or data of workloads.
     Debug(DebugArgs),
-    /// Check this node, with a remedy for each problem
+    /// Check this node for problems, and suggest fixes
     ///
     /// It works without a daemon, too.
     Doctor(DoctorArgs),
-    /// Explain why an intent waits, and which change would help
+    /// Explain why an intent is waiting, and what would help
     Explain {
-        /// The intent's id, its start, or the intent's name
+        /// The intent's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
     },
@@ -277,17 +279,17 @@ enum Command {
     Logs(LogsArgs),
     /// Run a command in a workload's container
     ///
-    /// It ends with the command's exit code.
+    /// Exits with the command's exit code.
     Exec(exec::ExecArgs),
-    /// Copy files from a workload's container, or into one
+    /// Copy files to or from a workload's container
     Cp(cp::CpArgs),
-    /// Stop workloads, and start them again in their places
+    /// Restart workloads on their current providers
     Restart(restart::RestartArgs),
     /// Change the number of replicas of an intent's workloads
     Scale(scale::ScaleArgs),
-    /// Wait until the jobs of an intent have ended
+    /// Wait for an intent's jobs to finish
     ///
-    /// It ends with their exit code.
+    /// Exits with their exit code.
     Wait(WaitArgs),
     /// Delete intents and stop their workloads
     Delete(delete::DeleteArgs),
@@ -385,7 +387,10 @@ fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     let parse = |arguments: &[OsString]| Cli::from_arg_matches(&help::command().try_get_matches_from(arguments)?);
     parse(arguments).or_else(|error| match habits::without_list(arguments) {
         Some(shorter) => parse(&shorter),
-        None => Err(habits::advise(error, command_name(arguments).as_deref())),
+        None => {
+            Err(help::all_commands(arguments)
+                .unwrap_or_else(|| habits::advise(error, command_name(arguments).as_deref())))
+        }
     })
 }
 

@@ -21,7 +21,7 @@ const COMMANDS = [
   ["Use a lent machine", "tombolo join INVITATION"],
   ["Find problems", "tombolo doctor"],
   ["Show this on a wall", "tombolo ui --screen"],
-  ["List all commands", "tombolo --help"],
+  ["List all commands", "tombolo help --all"],
 ];
 
 const Pairs = ({ all }) =>

@@ -30,7 +30,7 @@ pub(crate) enum DomainCommand {
     Members(TableArgs),
     /// Remove a node from the domain: its connections close and its contracts end
     Remove {
-        /// The node's id, or its start or end
+        /// The node's id, or a prefix or suffix of it
         #[arg(add = complete::members())]
         node: String,
     },

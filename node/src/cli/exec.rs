@@ -30,7 +30,7 @@ const QUEUE: usize = 4;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExecArgs {
-    /// The intent's id, its start, or the intent's name; NAME/17 is the replica that runs task 17
+    /// The intent's name, id, or a prefix of its id; NAME/17 is the replica that runs task 17
     #[arg(add = complete::intents())]
     id: String,
     #[command(flatten)]

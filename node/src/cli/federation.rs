@@ -38,7 +38,7 @@ pub(crate) enum FederationCommand {
     Propose(ProposeCommand),
     /// Vote on a proposal; a vote can't be changed
     Vote {
-        /// The proposal's id, or its start
+        /// The proposal's id, or a prefix of it
         proposal: String,
         /// This domain's vote
         #[arg(value_parser = ["yes", "no"])]

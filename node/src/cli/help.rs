@@ -1,11 +1,17 @@
-//! The first page of the help: the commands in groups.
+//! The lists of commands in the help: the everyday ones, and all of them in groups.
 
-use std::fmt::Write as _;
+use std::{ffi::OsString, fmt::Write as _};
 
 use anstyle::Style;
 use clap::{Command, CommandFactory as _};
 
 use super::Cli;
+
+/// The commands that `tombolo --help` lists.
+const EVERYDAY: [&str; 15] = [
+    "demo", "init", "run", "lend", "join", "submit", "job", "intents", "logs", "exec", "cp", "delete", "status",
+    "doctor", "ui",
+];
 
 /// The heading of each group, and its commands in the order in which people need them.
 const GROUPS: [(&str, &[&str]); 6] = [
@@ -42,26 +48,59 @@ const NAME_WIDTH: usize = 12;
 /// The width of a group's heading with its rule.
 const RULE_WIDTH: usize = 40;
 
-/// Returns the command line with this page. clap itself lists commands under one heading only.
+/// Returns the command line, whose help lists the everyday commands.
 pub(super) fn command() -> Command {
     let command = Cli::command();
-    // Scripts find all commands between this heading and the next empty line.
-    let mut groups = format!("{HEADING}Commands:{HEADING:#}\n");
+    let list = rows(&command, &EVERYDAY);
+    with_list(command, &list, "`tombolo help --all` lists all commands.\n")
+}
+
+/// Returns the page with all commands if the arguments ask for it. clap passes help around as an error.
+pub(super) fn all_commands(arguments: &[OsString]) -> Option<clap::Error> {
+    let [.., help, all] = arguments else { return None };
+    let asks = (help == "help" || help == "--help") && (all == "--all" || all == "-a");
+    let command = asks.then(Cli::command)?;
+    let mut list = String::new();
     for (heading, names) in GROUPS {
-        let _ = writeln!(groups, " {LITERAL}{:─<RULE_WIDTH$}{LITERAL:#}", format!("{heading} "));
-        for found in names.iter().filter_map(|name| command.find_subcommand(name)) {
-            let (name, about) = (found.get_name(), found.get_about().unwrap_or_default());
-            let _ = writeln!(groups, "  {LITERAL}{name:NAME_WIDTH$}{LITERAL:#}  {about}");
-        }
+        let _ = writeln!(list, " {LITERAL}{:─<RULE_WIDTH$}{LITERAL:#}", format!("{heading} "));
+        list += &rows(&command, names);
     }
+    with_list(command, &list, "").try_get_matches_from(&arguments[..arguments.len() - 1]).err()
+}
+
+fn rows(command: &Command, names: &[&str]) -> String {
+    let mut rows = String::new();
+    for found in names.iter().filter_map(|name| command.find_subcommand(name)) {
+        let (name, about) = (found.get_name(), found.get_about().unwrap_or_default());
+        let _ = writeln!(rows, "  {LITERAL}{name:NAME_WIDTH$}{LITERAL:#}  {about}");
+    }
+    rows
+}
+
+fn with_list(command: Command, list: &str, more: &str) -> Command {
+    // Scripts find the commands between their heading and the next empty line.
     command.help_template(format!(
-        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}\n`tombolo help COMMAND` explains a command and its options."
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{HEADING}Commands:{HEADING:#}\n{list}\n\
+         {more}`tombolo help COMMAND` explains a command and its options."
     ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn whole_page() -> String {
+        let page = super::super::parse(&["tombolo", "help", "--all"].map(Into::into)).unwrap_err();
+        assert_eq!(page.exit_code(), 0);
+        page.to_string()
+    }
+
+    #[test]
+    fn the_first_page_fits_a_screen() {
+        let page = command().render_long_help().to_string();
+        assert!(page.lines().count() < 24 && page.contains("help --all"), "{page}");
+        assert!(EVERYDAY.iter().all(|name| page.contains(&format!("\n  {name}  "))), "{page}");
+    }
 
     #[test]
     fn each_command_is_in_one_group() {
@@ -76,7 +115,7 @@ mod tests {
 
     #[test]
     fn all_commands_stand_in_one_block() {
-        let page = command().render_long_help().to_string();
+        let page = whole_page();
         let block = page.split("\n\n").find(|block| block.starts_with("Commands:\n")).unwrap();
         assert!(
             GROUPS.iter().flat_map(|(_, names)| *names).all(|name| block.contains(&format!("\n  {name}  "))),
@@ -86,7 +125,7 @@ mod tests {
 
     #[test]
     fn the_page_fits_80_columns() {
-        let page = command().render_long_help().to_string();
+        let page = whole_page();
         let long: Vec<_> = page.lines().filter(|line| line.chars().count() > 80).collect();
         assert_eq!(long, [""; 0]);
     }

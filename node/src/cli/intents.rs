@@ -34,7 +34,7 @@ pub(crate) struct IntentsArgs {
 pub(crate) enum IntentsCommand {
     /// Show one intent: the places, use and addresses of its workloads, and its latest events
     Show {
-        /// The intent's id, its start, or the intent's name
+        /// The intent's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
         /// Also list the recorded steps, each with its node, manager and time
@@ -43,7 +43,7 @@ pub(crate) enum IntentsCommand {
     },
     /// Start a deleted or failed intent again, with the data that its providers keep
     Restore {
-        /// The intent's id, its start, or the intent's name
+        /// The intent's name, id, or a prefix of its id
         #[arg(add = complete::intents())]
         id: String,
     },

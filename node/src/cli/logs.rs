@@ -23,7 +23,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Args)]
 pub(crate) struct LogsArgs {
-    /// The intent's id, its start, or the intent's name
+    /// The intent's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
     /// The replica whose log to print, if there are several

@@ -47,7 +47,7 @@ pub(crate) enum FlavoursCommand {
     },
     /// Withdraw a flavour; its contracts continue
     Withdraw {
-        /// The flavour's id, or its start
+        /// The flavour's id, or a prefix of it
         #[arg(add = complete::flavours())]
         id: String,
     },
@@ -68,7 +68,7 @@ pub(crate) struct DiscoverArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ReserveArgs {
-    /// The flavour's id as `discover` shows it, or its start
+    /// The flavour's id as `discover` shows it, or a prefix of it
     #[arg(add = complete::offers())]
     flavour: String,
     /// The provider, if several nodes offer the flavour

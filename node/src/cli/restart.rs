@@ -6,7 +6,7 @@ use super::{Global, client::Client, complete, replica::ReplicaArgs, terminal};
 
 #[derive(Debug, Args)]
 pub(crate) struct RestartArgs {
-    /// The intent's id, its start, or the intent's name; NAME/17 is the replica that runs task 17
+    /// The intent's name, id, or a prefix of its id; NAME/17 is the replica that runs task 17
     #[arg(add = complete::intents())]
     id: String,
     /// Restart only this workload or replica

@@ -20,7 +20,7 @@ use crate::exit::{AlreadyReported, WrongUsage};
 
 #[derive(Debug, Args)]
 pub(crate) struct ScaleArgs {
-    /// The intent's id, its start, or the intent's name
+    /// The intent's name, id, or a prefix of its id
     #[arg(add = complete::intents())]
     id: String,
     /// The number of replicas: N for an intent with one workload, or WORKLOAD=N for each workload to change
