@@ -16,7 +16,7 @@ use std::{
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueHint};
 use daemon::{
-    api::schema::{ApiError, ApplicationBody, Applied, Intent, SubmitBody, Submitted},
+    api::schema::{ApiError, ApplicationBody, Applied, SubmitBody, Submitted},
     data_dir::home,
     documents::{self, Described, Origin, Source},
     text,
