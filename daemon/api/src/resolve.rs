@@ -210,13 +210,12 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
     Ok(resolve("intent", text, &known.collect::<Vec<_>>())?)
 }
 
-/// Returns the intent to restore. Unless a name is in use, it refers to the newest intent that has left data.
+/// Returns the intent to restore. A name refers to the newest ended intent that has left data.
 pub(crate) async fn restored(state: &State, wanted: &str) -> Result<IntentId, Problem> {
     let all = state.0.reader.intents().await?;
-    let named = || all.views().filter(|view| view.name == wanted);
-    let has_ended = named().all(|view| matches!(view.phase, Phase::Succeeded | Phase::Failed | Phase::Deleted));
-    let newest =
-        named().filter(|view| has_ended && !view.kept.is_empty()).max_by_key(|view| view.arrived).map(|view| view.id);
+    let ended = all.views().filter(|view| matches!(view.phase, Phase::Succeeded | Phase::Failed | Phase::Deleted));
+    let with_data = ended.filter(|view| view.name == wanted && !view.kept.is_empty());
+    let newest = with_data.max_by_key(|view| view.arrived).map(|view| view.id);
     if let Some(id) = newest { Ok(id) } else { intent(state, wanted).await }
 }
 

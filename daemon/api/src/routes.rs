@@ -218,7 +218,10 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
     let mut workloads = intent.workloads.iter().map(|component| &component.workload);
     let container = workloads.find(|workload| matches!(workload.image, Image::Oci(_) | Image::Pod(_)));
     let Some(container) = container else { return Ok(()) };
-    if is_offered(state, RUNTIME).await? {
+    // An application must stay open to changes while its provider is away.
+    let name = intent.name.clone();
+    let is_known = state.0.agent.read(move |managers, _| managers.orchestrator.has_containers(&name)).await?;
+    if is_known || is_offered(state, RUNTIME).await? {
         return Ok(());
     }
     let name = &container.name;

@@ -316,11 +316,15 @@ impl IntentState {
         let left = if data.is_overdue(context.now) { ", where it is overdue".to_owned() } else { left };
         let (cause, obstacle) = match refusal.code() {
             Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
-            Code::Unavailable => ("it is offline, or has no room", refusal.to_string()),
+            Code::Unavailable => ("it is offline, drained or full", refusal.to_string()),
             code => (code.sentence(), refusal.to_string()),
         };
         let replica = &self.replicas[index];
-        let awaited = if has_own_data || replica.rules.resumes || !has_results(replica) { "data" } else { "result" };
+        let awaited = if has_own_data || replica.rules.keeps_files() && !replica.runs_once() || !has_results(replica) {
+            "data"
+        } else {
+            "result"
+        };
         let mut waits = format!("waits for the provider that has its {awaited}: {cause}");
         let mut why = format!("waits for its {awaited} on node {node}{left}: {obstacle}");
         if data.is_overdue(context.now) {

@@ -38,8 +38,6 @@ pub(crate) struct IdleData {
     pub(super) failures: u32,
     /// Whether the time that its provider has stated is over.
     pub(super) is_late: bool,
-    /// Whether its provider may have come back since its replica last asked for it.
-    pub(super) is_worth_a_try: bool,
 }
 
 kernel::rebase!(IdleData: data, next_order);
@@ -128,15 +126,14 @@ impl IntentState {
             next_order: now,
             failures: 0,
             is_late: false,
-            is_worth_a_try: false,
         }));
         (self.is_dirty, self.changed) = (true, true);
     }
 
-    /// Gives a replica that has yet to look for a place the latest data that it has left.
+    /// Gives a replica that has yet to look for a place the latest volumes or account that it has left.
     pub(super) fn claim_data(&mut self, context: &mut Context<'_>, index: usize) {
         let replica = &self.replicas[index];
-        let latest = self.idle.iter().rposition(|it| it.suits(replica));
+        let latest = self.idle.iter().rposition(|it| it.suits(replica) && !it.is_of_containers());
         let Some(at) = latest.filter(|_| replica.own_data().is_none()) else { return };
         let IdleData { name, data, .. } = self.take_idle(context, at);
         let replica = &mut self.replicas[index];
@@ -197,6 +194,32 @@ impl IntentState {
         let keep = self.keep(usize::MAX, stop);
         self.idle.iter_mut().for_each(|idle| idle.lower(keep));
         (self.is_dirty, self.changed) = (true, true);
+    }
+
+    /// Deletes the idle volumes of images that a single replica of the changed intent would have to start without.
+    ///
+    /// # Errors
+    /// If there are any, and their owner hasn't asked for that.
+    pub(super) fn part_from_idle(&mut self, new: &Self, deletes_data: bool) -> Result<(), Refusal> {
+        let keep = self.keep(usize::MAX, Stop::DeleteData);
+        for idle in self.idle.iter_mut().filter(|idle| idle.is_kept() && idle.data.began_in_image) {
+            let Some(next) = new.replicas.iter().find(|it| idle.is_of(it) && !it.has_siblings) else { continue };
+            let is_superseded = self.replicas.iter().any(|it| idle.is_of(it) && it.exit.is_none() && !idle.awaits(it));
+            let is_moved = self.intent.place.moves(&new.intent.place, !next.workload.resources.gpu.is_zero());
+            if is_superseded || idle.suits(next) && !is_moved {
+                continue;
+            }
+            if !deletes_data {
+                let text = format!(
+                    "cannot change '{}': it would start without the data in its image's volume. Leave `where` and `ephemeral` \
+                     as they were, or submit it with --delete-data to start empty",
+                    idle.component
+                );
+                return Err(Refusal::new(Code::Malformed, text));
+            }
+            idle.lower(keep);
+        }
+        Ok(())
     }
 
     /// Gives up the data that no replica can return to after a change of the intent.

@@ -5,8 +5,8 @@
 //!                                                                        └─ its provider is back first ──► it returns to the data
 //! ```
 
-use kernel::{NodeId, Span, Time};
-use manager_messages::Keep;
+use kernel::{Span, Time};
+use manager_messages::{DataPlace, Keep};
 
 use super::{
     IntentState,
@@ -52,24 +52,26 @@ impl IntentState {
         self.replicas[index].data = None;
     }
 
-    /// Notes that no provider has room for a replica, so the next one may be its own again.
-    pub(super) fn note_shortage(&mut self, index: usize) {
+    /// Gives up a new place for the one with the data that the replica has left, if both are of the same offer or the replica can
+    /// no longer do without the data. Returns whether it has.
+    pub(super) fn goes_back(&mut self, context: &mut Context<'_>, index: usize, place: Option<DataPlace>) -> bool {
         let replica = &self.replicas[index];
-        self.idle.iter_mut().filter(|idle| idle.awaits(replica)).for_each(|idle| idle.is_worth_a_try = true);
-    }
-
-    /// Gives up a new place at `node` for the one with the data that the replica has left there; returns whether it has.
-    pub(super) fn goes_back(&mut self, context: &mut Context<'_>, index: usize, node: NodeId) -> bool {
-        let replica = &self.replicas[index];
-        let is_there = |idle: &IdleData| idle.awaits(replica) && idle.is_worth_a_try && idle.data.node == node;
-        let Some(at) = self.idle.iter().rposition(is_there).filter(|_| replica.needed_data().is_none()) else {
+        let is_meant = |idle: &IdleData| {
+            let is_same_offer = match (idle.data.place, place) {
+                (DataPlace::Remote(old), Some(DataPlace::Remote(new))) => old.origin == new.origin,
+                (old, new) => matches!((old, new), (DataPlace::Local(_), Some(DataPlace::Local(_)))),
+            };
+            let is_needed = idle.data.volumes != Volumes::None && !replica.has_siblings;
+            idle.awaits(replica) && (is_needed || is_same_offer && !replica.course.has_gone_back)
+        };
+        let Some(at) = self.idle.iter().rposition(is_meant).filter(|_| replica.needed_data().is_none()) else {
             return false;
         };
         self.release(context, index);
         let IdleData { name, data, .. } = self.take_idle(context, at);
         let replica = &mut self.replicas[index];
         (replica.workload.name, replica.data) = (name, Some(data));
-        (replica.losses, replica.result_retries) = (0, RESULT_RETRIES);
+        (replica.losses, replica.result_retries, replica.course.has_gone_back) = (0, RESULT_RETRIES, true);
         self.start_attempt(context, index);
         true
     }

@@ -320,7 +320,6 @@ impl From<StoredIdleData> for IdleData {
             next_order: Time::default(),
             failures: 0,
             is_late: false,
-            is_worth_a_try: true,
         }
     }
 }

@@ -155,7 +155,7 @@ impl IntentState {
         }
         let replica = &mut self.replicas[index];
         replica.course.end_search();
-        replica.course.node = Some(place.node);
+        (replica.course.node, replica.course.has_gone_back) = (Some(place.node), false);
         replica.mark_placed(context.now.since(self.arrived));
         (replica.state, replica.silence) = (State::Placed { request, place, fresh }, None);
         (self.is_dirty, self.changed) = (true, true);
@@ -329,7 +329,8 @@ impl IntentState {
     /// Handles a refusal for lack of capacity: retries until the intent's wait is over if it has never run, and as long
     /// as the intent lives if it has.
     pub(super) fn refused(&mut self, context: &mut Context<'_>, index: usize, refusal: &Refusal) {
-        self.note_shortage(index);
+        let replica = &mut self.replicas[index];
+        replica.course.has_gone_back &= replica.needed_data().is_some();
         if self.refused_at_data(context, index, refusal) {
             return;
         }

@@ -44,7 +44,7 @@ impl IntentState {
                 context.record_step(request, Action::ResourcesLookedUp);
                 match found {
                     Some(allocation) => {
-                        if self.goes_back(context, index, context.me) {
+                        if self.goes_back(context, index, Some(DataPlace::Local(allocation))) {
                             return;
                         }
                         self.note_place(context, index, context.me, Some(DataPlace::Local(allocation)), None);
@@ -86,7 +86,7 @@ impl IntentState {
     ) {
         match self.replicas[index].state {
             State::Acquiring { .. } | State::Buying { .. } => {
-                if self.left_without_data(context, index, data.1) || self.goes_back(context, index, place.node) {
+                if self.left_without_data(context, index, data.1) || self.goes_back(context, index, data.0) {
                     return;
                 }
                 self.note_place(context, index, place.node, data.0, data.1);

@@ -30,6 +30,8 @@ pub(crate) struct Course {
     pub(super) trouble: Option<Trouble>,
     /// The node of its latest place.
     pub(super) node: Option<NodeId>,
+    /// Whether it has given up the last place that it has found, to ask for the data that it has left.
+    pub(super) has_gone_back: bool,
 }
 
 /// A cause that keeps a replica from running.
@@ -92,7 +94,7 @@ impl IntentState {
             Condition::Running => self.schedule_trouble.clone(),
             Condition::Starting => self.address_trouble().map(str::to_owned),
             Condition::Deleted => (self.idle.iter().any(|idle| idle.keep.deletion().is_some()))
-                .then(|| "its data will be deleted as soon as its provider responds".to_owned()),
+                .then(|| "its data will be deleted as soon as its provider is available".to_owned()),
             Condition::Stopped | Condition::Done | Condition::Restarting | Condition::Silent => None,
         });
         let restarts = self.replicas.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum));

@@ -276,6 +276,7 @@ impl IntentState {
             let next = successors.get(&index).map(|next| &new.replicas[*next]);
             partings.extend(self.parting(index, new, next, deletes_data)?.map(|parting| (index, parting)));
         }
+        self.part_from_idle(new, deletes_data)?;
         self.keep_addresses(&new.intent);
         for (&index, parting) in &partings {
             match parting {

@@ -50,6 +50,12 @@ impl Manager {
         newest.map_or_else(|| Destination::New(name.to_owned()), |(id, _)| Destination::Live(id, name.to_owned()))
     }
 
+    /// Returns whether a live intent of this name has containers.
+    pub fn has_containers(&self, name: &str) -> bool {
+        let mut workloads = self.live().filter(|(_, it)| it.name == name).flat_map(|(_, it)| &it.workloads);
+        workloads.any(|it| matches!(it.workload.image, Image::Oci(_) | Image::Pod(_)))
+    }
+
     /// Returns whether an intent is the same as when it was submitted or changed last, and nothing of it has failed.
     pub fn is_submitted(&self, id: &IntentId, intent: &Intent) -> bool {
         let Some(state) = self.intents.get(id).filter(|state| state.failure().is_none()) else { return false };

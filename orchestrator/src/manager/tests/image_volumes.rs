@@ -198,3 +198,51 @@ fn a_named_volume_that_may_hide_that_of_the_image_is_reported_and_can_be_removed
     assert!(harness.view().workloads[0].notes[0].contains("hides the earlier files"));
     assert_eq!(keeps(&update(&mut harness, service())), [Keep::Wanted]);
 }
+
+#[test]
+fn a_container_gets_its_files_back_if_its_provider_has_room_at_once() {
+    let mut harness = running(service());
+    send(&mut harness, drain());
+    assert_eq!(asked(&place(&mut harness, 2, 5)), Some((RequestId(3), 5)));
+
+    // The same right after it has stopped asking for them.
+    let mut harness = running(service());
+    let out = harness.handle(ended(RequestId(1)));
+    refuse_all(&mut harness, out);
+    assert_eq!(asked(&place(&mut harness, 11, 5)), Some((RequestId(12), 5)));
+}
+
+#[test]
+fn a_container_that_is_changed_during_a_drain_does_not_wait_for_its_files() {
+    let (mut harness, mut larger) = (running(service()), service());
+    send(&mut harness, drain());
+    larger.workloads[0].workload.resources.cpu = Quantity::units(2);
+    assert!(requests_in(&update(&mut harness, larger)).contains(&"look up 3".to_owned()));
+}
+
+#[test]
+fn the_last_of_several_replicas_waits_for_its_volume() {
+    let mut harness = with_volume(service());
+    scale(&mut harness, 2);
+    assert_eq!(silent(&mut harness, LONG), ["look up 3"]);
+    scale(&mut harness, 1);
+    assert_eq!(asked(&place(&mut harness, 3, 6)), Some((RequestId(4), 5)));
+}
+
+#[test]
+fn a_stopped_replica_does_not_start_without_its_volume_after_a_change() {
+    let (mut ephemeral, mut moved) = (service(), service());
+    ephemeral.workloads[0].workload.data = DataRules::default();
+    moved.place.domains = vec!["elsewhere".into()];
+    for changed in [ephemeral, moved] {
+        let mut harness = with_volume(service());
+        scale(&mut harness, 0);
+        release(&mut harness, 1);
+        assert!(requests_in(&update(&mut harness, changed.clone()))[0].contains("--delete-data"));
+        assert_eq!(
+            asked(&control(&mut harness, Control::UpdateDeletingData(Box::new(changed)))),
+            Some((RequestId(3), 5))
+        );
+        assert_eq!(keeps(&sell(&mut harness, 3, 5)), [DELETED]);
+    }
+}
