@@ -12,7 +12,7 @@ use super::{AmountsBody, Flavour, Limits};
 pub struct LoanBody {
     /// The member whose machine is lent; by default this node.
     pub node: Option<String>,
-    /// The borrower's local name; by default the machine's only borrower, or else a new one that joins under its own name.
+    /// The borrower's local name; by default the machine's only borrower. A first one joins under its own name.
     pub to: Option<String>,
     /// The maximum that it may use; by default the previous one, or else all offers of the machine.
     pub limit: Option<AmountsBody>,

@@ -34,7 +34,7 @@ const USUAL_PORT: u16 = 7401;
 
 #[derive(Debug, Args)]
 pub(crate) struct LendArgs {
-    /// Your name for the borrower [default: the machine's only borrower, or else a new one under its own name]
+    /// Your name for the borrower [default: the machine's only borrower; a first one joins under its own name]
     #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
     to: Option<String>,
     /// The most that the borrower may use, such as cpu=4,memory=8Gi,gpu=1, or none [default: the previous limit, or none]
