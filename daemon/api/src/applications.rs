@@ -12,7 +12,7 @@ use super::{
     State,
     answer::Answer,
     posted_intent,
-    routes::check_images,
+    runnable::check_images,
     schema::{ApplicationBody, Applied, SubmitQuery},
     submission,
 };

@@ -35,6 +35,7 @@ mod reachability;
 mod reader;
 mod resolve;
 mod routes;
+mod runnable;
 mod scale;
 mod submission;
 mod subscriptions;

@@ -13,7 +13,7 @@ use super::{
     State,
     answer::Answer,
     applications, posted_intent,
-    routes::{check_images, check_runtimes},
+    runnable::{check_images, check_runtimes},
     schema::{Applied, PlannedWorkload, SubmittedIntent},
 };
 use crate::documents::{self, Described, Origin, Source};

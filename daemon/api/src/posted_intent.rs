@@ -40,7 +40,7 @@ pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
         let components = intent.workloads.iter_mut().filter(|it| matches!(it.workload.image, Image::Wasm { .. }));
         components.for_each(|it| it.workload.data = DataRules::default());
     }
-    if intent.can_do_without_worker() && !super::routes::is_offered(state, WORKERS).await? {
+    if intent.can_do_without_worker() && !super::runnable::is_offered(state, WORKERS).await? {
         intent.drop_worker();
     }
     note_images(state, intent).await
