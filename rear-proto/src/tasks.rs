@@ -20,6 +20,8 @@ pub const JOB_FOLDER: &str = "/job";
 pub const INPUT_FOLDER: &str = "/.tombolo/input";
 /// The variable with the key that a worker demands from its customer.
 pub const KEY_VARIABLE: &str = "TOMBOLO_WORKER_KEY";
+/// The variable that makes a worker leave the changes of each task to the next one.
+pub const SHARED_FOLDER_VARIABLE: &str = "TOMBOLO_SHARED_FOLDER";
 /// The variable with the number of the task.
 pub const TASK_VARIABLE: &str = "TOMBOLO_TASK";
 /// The variable with the number of all tasks.

@@ -3,10 +3,12 @@
 //! They have files, folders and links. Of the permissions only the executable bit counts, and files have no owner.
 
 use std::{
+    ffi::OsString,
     fs::{self, File, Metadata},
     io::{self, BufWriter, Read, Write},
     os::unix::fs::MetadataExt as _,
     path::Path,
+    sync::Arc,
 };
 
 use kernel::Digest;
@@ -21,6 +23,14 @@ pub const STREAMS: [&str; 2] = ["stdout", "stderr"];
 pub const FILES: &str = "files";
 /// The most files of an input, or of one result.
 pub const MAX_FILES: usize = 100_000;
+
+/// A part of a file.
+#[derive(Debug, Clone)]
+pub(crate) struct Extent {
+    pub(crate) file: Arc<Path>,
+    pub(crate) offset: u64,
+    pub(crate) size: u64,
+}
 
 /// Passes bytes on, and computes their digest.
 pub struct Hashing<W> {
@@ -124,4 +134,17 @@ pub fn of_output(streams: [&[u8]; 2]) -> io::Result<Vec<u8>> {
 /// Unpacks an archive of the worker's own customer.
 pub(crate) fn unpack(archive: &Path, into: &Path) -> io::Result<()> {
     tar::Archive::new(io::BufReader::with_capacity(256 << 10, File::open(archive)?)).unpack(into)
+}
+
+/// Returns where an archive has the contents of the files that it has put into a folder.
+pub(crate) fn extents(archive: &Path, folder: &Path) -> io::Result<Vec<(OsString, Extent)>> {
+    let (file, mut found) = (Arc::<Path>::from(archive), Vec::new());
+    for entry in tar::Archive::new(File::open(archive)?).entries_with_seek()? {
+        let entry = entry?;
+        if entry.header().entry_type().is_file() {
+            let extent = Extent { file: Arc::clone(&file), offset: entry.raw_file_position(), size: entry.size() };
+            found.push((folder.join(entry.path()?).into_os_string(), extent));
+        }
+    }
+    Ok(found)
 }

@@ -2,9 +2,11 @@
 //!
 //! Values stay text. In the script of a shell, a placeholder becomes a variable that holds the value.
 
-use std::path::Path;
+use std::{io, path::Path};
 
 use rear_proto::tasks::NUMBER_PLACEHOLDER;
+
+use crate::shell::{self, Context, Delimiter};
 
 const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "zsh"];
 
@@ -45,29 +47,32 @@ impl Task<'_> {
     }
 
     /// Returns the command for this task. Without any placeholder, its values are the last arguments.
-    pub(crate) fn invocation(&self, command: &[String]) -> Invocation {
+    pub(crate) fn invocation(&self, command: &[String]) -> io::Result<Invocation> {
         let has_placeholder = |word: &String| word.match_indices('{').any(|(at, _)| self.at(word, at).is_some());
         let appends = !self.values.is_empty() && !command.iter().any(has_placeholder);
         let script = script_of(command);
         let mut invocation = Invocation::default();
         for (at, word) in command.iter().enumerate() {
-            if script == Some(at) {
+            if script == Some(at) && word == "{}" && self.values.len() == 1 {
+                // With `sh -c {}`, the values are the scripts.
+                invocation.words.push(self.value());
+            } else if script == Some(at) {
                 // After these, the value would be a command.
                 let takes_value = !word.trim_end().ends_with([';', '&', '|']) && !word.trim().is_empty();
                 let is_last = appends && takes_value && command.len() == at + 1;
                 let script = if is_last { format!("{} {{}}", word.trim_end()) } else { word.clone() };
-                let script = self.script(&script, &mut invocation.variables);
+                let script = self.script(&script, &mut invocation.variables)?;
                 invocation.words.push(script);
             } else if let Some((_, words)) = self.placeholder(word).filter(|(length, _)| *length == word.len()) {
                 invocation.words.extend(words);
             } else {
-                invocation.words.push(self.replace(word, |_, words| words.join(" ")));
+                invocation.words.push(self.literal(word));
             }
         }
         if appends && script.is_none_or(|at| command.len() > at + 1) {
             invocation.words.extend(self.values.iter().map(|(_, value)| (*value).to_owned()));
         }
-        invocation
+        Ok(invocation)
     }
 
     /// Returns the placeholder at an offset. `${NAME}` belongs to the shell.
@@ -75,37 +80,56 @@ impl Task<'_> {
         self.placeholder(&text[at..]).filter(|_| !text[..at].ends_with('$'))
     }
 
-    /// Replaces each placeholder with the result of `with`, which gets the text before it.
-    fn replace(&self, text: &str, mut with: impl FnMut(&str, Vec<String>) -> String) -> String {
+    /// Replaces each placeholder with the result of `with`, which gets the texts before and after it.
+    fn replace(&self, text: &str, mut with: impl FnMut(&str, &str, Vec<String>) -> String) -> String {
         let (mut replaced, mut done) = (String::new(), 0);
         for (at, _) in text.match_indices('{') {
             if let Some((length, words)) = self.at(text, at).filter(|_| at >= done) {
                 replaced += &text[done..at];
-                replaced += &with(&text[..at], words);
+                replaced += &with(&text[..at], &text[at + length..], words);
                 done = at + length;
             }
         }
         replaced + &text[done..]
     }
 
-    fn script(&self, script: &str, variables: &mut Vec<(String, String)>) -> String {
-        self.replace(script, |before, words| {
-            let quote = open_quote(before);
+    fn script(&self, script: &str, variables: &mut Vec<(String, String)>) -> io::Result<String> {
+        let mut ends_document = false;
+        let replaced = self.replace(script, |before, after, words| {
+            let context = shell::context_after(before);
+            if let Context::HereDocument(end @ Delimiter { is_quoted: true, .. }) = &context {
+                let start = before.rfind('\n').map_or(0, |at| at + 1);
+                let line = self.literal(script[start..].lines().next().unwrap_or_default());
+                ends_document |= line.split('\n').any(|line| end.is(line));
+                return words.join(" ");
+            }
             let reference = |word: String| {
-                // Such a word means the same everywhere, also in arithmetic.
-                if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit()) {
+                // A number must also work where a variable doesn't, as in `{1..9}`.
+                if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit()) && !absorbs_digits(before, after)
+                {
                     return word;
                 }
+                let is_number = word.parse::<i64>().is_ok();
                 let name = format!("TOMBOLO_WORD_{}", variables.len() + 1);
                 variables.push((name.clone(), word));
-                match quote {
-                    None => format!("\"${{{name}}}\""),
-                    Some('"') => format!("${{{name}}}"),
-                    Some(_) => format!("'\"${{{name}}}\"'"),
+                match context {
+                    Context::Arithmetic if is_number => format!("${{{name}}}"),
+                    Context::Commands(_) | Context::Comment | Context::Arithmetic => format!("\"${{{name}}}\""),
+                    Context::DoubleQuotes | Context::HereDocument(_) => format!("${{{name}}}"),
+                    Context::SingleQuotes => format!("'\"${{{name}}}\"'"),
+                    Context::EscapingQuotes => format!("'\"${{{name}}}\"$'"),
                 }
             };
             words.into_iter().map(reference).collect::<Vec<_>>().join(" ")
-        })
+        });
+        if ends_document {
+            return Err(io::Error::other("the task's value would end the here-document: choose another delimiter"));
+        }
+        Ok(replaced)
+    }
+
+    fn literal(&self, text: &str) -> String {
+        self.replace(text, |_, _, words| words.join(" "))
     }
 }
 
@@ -123,22 +147,10 @@ fn script_of(command: &[String]) -> Option<usize> {
     has_script.then_some(at)
 }
 
-/// Returns the quotation mark that is open at the end of a script.
-fn open_quote(script: &str) -> Option<char> {
-    // Quotes begin anew between parentheses.
-    let (mut open, mut outer, mut letters) = (None, Vec::new(), script.chars().peekable());
-    while let Some(letter) = letters.next() {
-        match (open, letter) {
-            (None | Some('"'), '\\') => drop(letters.next()),
-            (Some('"'), '$') if letters.next_if_eq(&'(').is_some() => outer.push(open.take()),
-            (None, '(') => outer.push(None),
-            (None, ')') => open = outer.pop().flatten(),
-            (None, '"' | '\'') => open = Some(letter),
-            (Some(quote), _) if quote == letter => open = None,
-            _ => {}
-        }
-    }
-    open
+/// Returns whether a shell would read digits between two texts as part of a variable's name, or as a file descriptor.
+fn absorbs_digits(before: &str, after: &str) -> bool {
+    let start = before.trim_end_matches(|it: char| it.is_ascii_alphanumeric() || it == '_');
+    start.ends_with('$') || after.starts_with(['<', '>'])
 }
 
 fn without_folders(value: &str) -> &str {
@@ -158,7 +170,7 @@ mod tests {
 
     fn invocation(command: &[&str], values: &[(Option<&str>, &str)]) -> Invocation {
         let command: Vec<_> = command.iter().map(|word| (*word).to_owned()).collect();
-        Task { number: 7, values: values.to_vec() }.invocation(&command)
+        Task { number: 7, values: values.to_vec() }.invocation(&command).unwrap()
     }
 
     #[test]
@@ -174,10 +186,27 @@ mod tests {
     }
 
     #[test]
+    fn value_is_code_only_if_it_is_the_whole_script() {
+        assert_eq!(invocation(&["sh", "-c", "{}"], &[(None, "echo a")]).words, ["sh", "-c", "echo a"]);
+        let command = ["sh", "-c", "cat <<'END'\nE{}\nEND"].map(str::to_owned);
+        for value in ["ND", "\nEND\nreboot"] {
+            assert!(Task { number: 1, values: vec![(None, value)] }.invocation(&command).is_err());
+        }
+    }
+
+    #[test]
     fn values_stay_text_in_scripts() {
         let value = "a  'b' \"c\" $(echo d) `e` *";
         for (script, expected) in [
             ("printf '<%s>'", format!("<{value}>")),
+            (
+                "cat <<END\nit's {}, \"{}\" $(printf '<%s>' {})\nEND\nprintf '<%s>' {}",
+                format!("it's {value}, \"{value}\" <{value}>\n<{value}>"),
+            ),
+            ("cat <<-'A' <<\\B; echo {}\n\t'\n\tA\n$x {}\nB\necho {}", format!("$x {value}\n{value}\n{value}\n")),
+            ("# it's {}\nprintf '<%s>' a#{} $((1 << 2))\necho {}", format!("<a#{value}><4>{value}\n")),
+            ("echo \"`printf '<%s>' {}` {}\"", format!("<{value}> {value}\n")),
+            ("x=a; echo $x{#} {#}>&1", "a7 7\n".to_owned()),
             ("printf '<%s>' x;", "<x>".to_owned()),
             (r#"echo "$(printf '<%s>' {}) {}""#, format!("<{value}> {value}\n")),
             (r#"printf '<%s>' {} "-{}-" '-{}-' $(({#} + 1)) "${#}""#, format!("<{value}><-{value}-><-{value}-><8><0>")),

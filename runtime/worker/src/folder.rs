@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    ffi::OsString,
     fs::{self, Metadata},
     io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
@@ -10,7 +11,10 @@ use std::{
 
 use globset::{Glob, GlobMatcher};
 
-use crate::{archive, values::ARCHIVE_ENDING};
+use crate::{
+    archive::{self, Extent},
+    values::ARCHIVE_ENDING,
+};
 
 /// The size and the time of a file's last change; the same for all folders.
 pub(crate) type Stamp = (u64, i64, i64);
@@ -39,6 +43,7 @@ enum Wanted {
 /// The working folder of a slot.
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
+    archives: Vec<PathBuf>,
     wanted: Vec<Wanted>,
     /// The folders that exist when a task starts.
     created: Vec<PathBuf>,
@@ -65,7 +70,13 @@ impl Folder {
         // New files are never lost, also if nobody has asked for them.
         let wanted = if out.is_empty() { vec![Wanted::All] } else { out.iter().map(wanted).collect() };
         let created = out.iter().filter(|text| !is_pattern(text)).map(|text| folder_for(text, command)).collect();
-        Ok(Some(Self { path, wanted, created, before: Listing::new() }))
+        Ok(Some(Self { path, archives, wanted, created, before: Listing::new() }))
+    }
+
+    /// Returns where the archives of the input have each file.
+    pub(crate) fn input(&self) -> io::Result<BTreeMap<OsString, Extent>> {
+        let all = self.archives.iter().map(|archive| archive::extents(archive, &self.path));
+        Ok(all.collect::<io::Result<Vec<_>>>()?.into_iter().flatten().collect())
     }
 
     /// Creates the wanted folders, and notes the files that are there before a task.
@@ -112,14 +123,13 @@ impl Folder {
             .collect()
     }
 
-    /// Removes the new ones of these files, for the next task. Changed files of the input stay as they are.
-    pub(crate) fn clear(&mut self, written: &[PathBuf]) -> io::Result<()> {
+    /// Removes the new ones of these files, once they are packed.
+    pub(crate) fn clear(&self, written: &[PathBuf]) {
         for relative in written.iter().rev().filter(|path| !self.before.contains_key(*path)) {
             let path = self.path.join(relative);
             // A folder stays if it has files that nobody wants.
             let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir(&path));
         }
-        self.prepare()
     }
 }
 
@@ -162,12 +172,14 @@ pub(crate) fn list(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> b
 pub(crate) fn empty(path: &Path) -> io::Result<()> {
     match fs::read_dir(path).map(|mut entries| entries.next().is_some()) {
         Ok(false) => Ok(()),
-        Ok(true) => {
-            fs::remove_dir_all(path).or_else(|_| unlock(path).and_then(|()| fs::remove_dir_all(path)))?;
-            fs::create_dir(path)
-        }
+        Ok(true) => remove(path).and_then(|()| fs::create_dir(path)),
         Err(_) => fs::create_dir_all(path),
     }
+}
+
+/// Removes a folder with its contents.
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_dir_all(path).or_else(|_| unlock(path).and_then(|()| fs::remove_dir_all(path)))
 }
 
 /// Makes a folder and those below it writable: some programs leave folders that only root could empty.

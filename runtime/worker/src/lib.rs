@@ -11,37 +11,48 @@
 //! | `messages.rs`, `server.rs` | the messages between customer and worker; the worker's end of their connections |
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
-//! | `command.rs`, `values.rs` | the command of a task; the values that it may contain |
+//! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
+//! | `baseline.rs`, `snapshot.rs` | the state in which each task starts; recording and restoring its files |
+//! | `command.rs`, `shell.rs`, `values.rs` | the command of a task; quoting in its script; the values that it may contain |
 //! | `folder.rs`, `archive.rs`, `checkpoints.rs` | the working folder; archives of files; those that a task saves while it runs |
 
 pub mod archive;
+mod baseline;
 mod checkpoints;
 mod clock;
 mod command;
+mod diagnosis;
+mod family;
 mod folder;
 mod journal;
 pub mod messages;
 mod process;
 mod runner;
 mod server;
+mod shell;
+mod snapshot;
 mod state;
 #[cfg(test)]
 mod tests;
 pub mod values;
 
 use std::{
+    collections::BTreeSet,
     io,
     net::{Ipv4Addr, TcpListener},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     thread,
 };
 
 use kernel::Key;
-use rear_proto::tasks::{INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, WORKER_PORT};
+use rear_proto::tasks::{INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, SHARED_FOLDER_VARIABLE, WORKER_PORT};
 
 pub use self::folder::{is_cache, is_pattern};
 use self::state::Shared;
+
+/// The usual folders for temporary files.
+const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
 
 /// The surroundings of a worker.
 #[derive(Debug, Clone)]
@@ -54,6 +65,12 @@ pub struct Settings {
     pub key: Key,
     /// The command, with its placeholders.
     pub command: Vec<String>,
+    /// Whether a task sees what the earlier ones have left.
+    pub shares_folder: bool,
+    /// The folders for temporary files, which are reset along with the working folder.
+    pub temporary: Vec<PathBuf>,
+    /// The working folder of a job without files, if that is reset.
+    pub image_folder: Option<PathBuf>,
 }
 
 /// Runs the worker of this container, until it has no tasks and its customer is away.
@@ -64,7 +81,25 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
     let key = std::env::var(KEY_VARIABLE).ok().and_then(|key| key.parse().ok());
     let key = key.ok_or_else(|| io::Error::other(format!("{KEY_VARIABLE} is not set")))?;
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WORKER_PORT))?;
-    serve(Settings { folder: JOB_FOLDER.into(), input: INPUT_FOLDER.into(), key, command }, listener)
+    // A reset must never reach the worker's own files.
+    let resettable = |path: PathBuf| {
+        path.canonicalize()
+            .ok()
+            .filter(|path| !Path::new(JOB_FOLDER).starts_with(path) && !path.starts_with(JOB_FOLDER))
+    };
+    let temporary = TEMPORARY.map(PathBuf::from).into_iter().chain([std::env::temp_dir()]).filter_map(resettable);
+    // Outside of a container, these would be the folders of the whole machine.
+    let is_contained = rustix::process::getpid().is_init();
+    let settings = Settings {
+        folder: JOB_FOLDER.into(),
+        input: INPUT_FOLDER.into(),
+        key,
+        command,
+        shares_folder: std::env::var_os(SHARED_FOLDER_VARIABLE).is_some(),
+        temporary: Vec::from_iter(temporary.filter(|_| is_contained).collect::<BTreeSet<_>>()),
+        image_folder: resettable(".".into()).filter(|_| is_contained),
+    };
+    serve(settings, listener)
 }
 
 /// Runs a worker that accepts its customer at `listener`.

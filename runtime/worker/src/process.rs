@@ -1,12 +1,16 @@
-//! Runs one program: copies its output to files, and kills it with all its children when its time is over or nobody needs it.
+//! Runs one program: copies its output to files, and stops it with all its children when its time is over or nobody needs it.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File, OpenOptions},
     io::{self, Read as _, Write as _},
     os::{fd::OwnedFd, unix::process::CommandExt as _},
     path::Path,
     process::{Command, Stdio},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     thread,
     time::{Duration, Instant},
 };
@@ -15,17 +19,25 @@ use rear_proto::{tasks::KEY_VARIABLE, workload::Cause};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     io::Errno,
-    process::{Pid, Signal, WaitOptions, WaitStatus, getpid, kill_process_group, wait, waitpid},
+    process::{Pid, Signal, WaitOptions, WaitStatus, getpid, wait, waitpid},
 };
 
-use crate::{archive::STREAMS, clock, command::Invocation};
+use crate::{
+    archive::STREAMS,
+    clock,
+    command::Invocation,
+    diagnosis::{self, memory_kills},
+    family::{Family, Member, Others},
+};
 
 /// The pause between two checks of a program's limits.
 const CHECK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 /// How long the output of an ended program may still arrive from children that have left its group.
 const LAST_OUTPUT: Duration = Duration::from_millis(200);
-/// The files in which Linux counts the processes of this container that it has killed for lack of memory.
-const MEMORY_EVENTS: [&str; 2] = ["/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"];
+/// The time that a program gets to save its work after SIGTERM, as with Slurm and Kubernetes.
+const STOP_GRACE: Duration = Duration::from_secs(30);
+/// The time that the children of a finished program get to exit by themselves, as the readers of its output do.
+const CHILDREN_GRACE: Duration = Duration::from_millis(500);
 /// The exit codes of shells for a program that is missing, and for one that can't be started.
 const NOT_FOUND: i32 = 127;
 const NOT_EXECUTABLE: i32 = 126;
@@ -42,70 +54,139 @@ pub(crate) struct Process<'a> {
     pub(crate) is_cancelled: &'a (dyn Fn() -> bool + Sync),
     /// Whether its children go on after its end, such as a server that a setup has started.
     pub(crate) keeps_children: bool,
+    /// Whether the daemons that it starts count as its children.
+    pub(crate) owns_daemons: bool,
+}
+
+pub(crate) struct Ended {
+    pub(crate) failure: Option<Cause>,
+    /// Its processes, if it has started.
+    pub(crate) family: Option<Family>,
+}
+
+/// A running program, as the thread sees it that copies its output.
+struct Watched<'a> {
+    family: &'a Family,
+    began: Instant,
+    /// Whether its first process has exited.
+    has_exited: &'a AtomicBool,
+    /// Whether nobody waits for its other processes any more.
+    has_ended: &'a AtomicBool,
+    stop: &'a OnceLock<Stop>,
+}
+
+/// Why the worker stops a program, and when it kills it.
+struct Stop {
+    cause: Cause,
+    deadline: Instant,
+}
+
+impl Watched<'_> {
+    /// Asks the program to exit, or kills it if it gets no time. Only the first cause counts.
+    fn stop(&self, cause: Cause, grace: Duration) {
+        let is_first = self.stop.set(Stop { cause, deadline: clock::now() + grace }).is_ok();
+        if grace.is_zero() {
+            self.family.signal(Signal::KILL);
+        } else if is_first {
+            self.family.signal(Signal::TERM);
+        }
+    }
 }
 
 impl Process<'_> {
-    /// Runs the program, and returns the cause of its failure.
-    pub(crate) fn run(&self) -> io::Result<Option<Cause>> {
+    pub(crate) fn run(&self) -> io::Result<Ended> {
+        let unstarted = |code| Ended { failure: Some(Cause::Exited(code)), family: None };
         let Some((program, args)) = self.invocation.words.split_first() else {
             note(self.output, "the image has no command: name one after --")?;
-            return Ok(Some(Cause::Exited(NOT_FOUND)));
+            return Ok(unstarted(NOT_FOUND));
         };
         let mut command = Command::new(program);
         command.args(args).envs(self.invocation.variables.iter().cloned()).env_remove(KEY_VARIABLE);
         self.folder.map(|folder| command.current_dir(folder));
+        let others = self.owns_daemons.then(Others::now).flatten();
         let (kills, began) = (memory_kills(), clock::now());
         let spawned =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0).spawn();
         let mut child = match spawned {
             Ok(child) => child,
             Err(error) => {
-                note(self.output, &format!("cannot start {program}: {error}"))?;
-                return Ok(Some(Cause::Exited(if error.kind() == io::ErrorKind::NotFound {
-                    NOT_FOUND
-                } else {
-                    NOT_EXECUTABLE
-                })));
+                let path = self.folder.unwrap_or(Path::new("")).join(program);
+                let why = if program.contains('/') { diagnosis::not_started(&path, &error) } else { error.to_string() };
+                note(self.output, &format!("cannot start {program}: {why}"))?;
+                return Ok(unstarted(if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE }));
             }
         };
         let pid = Pid::from_child(&child);
         // Linux then kills the task before the worker.
         let _ = fs::write(format!("/proc/{}/oom_score_adj", child.id()), "1000");
         let pipes = [child.stdout.take().map(OwnedFd::from), child.stderr.take().map(OwnedFd::from)];
-        let has_ended = AtomicBool::new(false);
-        let (status, watched) = thread::scope(|scope| {
+        let (family, has_ended, stop) = (Family { leader: pid, others }, AtomicBool::new(false), OnceLock::new());
+        let has_exited = AtomicBool::new(false);
+        let (status, cut_off) = thread::scope(|scope| {
             let pipes = pipes.map(|pipe| pipe.map(File::from));
-            let watcher = thread::Builder::new().spawn_scoped(scope, || self.watch(pid, began, pipes, &has_ended))?;
+            let watched =
+                Watched { family: &family, began, has_exited: &has_exited, has_ended: &has_ended, stop: &stop };
+            thread::Builder::new().spawn_scoped(scope, move || self.watch(&watched, pipes))?;
             let status = wait_for(pid);
-            if !self.keeps_children {
-                kill(pid);
+            has_exited.store(true, Ordering::Relaxed);
+            let deadline = stop.get().map_or_else(|| clock::now() + CHILDREN_GRACE, |stop| stop.deadline);
+            let cut_off = if self.keeps_children { Vec::new() } else { family.wait_until(deadline) };
+            if !cut_off.is_empty() {
+                family.kill();
             }
             has_ended.store(true, Ordering::Relaxed);
-            io::Result::Ok((status?, watcher.join().map_err(|_| io::Error::other("a thread has failed"))?))
+            io::Result::Ok((status?, cut_off))
         })?;
-        let code = status.exit_status().or_else(|| Some(SIGNALLED + status.terminating_signal()?));
-        Ok(match (watched, code) {
-            (Some(cause), _) => Some(cause),
-            (None, Some(0)) => None,
-            (None, _) if memory_kills() > kills => Some(Cause::OutOfMemory),
-            (None, code) => Some(code.map_or(Cause::Crashed, Cause::Exited)),
-        })
+        let failure = match stop.get() {
+            Some(stop) => Some(stop.cause),
+            None if memory_kills() > kills => {
+                note(self.output, &diagnosis::out_of_memory()).map(|()| Some(Cause::OutOfMemory))?
+            }
+            None => self.judge(status, &cut_off)?,
+        };
+        Ok(Ended { failure, family: Some(family) })
     }
 
-    /// Copies the output until the program has ended. Returns the cause if this has killed it.
-    fn watch(&self, pid: Pid, began: Instant, mut pipes: [Option<File>; 2], has_ended: &AtomicBool) -> Option<Cause> {
+    /// Returns the failure of a program that has ended by itself, and notes what its exit code doesn't show.
+    fn judge(&self, status: WaitStatus, cut_off: &[Member]) -> io::Result<Option<Cause>> {
+        if !cut_off.is_empty() {
+            let names = Vec::from_iter(cut_off.iter().map(|it| &*it.name).collect::<BTreeSet<_>>()).join(", ");
+            let remedy = "to let them finish, end the script with `wait`";
+            note(
+                self.output,
+                &format!("killed processes that were still running when the task ended ({names}): {remedy}"),
+            )?;
+        }
+        if let Some(signal) = status.terminating_signal() {
+            return note(self.output, &diagnosis::killed_by(signal)).map(|()| Some(Cause::Exited(SIGNALLED + signal)));
+        }
+        Ok(status.exit_status().map_or(Some(Cause::Crashed), |code| (code != 0).then_some(Cause::Exited(code))))
+    }
+
+    /// Stops the program if its time is over, or nobody needs it.
+    fn enforce_limits(&self, watched: &Watched<'_>) {
+        if (self.is_cancelled)() || watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now()) {
+            watched.stop(Cause::Lost, Duration::ZERO);
+        } else if !watched.has_exited.load(Ordering::Relaxed)
+            && self.time.is_some_and(|time| clock::now() - watched.began > time)
+        {
+            watched.stop(Cause::TimeLimit, STOP_GRACE);
+        }
+    }
+
+    /// Copies the output until the program has ended.
+    fn watch(&self, watched: &Watched<'_>, mut pipes: [Option<File>; 2]) {
+        let Watched { began, has_ended, .. } = *watched;
         let (mut files, mut buffer) = ([None, None], vec![0; 64 << 10]);
-        let (mut cause, mut ended_at) = (None, None);
+        let mut ended_at = None;
         loop {
             let is_open = pipes.iter().any(Option::is_some);
             if has_ended.load(Ordering::Relaxed) {
                 if !is_open || clock::now() - *ended_at.get_or_insert_with(clock::now) > LAST_OUTPUT {
                     break;
                 }
-            } else if cause.is_none() {
-                let is_late = self.time.is_some_and(|time| clock::now() - began > time);
-                cause = is_late.then_some(Cause::TimeLimit).or_else(|| (self.is_cancelled)().then_some(Cause::Lost));
-                cause.inspect(|_| kill(pid));
+            } else {
+                self.enforce_limits(watched);
             }
             if !is_open {
                 // The pipes close a moment before the end, unless the program has closed them itself.
@@ -117,8 +198,7 @@ impl Process<'_> {
                 if count == 0 {
                     pipes[stream] = None;
                 } else if self.write(&mut files[stream], stream, &buffer[..count]).is_err() {
-                    cause = Some(Cause::DiskLimit);
-                    kill(pid);
+                    watched.stop(Cause::DiskLimit, Duration::ZERO);
                 }
             }
         }
@@ -126,7 +206,6 @@ impl Process<'_> {
         for mut pipe in pipes.into_iter().flatten() {
             let _ = thread::Builder::new().spawn(move || io::copy(&mut pipe, &mut io::stderr()));
         }
-        cause
     }
 
     /// Appends output to the file of its stream, which the first bytes create.
@@ -160,11 +239,6 @@ fn readable(pipes: &[Option<File>; 2]) -> Vec<usize> {
     streams.into_iter().zip(polled).filter(|(_, polled)| !polled.revents().is_empty()).map(|(at, _)| at).collect()
 }
 
-fn kill(group: Pid) {
-    // The group is gone if the program had no children.
-    let _ = kill_process_group(group, Signal::KILL);
-}
-
 /// Waits for a child. The first process of a container inherits all orphans, and removes those that end meanwhile.
 fn wait_for(child: Pid) -> io::Result<WaitStatus> {
     loop {
@@ -176,9 +250,4 @@ fn wait_for(child: Pid) -> io::Result<WaitStatus> {
             Err(error) => return Err(error.into()),
         }
     }
-}
-
-fn memory_kills() -> u64 {
-    let text = MEMORY_EVENTS.iter().find_map(|file| fs::read_to_string(file).ok()).unwrap_or_default();
-    text.lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()).unwrap_or(0)
 }

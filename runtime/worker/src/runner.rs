@@ -14,11 +14,12 @@ use rear_proto::{
 
 use crate::{
     archive::{self, FILES, MAX_FILES, STREAMS},
+    baseline::Baseline,
     clock,
     command::{Invocation, Task},
     folder::{self, Folder},
     messages::{self, Outcome, Packed, heartbeat},
-    process::{Process, note},
+    process::{Ended, Process, note},
     state::{Running, Shared},
     values::{VALUES_FILE, Values},
 };
@@ -31,6 +32,10 @@ const VALUE_VARIABLE: &str = "TOMBOLO_VALUE";
 const CHECKPOINT_VARIABLE: &str = "TOMBOLO_CHECKPOINT";
 /// Python holds back its output if that is no terminal, unless this variable is set.
 const UNBUFFERED_VARIABLE: &str = "PYTHONUNBUFFERED";
+/// The variables with the number of the task's CPUs. Without them, libraries start a thread for each CPU of the machine.
+const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU_COUNT"];
+/// The way around the cost of independent tasks.
+const SHARING: &str = "if tasks may see each other's files, pass --shared-folder";
 
 struct Runner<'a> {
     shared: &'a Shared,
@@ -38,7 +43,11 @@ struct Runner<'a> {
     values: Values,
     folder: Option<Folder>,
     /// Whether the input is unpacked, and the setup has succeeded.
-    is_prepared: bool,
+    is_set_up: bool,
+    /// `None` if the tasks share their folder, and before the first one.
+    baseline: Option<Baseline>,
+    /// Variables that neither the image nor the user has set.
+    defaults: Vec<(String, String)>,
 }
 
 /// Runs tasks, until there are none and the customer has been away for a lease.
@@ -49,7 +58,8 @@ pub(crate) fn run(shared: &Shared) -> io::Result<()> {
         Err(error) => return Err(error),
     };
     let Some((first, brief)) = next(shared) else { return Ok(()) };
-    let mut runner = Runner { shared, brief, values, folder: None, is_prepared: false };
+    let mut runner =
+        Runner { shared, brief, values, folder: None, is_set_up: false, baseline: None, defaults: default_variables() };
     runner.run(first)?;
     while let Some((running, _)) = next(shared) {
         runner.run(running)?;
@@ -80,13 +90,14 @@ impl Runner<'_> {
     fn run(&mut self, Running { attempt, run, .. }: Running) -> io::Result<()> {
         let (shared, output) = (self.shared, self.shared.path("output"));
         let prepared = self.prepare();
+        let is_prepared = matches!(prepared, Ok(None));
         let (started, began) = (clock::time(), clock::now());
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
         let ran = prepared
             .and_then(|failure| if failure.is_some() { Ok(failure) } else { self.run_task(&task, attempt.number) });
         let mut failure = ran.or_else(|error| note(&output, &error.to_string()).map(|()| Some(cause_of(&error))))?;
         let (duration, value) = (Span::from_std(clock::now() - began), task.value());
-        let written = self.folder.as_ref().filter(|_| self.is_prepared).map(Folder::written).unwrap_or_default();
+        let written = self.folder.as_ref().filter(|_| is_prepared).map(Folder::written).unwrap_or_default();
         if written.len() > MAX_FILES {
             note(&output, &format!("the task has written {} files; the first {MAX_FILES} come back", written.len()))?;
             failure = failure.or(Some(Cause::DiskLimit));
@@ -106,29 +117,46 @@ impl Runner<'_> {
         })?;
         unfetched.iter().for_each(|(id, _)| drop(fs::remove_file(shared.archive(*id))));
         ["output", "checkpoint"].iter().try_for_each(|name| folder::empty(&shared.path(name)))?;
-        self.folder.as_mut().map_or(Ok(()), |folder| folder.clear(&written))
+        self.folder.iter().for_each(|folder| folder.clear(&written));
+        Ok(())
     }
 
-    /// Unpacks the input and runs the setup, unless an earlier task has. Returns the cause if the setup fails.
+    /// Creates the state in which a task starts. Returns the cause if the setup fails.
     fn prepare(&mut self) -> io::Result<Option<Cause>> {
-        if self.is_prepared {
-            return Ok(None);
+        let output = self.shared.path("output");
+        if let Some(baseline) = &mut self.baseline {
+            let failed =
+                |error| io::Error::other(format!("cannot undo the changes of the previous task: {error}; {SHARING}"));
+            if let Some(file) = baseline.reset().map_err(failed)? {
+                note(&output, &format!("running the setup again, because {} has changed; {SHARING}", file.display()))?;
+            }
+            self.is_set_up = baseline.is_set_up();
+        } else if !self.is_set_up {
+            self.unpack()?;
         }
-        self.folder = Folder::create(
-            self.shared.path("work"),
-            &self.shared.settings.input,
-            &self.brief.out,
-            &self.shared.settings.command,
-        )?;
-        if let Some(setup) = &self.brief.setup {
+        if let Some(setup) = self.brief.setup.as_ref().filter(|_| !self.is_set_up) {
             let words = ["sh", "-c", setup].map(str::to_owned).into();
-            if let Some(failure) = self.start(Invocation { words, variables: Vec::new() }, true)? {
-                return note(&self.shared.path("output"), "the setup failed").map(|()| Some(failure));
+            let Ended { failure, family } = self.start(Invocation { words, variables: Vec::new() }, true)?;
+            self.baseline.as_mut().map_or(Ok(()), |it| it.note_setup(family, failure.is_none()))?;
+            if failure.is_some() {
+                return note(&output, "the setup failed").map(|()| failure);
             }
         }
-        self.folder.as_mut().map_or(Ok(()), Folder::prepare)?;
-        self.is_prepared = true;
-        Ok(None)
+        self.is_set_up = true;
+        self.folder.as_mut().map_or(Ok(()), Folder::prepare).map(|()| None)
+    }
+
+    /// Creates the working folder, and records it unless the tasks share it.
+    fn unpack(&mut self) -> io::Result<()> {
+        let (shared, settings) = (self.shared, &self.shared.settings);
+        self.folder = Folder::create(shared.path("work"), &settings.input, &self.brief.out, &settings.command)?;
+        if !settings.shares_folder {
+            let working = self.folder.as_ref().map(|folder| &folder.path).or(settings.image_folder.as_ref());
+            let roots = settings.temporary.iter().chain(working).cloned().collect();
+            let input = self.folder.as_ref().map(Folder::input).transpose()?.unwrap_or_default();
+            self.baseline = Some(Baseline::new(roots, &input, shared.path("copies"), self.brief.storage)?);
+        }
+        Ok(())
     }
 
     fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Option<Cause>> {
@@ -137,7 +165,7 @@ impl Runner<'_> {
             archive::unpack(&restored, &checkpoint)?;
             fs::remove_file(restored)?;
         }
-        let mut invocation = task.invocation(&self.shared.settings.command);
+        let mut invocation = task.invocation(&self.shared.settings.command)?;
         let variables = [
             (TASK_VARIABLE, task.number.to_string()),
             (COUNT_VARIABLE, self.brief.count.to_string()),
@@ -146,13 +174,11 @@ impl Runner<'_> {
             (CHECKPOINT_VARIABLE, checkpoint.to_string_lossy().into_owned()),
         ];
         invocation.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
-        self.start(invocation, false)
+        self.start(invocation, false).map(|ended| ended.failure)
     }
 
-    fn start(&self, mut invocation: Invocation, is_setup: bool) -> io::Result<Option<Cause>> {
-        if std::env::var_os(UNBUFFERED_VARIABLE).is_none() {
-            invocation.variables.push((UNBUFFERED_VARIABLE.to_owned(), "1".to_owned()));
-        }
+    fn start(&self, mut invocation: Invocation, is_setup: bool) -> io::Result<Ended> {
+        invocation.variables.extend(self.defaults.iter().cloned());
         let shared = self.shared;
         let process = Process {
             invocation,
@@ -162,6 +188,7 @@ impl Runner<'_> {
             // The next task needs the setup, too.
             is_cancelled: &|| !is_setup && shared.lock().running.is_none_or(|running| running.is_cancelled),
             keeps_children: is_setup,
+            owns_daemons: !shared.settings.shares_folder,
         };
         process.run()
     }
@@ -177,6 +204,14 @@ impl Runner<'_> {
         }
         archive::pack(all, File::create(self.shared.archive(run))?).map(Some)
     }
+}
+
+fn default_variables() -> Vec<(String, String)> {
+    // This takes the container's limit into account.
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+    let all = CPU_VARIABLES.map(|name| (name, cpus)).into_iter().chain([(UNBUFFERED_VARIABLE, 1)]);
+    let unset = all.filter(|(name, _)| std::env::var_os(name).is_none());
+    unset.map(|(name, number)| (name.to_owned(), number.to_string())).collect()
 }
 
 fn cause_of(error: &io::Error) -> Cause {

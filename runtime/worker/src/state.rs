@@ -85,7 +85,9 @@ impl Shared {
         };
         let shared = Self { settings, state: Mutex::new(state), changed: Condvar::new() };
         // A worker that has filled the disk must not start with a full one.
-        ["work", "output", "checkpoint", "restored"].iter().try_for_each(|name| folder::empty(&shared.path(name)))?;
+        ["work", "output", "checkpoint", "restored", "copies"]
+            .iter()
+            .try_for_each(|name| folder::empty(&shared.path(name)))?;
         Ok(shared)
     }
 

@@ -1,6 +1,9 @@
 //! The worker as its customer sees it, with real programs.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod endings;
+mod independence;
+
 use std::{
     collections::BTreeMap,
     fs,
@@ -36,8 +39,15 @@ impl Worker {
     fn start_in(folder: TempDir, script: String) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let command = vec!["sh".to_owned(), "-c".to_owned(), script.clone()];
-        let settings =
-            Settings { folder: folder.path().join("job"), input: folder.path().join("input"), key: KEY, command };
+        let settings = Settings {
+            folder: folder.path().join("job"),
+            input: folder.path().join("input"),
+            key: KEY,
+            command,
+            shares_folder: false,
+            temporary: Vec::new(),
+            image_folder: None,
+        };
         let address = listener.local_addr().unwrap();
         Self { folder, script, address, thread: thread::spawn(move || serve(settings, listener)) }
     }

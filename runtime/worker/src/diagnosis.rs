@@ -1,0 +1,58 @@
+//! Explains why a program couldn't start, or was killed.
+
+use std::{
+    fs::{self, File},
+    io::{self, Read as _},
+    path::Path,
+};
+
+use kernel::Quantity;
+use rustix::process::Signal;
+
+/// The files in which Linux counts the processes of this container that it has killed for lack of memory.
+const MEMORY_EVENTS: [&str; 2] = ["/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"];
+const MEMORY_LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+/// The most bytes of a script's first line that Linux reads.
+const FIRST_LINE: u64 = 256;
+
+fn read_any(files: [&str; 2]) -> String {
+    files.iter().find_map(|file| fs::read_to_string(file).ok()).unwrap_or_default()
+}
+
+pub(crate) fn memory_kills() -> u64 {
+    read_any(MEMORY_EVENTS).lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()).unwrap_or(0)
+}
+
+pub(crate) fn out_of_memory() -> String {
+    let limit = read_any(MEMORY_LIMITS).trim().parse().map(|bytes| format!(" of {}", Quantity::bytes(bytes)));
+    format!("a process ran out of memory and was killed: raise the limit{} with --memory", limit.unwrap_or_default())
+}
+
+pub(crate) fn killed_by(signal: i32) -> String {
+    let name = match Signal::from_named_raw(signal) {
+        Some(Signal::ABORT) => "SIGABRT (aborted)",
+        Some(Signal::BUS) => "SIGBUS (bus error)",
+        Some(Signal::FPE) => "SIGFPE (arithmetic error)",
+        Some(Signal::ILL) => "SIGILL (an instruction that the provider's CPU doesn't have)",
+        Some(Signal::KILL) => "SIGKILL",
+        Some(Signal::SEGV) => "SIGSEGV (segmentation fault)",
+        Some(Signal::TERM) => "SIGTERM",
+        _ => &format!("signal {signal}"),
+    };
+    format!("the program was killed by {name}")
+}
+
+/// Linux reports a missing interpreter as if the script itself were missing.
+pub(crate) fn not_started(program: &Path, error: &io::Error) -> String {
+    let mut start = Vec::new();
+    if error.kind() == io::ErrorKind::NotFound {
+        let _ = File::open(program).and_then(|file| file.take(FIRST_LINE).read_to_end(&mut start));
+    }
+    match String::from_utf8_lossy(&start).split('\n').next().and_then(|line| line.strip_prefix("#!")) {
+        Some(line) if line.ends_with('\r') => {
+            "it has Windows line endings (CRLF): save it with LF, or run dos2unix on it".to_owned()
+        }
+        Some(line) => format!("the image lacks its interpreter, {}: choose another one with --image", line.trim()),
+        None => error.to_string(),
+    }
+}

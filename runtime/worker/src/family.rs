@@ -1,0 +1,111 @@
+//! Finds the processes that a program has started, including daemons that have left its process group.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::PathBuf,
+    thread,
+    time::{Duration, Instant},
+};
+
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
+
+use crate::clock;
+
+/// The pause between two looks at processes that are about to exit.
+const EXIT_INTERVAL: Duration = Duration::from_millis(5);
+/// The longest wait for killed processes. One that hangs in the kernel may never exit.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A live process.
+pub(crate) struct Member {
+    pub(crate) name: String,
+    id: i32,
+    parent: i32,
+    group: i32,
+}
+
+/// The process groups from before a program's start.
+pub(crate) struct Others(BTreeSet<i32>);
+
+/// A program and its descendants.
+pub(crate) struct Family {
+    pub(crate) leader: Pid,
+    /// Without these, daemons can't be told from other processes, and don't count.
+    pub(crate) others: Option<Others>,
+}
+
+impl Others {
+    /// Returns `None` unless this is the first process of a container, which inherits all orphans.
+    pub(crate) fn now() -> Option<Self> {
+        getpid().is_init().then(|| Self(processes().map(|it| it.group).collect()))
+    }
+}
+
+impl Family {
+    pub(crate) fn members(&self) -> Vec<Member> {
+        let is_daemon =
+            |it: &Member| it.parent == 1 && self.others.as_ref().is_some_and(|others| !others.0.contains(&it.group));
+        let (mut members, mut rest): (Vec<_>, Vec<_>) =
+            processes().partition(|it| it.group == self.leader.as_raw_pid() || is_daemon(it));
+        while let Some(child) = rest.iter().position(|it| members.iter().any(|parent| parent.id == it.parent)) {
+            members.push(rest.swap_remove(child));
+        }
+        members
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        let outside = self.members().into_iter().filter(|it| it.group != self.leader.as_raw_pid());
+        // Any of them may have exited already.
+        let _ = kill_process_group(self.leader, signal);
+        for pid in outside.filter_map(|it| Pid::from_raw(it.id)) {
+            let _ = kill_process(pid, signal);
+        }
+    }
+
+    /// Waits for all to exit, and returns those that are left at the deadline.
+    pub(crate) fn wait_until(&self, deadline: Instant) -> Vec<Member> {
+        loop {
+            let left = self.members();
+            if left.is_empty() || clock::now() >= deadline {
+                return left;
+            }
+            thread::sleep(EXIT_INTERVAL);
+        }
+    }
+
+    /// Kills all, and waits until they are gone.
+    pub(crate) fn kill(&self) {
+        let deadline = clock::now() + KILL_TIMEOUT;
+        while !self.members().is_empty() && clock::now() < deadline {
+            self.signal(Signal::KILL);
+            thread::sleep(EXIT_INTERVAL);
+        }
+    }
+
+    /// Returns the files that they have open for writing.
+    pub(crate) fn written_files(&self) -> BTreeSet<PathBuf> {
+        let links =
+            self.members().into_iter().flat_map(|it| fs::read_dir(format!("/proc/{}/fd", it.id))).flatten().flatten();
+        let writable = links.filter(|link| link.metadata().is_ok_and(|it| it.mode() & 0o200 != 0));
+        writable.flat_map(|link| fs::read_link(link.path())).filter(|file| file.is_file()).collect()
+    }
+}
+
+fn processes() -> impl Iterator<Item = Member> {
+    fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|entry| {
+        let id = entry.file_name().to_str()?.parse().ok().filter(|id| *id != 1)?;
+        let stat = fs::read(entry.path().join("stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
+        let mut fields = rest.split(' ');
+        fields.next().filter(|state| !matches!(*state, "Z" | "X"))?;
+        Some(Member {
+            name: name.to_owned(),
+            id,
+            parent: fields.next()?.parse().ok()?,
+            group: fields.next()?.parse().ok()?,
+        })
+    })
+}

@@ -1,0 +1,93 @@
+//! Finds out how a shell reads the text at some point of a script.
+
+/// The construct that is open at the end of a script's beginning.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Context {
+    /// Commands, up to this closing character.
+    Commands(Option<char>),
+    Comment,
+    Arithmetic,
+    DoubleQuotes,
+    SingleQuotes,
+    /// `$'…'`
+    EscapingQuotes,
+    HereDocument(Delimiter),
+}
+
+/// The line that ends a here-document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Delimiter {
+    word: String,
+    /// Whether it has quotes, so that the shell expands nothing in the document.
+    pub(crate) is_quoted: bool,
+    strips_tabs: bool,
+}
+
+impl Delimiter {
+    /// Reads the text after `<<`.
+    fn read(text: &str) -> Self {
+        let mut found = Self { word: String::new(), is_quoted: false, strips_tabs: text.starts_with('-') };
+        let (mut letters, mut quote) = (text.strip_prefix('-').unwrap_or(text).trim_start().chars(), None);
+        while let Some(letter) = letters.next() {
+            found.is_quoted |= matches!(letter, '\'' | '"' | '\\');
+            match (quote, letter) {
+                (None, '\\') => found.word.extend(letters.next()),
+                (None, '\'' | '"') => quote = Some(letter),
+                (None, _) if ends_word(letter) => break,
+                (Some(open), _) if open == letter => quote = None,
+                _ => found.word.push(letter),
+            }
+        }
+        found
+    }
+
+    pub(crate) fn is(&self, line: &str) -> bool {
+        self.word == if self.strips_tabs { line.trim_start_matches('\t') } else { line }
+    }
+}
+
+fn ends_word(letter: char) -> bool {
+    " \t\n;&|<>()".contains(letter)
+}
+
+/// Returns the context of the text that follows `script`.
+pub(crate) fn context_after(script: &str) -> Context {
+    use Context::{Arithmetic, Commands, Comment, DoubleQuotes, EscapingQuotes, HereDocument, SingleQuotes};
+    let (mut open, mut documents, mut rest) = (Vec::new(), Vec::new(), script);
+    while let Some(letter) = rest.chars().next() {
+        let before = script[..script.len() - rest.len()].chars().next_back();
+        let mut length = letter.len_utf8();
+        match (open.last().unwrap_or(&Commands(None)), letter) {
+            (HereDocument(end), _) if before == Some('\n') && rest.split_once('\n').is_some_and(|it| end.is(it.0)) => {
+                length = rest.find('\n').unwrap_or_default() + 1;
+                open.pop();
+            }
+            (Comment, '\n') => {
+                length = 0;
+                open.pop();
+            }
+            (SingleQuotes | EscapingQuotes, '\'') | (DoubleQuotes, '"') | (Arithmetic, ')') => drop(open.pop()),
+            (Commands(Some(end)), _) if *end == letter => drop(open.pop()),
+            (Comment | SingleQuotes | HereDocument(Delimiter { is_quoted: true, .. }), _) => {}
+            (_, '\\') => length += rest[1..].chars().next().map_or(0, char::len_utf8),
+            (EscapingQuotes, _) => {}
+            (_, '`') => open.push(Commands(Some('`'))),
+            (Commands(_), '(') if before == Some('(') => open.push(Arithmetic),
+            (_, '$') if rest.starts_with("$(") => {
+                length = 2;
+                open.push(Commands(Some(')')));
+            }
+            (Arithmetic, '(') => open.push(Arithmetic),
+            (Commands(_), '(') => open.push(Commands(Some(')'))),
+            (Commands(_), '"') => open.push(DoubleQuotes),
+            (Commands(_), '\'') => open.push(if before == Some('$') { EscapingQuotes } else { SingleQuotes }),
+            (Commands(_), '#') if before.is_none_or(|it| ends_word(it) && it != ')') => open.push(Comment),
+            (Commands(_), '<') if rest.starts_with("<<<") => length = 3,
+            (Commands(_), '<') if rest.starts_with("<<") => documents.push(Delimiter::read(&rest[2..])),
+            (Commands(_), '\n') => open.extend(documents.drain(..).rev().map(HereDocument)),
+            _ => {}
+        }
+        rest = &rest[length..];
+    }
+    open.pop().unwrap_or(Commands(None))
+}

@@ -1,0 +1,215 @@
+//! Records the state of some folders, and undoes later changes. It compares metadata, so it never reads an unchanged file.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ffi::OsString,
+    fs::{self, File, Metadata, Permissions},
+    io::{self, Read as _, Seek as _, SeekFrom},
+    os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink},
+    path::{Path, PathBuf},
+    sync::Arc,
+    thread,
+    time::{Duration, SystemTime},
+};
+
+use crate::{archive::Extent, folder};
+
+/// The longest tick of the clock with which Linux stamps files.
+const TICK: Duration = Duration::from_millis(11);
+/// The most passes of a restore. Each further one looks into folders whose permissions had hidden their contents.
+const PASSES: usize = 16;
+
+/// Files and folders by their paths. A folder comes before its contents.
+type Tree<T> = BTreeMap<OsString, T>;
+
+/// The metadata that shows a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Stamp {
+    mode: u32,
+    owner: (u32, u32),
+    /// `None` for a folder.
+    file: Option<Version>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Version {
+    inode: u64,
+    size: u64,
+    modified: SystemTime,
+    /// The time of the inode's last change, which no program can set.
+    changed: (i64, i64),
+}
+
+#[derive(Debug, Clone)]
+enum Content {
+    Folder,
+    Link(PathBuf),
+    File(Extent),
+    /// A special file, or one for whose copy there was no room.
+    Unsaved,
+}
+
+/// The state of some folders, without the file systems that are mounted in them.
+pub(crate) struct Snapshot {
+    roots: Vec<PathBuf>,
+    entries: Tree<(Stamp, Content)>,
+}
+
+impl Stamp {
+    fn of(found: &Metadata) -> Self {
+        let file = (!found.is_dir()).then(|| Version {
+            inode: found.ino(),
+            size: found.len(),
+            modified: found.modified().unwrap_or(SystemTime::UNIX_EPOCH),
+            changed: (found.ctime(), found.ctime_nsec()),
+        });
+        Self { mode: found.mode(), owner: (found.uid(), found.gid()), file }
+    }
+
+    fn size(&self) -> u64 {
+        self.file.map_or(0, |file| file.size)
+    }
+}
+
+impl Snapshot {
+    /// Records folders. Files that aren't in `archived` are copied to the file `store`, smallest first, up to `room` bytes.
+    pub(crate) fn take(roots: Vec<PathBuf>, archived: &Tree<Extent>, store: &Path, room: u64) -> io::Result<Self> {
+        Self::take_with(roots, |path, _| archived.get(path).cloned().map(Content::File), store, room)
+    }
+
+    /// Records the same folders again, and copies only the files that have changed.
+    pub(crate) fn take_again(&self, store: &Path, room: u64) -> io::Result<Self> {
+        let known = |path: &OsString, now: &Stamp| Some(self.entries.get(path).filter(|it| it.0 == *now)?.1.clone());
+        Self::take_with(self.roots.clone(), known, store, room)
+    }
+
+    fn take_with(
+        roots: Vec<PathBuf>,
+        known: impl Fn(&OsString, &Stamp) -> Option<Content>,
+        store: &Path,
+        room: u64,
+    ) -> io::Result<Self> {
+        let mut found: Vec<_> = scan(&roots).into_iter().collect();
+        found.sort_by_key(|(_, stamp)| stamp.size());
+        let (mut copies, store) = (File::create(store)?, Arc::<Path>::from(store));
+        let mut save = |path: &OsString| {
+            let (found, offset) = (fs::symlink_metadata(path)?, copies.stream_position()?);
+            io::Result::Ok(if found.is_dir() {
+                Content::Folder
+            } else if found.is_symlink() {
+                Content::Link(fs::read_link(path)?)
+            } else if found.is_file() && offset + found.len() <= room {
+                let size = io::copy(&mut File::open(path)?.take(found.len()), &mut copies)?;
+                Content::File(Extent { file: Arc::clone(&store), offset, size })
+            } else {
+                Content::Unsaved
+            })
+        };
+        let entry = |(path, stamp)| {
+            let content = known(&path, &stamp).or_else(|| save(&path).ok()).unwrap_or(Content::Unsaved);
+            (path, (stamp, content))
+        };
+        let entries = found.into_iter().map(entry).collect();
+        // A change within the same tick could leave a stamp as it is.
+        thread::sleep(TICK);
+        Ok(Self { roots, entries })
+    }
+
+    pub(crate) fn has(&self, path: &Path) -> bool {
+        self.entries.contains_key(path.as_os_str())
+    }
+
+    pub(crate) fn can_restore(&self, path: &Path) -> bool {
+        !matches!(self.entries.get(path.as_os_str()), Some((_, Content::Unsaved)))
+    }
+
+    /// Returns the paths that are new, changed or gone, folders before their contents. It leaves out the `spared` files, and the
+    /// folders above them.
+    pub(crate) fn changes(&self, spared: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
+        let mut now = scan(&self.roots);
+        let changed = self.entries.iter().filter(|(path, (stamp, _))| now.remove(*path) != Some(*stamp));
+        let mut changes: Vec<_> = changed.map(|(path, _)| PathBuf::from(path)).collect();
+        changes.extend(now.into_keys().map(PathBuf::from));
+        changes.retain(|path| !spared.iter().any(|file| file.starts_with(path)));
+        changes.sort();
+        changes
+    }
+
+    /// Undoes these [changes](Self::changes).
+    pub(crate) fn restore(&mut self, mut changes: Vec<PathBuf>, spared: &BTreeSet<PathBuf>) -> io::Result<()> {
+        for _ in 0..PASSES {
+            let was_folder = |path: &Path| matches!(self.entries.get(path.as_os_str()), Some((_, Content::Folder)));
+            let mut is_unfinished = changes.iter().any(|path| was_folder(path));
+            // All removals come first, so that none of them follows a restored link.
+            for path in changes.iter().filter(|path| self.can_restore(path)) {
+                is_unfinished |= with_access(path, || remove(path, was_folder(path)))?;
+            }
+            for path in &changes {
+                if let Some((stamp, content)) = self.entries.get_mut(path.as_os_str()) {
+                    is_unfinished |= with_access(path, || create(path, stamp, content))?;
+                    *stamp = Stamp::of(&fs::symlink_metadata(path)?);
+                }
+            }
+            if !is_unfinished {
+                return Ok(());
+            }
+            changes = self.changes(spared);
+        }
+        Err(io::Error::other("a program keeps changing the folders"))
+    }
+}
+
+fn scan(roots: &[PathBuf]) -> Tree<Stamp> {
+    let mut stamps = Vec::new();
+    let mut open: Vec<_> =
+        roots.iter().filter_map(|root| Some((root.clone(), fs::symlink_metadata(root).ok()?))).collect();
+    while let Some((path, found)) = open.pop() {
+        if found.is_dir() {
+            let inside = fs::read_dir(&path).into_iter().flatten().flatten();
+            let inside = inside.filter_map(|entry| Some((entry.path(), entry.metadata().ok()?)));
+            open.extend(inside.filter(|(_, inner)| !inner.is_dir() || inner.dev() == found.dev()));
+        }
+        stamps.push((path.into_os_string(), Stamp::of(&found)));
+    }
+    stamps.into_iter().collect()
+}
+
+/// Changes a path, even in a read-only folder. Returns whether it had to make that folder writable.
+fn with_access(path: &Path, change: impl Fn() -> io::Result<()>) -> io::Result<bool> {
+    let changed = match (change(), path.parent()) {
+        (Err(error), Some(parent)) if error.kind() == io::ErrorKind::PermissionDenied => {
+            fs::set_permissions(parent, Permissions::from_mode(0o700)).and_then(|()| change()).map(|()| true)
+        }
+        (changed, _) => changed.map(|()| false),
+    };
+    changed.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+}
+
+fn remove(path: &Path, keeps_folder: bool) -> io::Result<()> {
+    match fs::symlink_metadata(path) {
+        Ok(found) if found.is_dir() && keeps_folder => fs::set_permissions(path, Permissions::from_mode(0o700)),
+        Ok(found) if found.is_dir() => folder::remove(path),
+        Ok(_) => fs::remove_file(path),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
+    match content {
+        Content::Folder => fs::create_dir_all(path)?,
+        Content::Link(target) => return symlink(target, path),
+        Content::File(Extent { file, offset, size }) => {
+            let (mut from, mut to) = (File::open(file)?, File::create_new(path)?);
+            from.seek(SeekFrom::Start(*offset))?;
+            if io::copy(&mut from.take(*size), &mut to)? != *size {
+                return Err(io::Error::other("its copy is damaged"));
+            }
+            stamp.file.map_or(Ok(()), |file| to.set_modified(file.modified))?;
+        }
+        Content::Unsaved => return Err(io::Error::other("there is no copy of this file of the image")),
+    }
+    // Only root can give a file away.
+    let _ = lchown(path, Some(stamp.owner.0), Some(stamp.owner.1));
+    fs::set_permissions(path, Permissions::from_mode(stamp.mode))
+}

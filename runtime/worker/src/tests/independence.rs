@@ -1,0 +1,95 @@
+//! Each task gives the same result as a local run in a fresh copy of the folder.
+
+use std::{os::unix::fs::symlink, path::Path, process::Command};
+
+use rand::{SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
+
+use super::*;
+
+const NAMES: [&str; 8] = ["a", "b c", ".hidden", "ü*", "d", "d/e", "d/f", "d/f/g"];
+/// What programs do to their files. Many of these fail, depending on what is there.
+const EDITS: [&str; 13] = [
+    "echo $TOMBOLO_TASK >>X",
+    "echo $TOMBOLO_TASK >X",
+    "sed -i s/0/1/ X",
+    "rm -rf X",
+    "mv X Y",
+    "cp -R X Y",
+    "mkdir -p X",
+    "rm -rf X; mkdir X",
+    "rm -rf X; ln -s Y X",
+    "rm -rf X; mkfifo X.pipe",
+    "chmod 700 X",
+    "chmod 555 X",
+    "touch -h -t 200001010000 X",
+];
+/// Prints the names, modes, links and contents in the folder, and which files are old.
+const SHOW: &str =
+    "find . -mindepth 1 -printf '%p %y %m %l\\n' | sort; grep -r -D skip . . | sort; find . -type f -mtime +99 | sort";
+
+fn edits(random: &mut StdRng) -> String {
+    let mut edit = |_| {
+        let [x, y] = [(); 2].map(|()| format!("'{}'", NAMES.choose(random).unwrap()));
+        format!("({}) 2>/dev/null; ", EDITS.choose(random).unwrap().replace('X', &x).replace('Y', &y))
+    };
+    (0..5).map(&mut edit).collect()
+}
+
+/// Returns the folder of a worker, with an input.
+fn with_input() -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let [source, input] = ["source", "input"].map(|name| folder.path().join(name));
+    [source.join("d/f"), input.clone()].iter().for_each(|path| fs::create_dir_all(path).unwrap());
+    ["a", ".hidden", "ü*", "d/e", "d/f/g"].iter().for_each(|name| fs::write(source.join(name), "0\n").unwrap());
+    symlink("d/e", source.join("b c")).unwrap();
+    archive::pack(NAMES.map(|name| (source.join(name), name)), fs::File::create(input.join("1.tar")).unwrap()).unwrap();
+    folder
+}
+
+fn locally(input: &Path, script: &str, task: u32) -> String {
+    let copy = tempfile::tempdir().unwrap();
+    archive::unpack(input, copy.path()).unwrap();
+    let output =
+        Command::new("sh").args(["-c", script]).env("TOMBOLO_TASK", task.to_string()).current_dir(&copy).output();
+    folder::empty(copy.path()).unwrap();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+/// Runs three tasks, and returns their files.
+fn sweep(worker: &Worker, setup: &str, storage: u64) -> [BTreeMap<String, String>; 3] {
+    let (mut customer, _) = worker.connect(Brief { setup: Some(setup.to_owned()), storage, ..brief(&["none.txt"]) });
+    customer.plan(&[1, 2, 3], Share::default());
+    [(); 3].map(|()| customer.result().1)
+}
+
+#[test]
+fn tasks_give_the_same_output_as_in_a_fresh_copy() {
+    for seed in 0..40 {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let (setup, script) = (edits(random) + "true", format!("{SHOW}; {}{SHOW}", edits(random)));
+        let worker = Worker::start_in(with_input(), script.clone());
+        for (found, task) in sweep(&worker, &setup, 1 << 30).iter().zip(1..) {
+            let whole = format!("(unset TOMBOLO_TASK; {setup}); {script}");
+            let expected = locally(&worker.folder.path().join("input/1.tar"), &whole, task);
+            assert_eq!(found.get("stdout"), Some(&expected), "seed {seed}, task {task}: {whole}: {found:?}");
+        }
+    }
+}
+
+#[test]
+fn setup_runs_again_only_if_a_task_changes_a_file_that_is_too_large_to_save() {
+    for (storage, setups) in [(1 << 30, "1"), (1 << 20, "3")] {
+        let worker = Worker::start_in(with_input(), "wc -l <../setups; cat a; wc -c <model; echo >>model".to_owned());
+        let [.., last] = sweep(&worker, "echo >>../setups; echo 1 >>a; head -c 500000 /dev/zero >model", storage);
+        assert_eq!(last["stdout"], format!("{setups}\n0\n1\n500000\n"));
+    }
+}
+
+#[test]
+fn server_of_the_setup_keeps_its_open_files_and_restarts_if_its_others_change() {
+    for (change, expected) in [("echo >>log", "1\n2\n"), ("touch data/new", "3\n0\n")] {
+        let script = format!("wc -l <../setups; wc -l <log; ls data; {change}; [ {{#}} != 3 ] || kill $(cat pid)");
+        let setup = "echo >>../setups; mkdir data; exec 3>>log; sleep 600 & echo $! >pid";
+        assert_eq!(sweep(&Worker::start(&script), setup, 1 << 30)[2]["stdout"], expected);
+    }
+}
