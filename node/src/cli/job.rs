@@ -7,6 +7,7 @@
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | follows a job to its end; tells the user about it; Ctrl-C |
 //! | `unpacking.rs`, `output.rs`, `results.rs`, `destinations.rs` | reads results; prints their output; writes their files; decides where these go |
 
+mod claim;
 mod defaults;
 mod destinations;
 mod follow;
@@ -17,6 +18,8 @@ mod packing;
 mod progress;
 mod results;
 mod run;
+mod screen;
+mod table;
 mod unpacking;
 mod values;
 

@@ -1,6 +1,9 @@
 //! Decides where the files of a result go. A provider has written their names, so only those come back that the user has asked for.
 
-use std::path::{Component, Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Component, Path, PathBuf},
+};
 
 use globset::{Glob, GlobMatcher};
 use orchestrator::intent::Out;
@@ -8,7 +11,26 @@ use orchestrator::intent::Out;
 /// The folder for the tasks of a job whose `out` is no folder.
 const RESULTS: &str = "results";
 /// The folder in that for the results of failed tasks.
-const FAILED: &str = "failed";
+pub(super) const FAILED: &str = "failed";
+/// The folder in it for the results of earlier jobs. It is hidden, so that `results/*` doesn't match it.
+pub(super) const EARLIER: &str = ".earlier";
+/// Hidden names that never come back, because common tools run or trust what they contain.
+const UNSAFE: [&str; 14] = [
+    ".git",
+    ".hg",
+    ".svn",
+    ".ssh",
+    ".env",
+    ".envrc",
+    ".vscode",
+    ".idea",
+    ".cargo",
+    ".venv",
+    ".npmrc",
+    ".rprofile",
+    ".renviron",
+    ".rdata",
+];
 /// The table of all tasks.
 pub(super) const TABLE: &str = "tasks.tsv";
 
@@ -50,6 +72,17 @@ pub(super) fn is_plain(path: &Path) -> bool {
     path.components().all(|part| matches!(part, Component::Normal(name) if !name.as_encoded_bytes().starts_with(b".")))
 }
 
+/// Returns whether a path leads down, and has no name that is unsafe or ours.
+fn is_safe(path: &Path) -> bool {
+    path.components().all(|part| {
+        let name = part.as_os_str().to_string_lossy().to_lowercase();
+        matches!(part, Component::Normal(_))
+            && !UNSAFE.contains(&&*name)
+            && name != EARLIER
+            && !name.starts_with(".tombolo")
+    })
+}
+
 impl Destinations {
     /// Without `outs`, all new files come back.
     pub(super) fn new(mut outs: Vec<Out>, has_many: bool) -> Self {
@@ -69,6 +102,15 @@ impl Destinations {
     /// Returns the folder with the table of a job with many tasks.
     pub(super) fn main(&self) -> Option<PathBuf> {
         self.outs.first().filter(|_| self.has_many).map(|(out, _)| Self::folder_of(out))
+    }
+
+    /// Returns the folders of a job with many tasks, and whether each successful task has a numbered folder in them.
+    pub(super) fn roots(&self) -> BTreeMap<PathBuf, bool> {
+        let mut roots = BTreeMap::new();
+        for (out, _) in self.outs.iter().filter(|_| self.has_many) {
+            *roots.entry(Self::folder_of(out)).or_default() |= out.shared.is_none();
+        }
+        roots
     }
 
     fn own(out: &Out, task: u32, has_failed: bool) -> Option<PathBuf> {
@@ -96,7 +138,10 @@ impl Destinations {
             } else {
                 path.strip_prefix(&out.path).ok()?
             };
-            is_plain(below).then_some(())?;
+            // The folder after the colon may be the user's project or home, whose hidden files are settings.
+            let is_setting = out.shared.is_some() && below.as_os_str().as_encoded_bytes().starts_with(b".");
+            let is_allowed = if is_all || glob.is_some() { is_plain(below) } else { is_safe(below) && !is_setting };
+            is_allowed.then_some(())?;
             let name = if below.as_os_str().is_empty() { Path::new(path.file_name()?) } else { below };
             let may_link = !is_all && glob.is_none() && !below.as_os_str().is_empty();
             let own = Self::own(out, task, has_failed).filter(|_| self.has_many);
@@ -127,6 +172,7 @@ mod tests {
             ("report/junit.xml", "report/junit.xml", "report/junit.xml", "results/17/junit.xml"),
             ("*.mp4:small", "a/b.mp4", "small/a/b.mp4", "small/a/b.mp4"),
             (".cache/x:kept", ".cache/x/y", "kept/y", "kept/y"),
+            ("out", "out/a.zarr/.zarray", "out/a.zarr/.zarray", "out/17/a.zarr/.zarray"),
             (".", "a/b", "a/b", "results/17/a/b"),
         ] {
             assert_eq!(
@@ -156,6 +202,9 @@ mod tests {
             ("frames", "train.py"),
             ("frames", "frames/../train.py"),
             ("frames", "frames/.git/config"),
+            ("frames", "frames/a/.GIT"),
+            ("frames", "frames/.tombolo-job"),
+            ("frames:.", "frames/.bashrc"),
             (".", "../up"),
             (".", "/etc/passwd"),
             (".", ".git/hooks/pre-commit"),

@@ -1,7 +1,7 @@
 //! Follows a job: reads its results in the order of their arrival, prints their output, and has their files written.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -163,10 +163,13 @@ impl<'a> Follower<'a> {
             single: plan.selection.single().or((tasks.count == 1).then_some(1)).filter(|_| plan.prints && !is_json),
             unpacker: Unpacker {
                 printer: Printer::default(),
-                writer: writes.then(|| Writer::new(destinations, job.name.clone(), job.created_at.unwrap_or_default())),
+                writer: writes.then(|| {
+                    Writer::new(destinations, job.name.clone(), job.id, tasks.count, job.created_at.unwrap_or_default())
+                }),
                 is_interrupted: Arc::clone(&signals.has_come),
                 written: 0,
                 skipped: (0, 0),
+                skipped_names: BTreeSet::new(),
             },
             plan,
             is_json,
@@ -309,6 +312,13 @@ impl<'a> Follower<'a> {
     }
 
     async fn read_once(&mut self, result: &TaskResult, uses: Uses) -> anyhow::Result<()> {
+        if let Some(writer) = self.unpacker.writer.as_mut().filter(|_| uses.files) {
+            writer.begin()?;
+            for aside in writer.aside.drain(..) {
+                let aside = aside.display().to_string().cell();
+                self.progress.note(&self.job, &format!("moved the results of an earlier job to {aside}"));
+            }
+        }
         match result.archive.as_ref().filter(|_| uses.files || uses.streams.contains(&true)) {
             None => {}
             Some(ResultArchive { data: Some(data), .. }) => {
@@ -342,7 +352,7 @@ impl<'a> Follower<'a> {
         }
         let (tasks, name) = (self.tasks(), self.job.name.cell());
         let mut notes = Vec::new();
-        let Unpacker { writer, written, skipped: (skipped, bytes), .. } = &self.unpacker;
+        let Unpacker { writer, written, skipped: (skipped, bytes), skipped_names, .. } = &self.unpacker;
         if let Some([first, rest @ ..]) = writer.as_ref().map(|writer| &*writer.beside) {
             let more = if rest.is_empty() { String::new() } else { format!(", and {} more", rest.len()) };
             let first = first.display().to_string().cell();
@@ -360,7 +370,11 @@ impl<'a> Follower<'a> {
                 format!("no task has written {}{rest}", or_any(&tasks.out).cell())
             }),
             (Some(_), _) => {
-                Some(format!("left out {}: hidden names, and links that may lead out", count(*skipped, "file")))
+                let names = skipped_names.iter().map(Cell::cell).collect::<Vec<_>>().join(", ");
+                Some(format!(
+                    "left out {} with an unsafe name or link target, including {names}",
+                    count(*skipped, "file")
+                ))
             }
         });
         // A single program speaks for itself.

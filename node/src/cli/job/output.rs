@@ -1,6 +1,8 @@
-//! Prints the output of tasks, byte by byte, and each byte once: first live, and then the rest from the result.
+//! Prints the output of tasks, each byte once: first live, and then the rest from the result.
 
-use std::io::{self, Read, Write as _};
+use std::io::{self, IsTerminal as _, Read, Write as _};
+
+use super::screen::Filter;
 
 /// The run whose output was printed last, and how much of it.
 #[derive(Debug, Default)]
@@ -8,6 +10,7 @@ pub(super) struct Printer {
     pub(super) run: Option<u64>,
     /// The bytes of its standard output, and of its standard error.
     pub(super) printed: [u64; 2],
+    filters: [Filter; 2],
 }
 
 impl Printer {
@@ -20,11 +23,13 @@ impl Printer {
 
     /// Prints new bytes of a stream.
     pub(super) fn print(&mut self, stream: usize, bytes: &[u8]) -> io::Result<()> {
+        let is_terminal = if stream == 0 { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
+        let shown = if is_terminal { &self.filters[stream].apply(bytes) } else { bytes };
         if stream == 0 {
-            io::stdout().write_all(bytes).and_then(|()| io::stdout().flush())?;
+            io::stdout().write_all(shown).and_then(|()| io::stdout().flush())?;
         } else {
             // There is no other place to report a failure.
-            let _ = io::stderr().write_all(bytes);
+            let _ = io::stderr().write_all(shown);
         }
         self.printed[stream] += bytes.len() as u64;
         Ok(())

@@ -12,12 +12,15 @@ use std::{
 
 use anyhow::Context as _;
 use daemon::api::schema::TaskResult;
-use kernel::Time;
+use kernel::{IntentId, Time};
 use tar::EntryType;
 use tempfile::{Builder, TempDir};
 
-use super::destinations::{Destination, Destinations, TABLE, is_plain};
-use crate::cli::cells::short_node_id;
+use super::{
+    claim,
+    destinations::{Destination, Destinations, TABLE, is_plain},
+    table,
+};
 
 /// The start of the names of files that are being written.
 const TEMPORARY: &str = ".tombolo-";
@@ -49,8 +52,12 @@ pub(super) struct Writer {
     job: String,
     /// Files that have changed since then are the user's, or those of this job.
     began: SystemTime,
-    /// Whether the folders of tasks are those of an earlier job, and not the user's own with the same names.
-    has_old_results: bool,
+    id: IntentId,
+    count: u32,
+    /// Whether it has claimed the job's folders.
+    has_claimed: bool,
+    /// The folders to which it has moved the results of earlier jobs.
+    pub(super) aside: Vec<PathBuf>,
     /// The folders of the present task: each with the one that will replace it, unless its files are added one by one.
     staged: BTreeMap<PathBuf, Option<TempDir>>,
     /// The line of each task in the table.
@@ -60,13 +67,15 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(destinations: Destinations, job: String, began: Time) -> Self {
-        let has_old_results = destinations.main().is_some_and(|folder| folder.join(TABLE).exists());
+    pub(super) fn new(destinations: Destinations, job: String, id: IntentId, count: u32, began: Time) -> Self {
         Self {
             destinations,
             job,
             began: system_time(began),
-            has_old_results,
+            id,
+            count,
+            has_claimed: false,
+            aside: Vec::new(),
             staged: BTreeMap::new(),
             lines: BTreeMap::new(),
             beside: Vec::new(),
@@ -82,12 +91,24 @@ impl Writer {
 
     /// Returns whether a new result of a task takes the place of its folder. Otherwise its files are added to that.
     fn replaces(&self, folder: &Path, has_failed: bool) -> bool {
-        let is_ours = if has_failed {
-            self.has_old_results || self.is_recent(folder)
-        } else {
-            self.has_old_results && !self.is_recent(folder)
-        };
-        is_ours || !folder.exists()
+        has_failed && self.is_recent(folder) || !folder.exists()
+    }
+
+    /// Makes sure that the folders for the next result hold no results of another job.
+    pub(super) fn begin(&mut self) -> anyhow::Result<()> {
+        let listed = self.destinations.main().filter(|_| !self.has_claimed).and_then(|main| claim::last_listed(&main));
+        for (folder, is_numbered) in self.destinations.roots() {
+            let shown = folder.display();
+            if self.has_claimed {
+                let is_mixed = is_numbered && claim::is_taken(&folder, self.id);
+                anyhow::ensure!(!is_mixed, "another job is now writing to {shown}: fetch this one in another folder");
+            } else {
+                let claimed = claim::claim(&folder, self.id, if is_numbered { self.count } else { 0 }, listed);
+                self.aside.extend(claimed.with_context(|| format!("cannot prepare {shown} for the results"))?);
+            }
+        }
+        self.has_claimed = true;
+        Ok(())
     }
 
     /// Writes one entry of a task's result.
@@ -141,7 +162,7 @@ impl Writer {
         self.staged.clear();
     }
 
-    /// Moves the folders of a task to their places, and removes those of its earlier attempts and of earlier jobs.
+    /// Moves the folders of a task to their places, and removes those of its earlier attempts.
     pub(super) fn finish(&mut self, result: &TaskResult) -> anyhow::Result<()> {
         if self.destinations.main().is_none() {
             return Ok(());
@@ -162,21 +183,22 @@ impl Writer {
             let Some(staging) = staging else { continue };
             fs::rename(staging.path(), &folder).with_context(|| format!("cannot write {}", folder.display()))?;
         }
-        self.lines.insert(result.task, line(result));
+        self.lines.insert(result.task, table::line(result));
         Ok(())
     }
 
     /// Writes the table of a job with many tasks.
     pub(super) fn write_table(&self) -> anyhow::Result<()> {
-        let Some(folder) = self.destinations.main().filter(|_| !self.lines.is_empty()) else { return Ok(()) };
+        let Some(folder) =
+            self.destinations.main().filter(|it| !self.lines.is_empty() && !claim::is_taken(it, self.id))
+        else {
+            return Ok(());
+        };
         for failed in self.destinations.folders(1, true) {
             // It stays while it has a task.
             let _ = fs::remove_dir(parent(&failed));
         }
-        let text = self
-            .lines
-            .values()
-            .fold("task\tvalue\texit\tprovider\tstart\tseconds\n".to_owned(), |text, line| text + line);
+        let text = self.lines.values().fold(table::HEADER.to_owned(), |text, line| text + line);
         let writing = || {
             fs::create_dir_all(&folder)?;
             let mut file =
@@ -205,21 +227,6 @@ fn is_same(one: &Path, other: &Path) -> bool {
     size(one) == size(other) && digest(one).ok().zip(digest(other).ok()).is_some_and(|(one, other)| one == other)
 }
 
-fn line(result: &TaskResult) -> String {
-    let TaskResult { task, value, failure, node, started_at, duration_ms, .. } = result;
-    let exit = failure.as_ref().map_or_else(
-        || "0".to_owned(),
-        |it| it.exit_code.map_or_else(|| it.cause.to_string(), |code| code.to_string()),
-    );
-    let value = value.replace(|letter: char| letter.is_control(), " ");
-    let start = i64::try_from(started_at.0)
-        .ok()
-        .and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok())
-        .unwrap_or_default();
-    let provider = node.as_ref().map(short_node_id).unwrap_or_default();
-    format!("{task}\t{value}\t{exit}\t{provider}\t{start:.0}\t{}.{:03}\n", duration_ms / 1000, duration_ms % 1000)
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -228,10 +235,12 @@ mod tests {
 
     use super::*;
 
-    /// Writes a file as the result of task 1, in a job that has begun at `began`.
-    fn write(folder: &Path, began: Time, has_failed: bool, text: &str) -> Writer {
+    /// Writes a file as the result of task 1, of the job with this number.
+    fn write(folder: &Path, job: u8, has_failed: bool, text: &str) -> Writer {
         let out = orchestrator::intent::Out { path: folder.display().to_string(), shared: None };
-        let mut writer = Writer::new(Destinations::new(vec![out], true), "job".to_owned(), began);
+        let mut writer =
+            Writer::new(Destinations::new(vec![out], true), "job".to_owned(), IntentId([job; 16]), 2, Time(0));
+        writer.begin().unwrap();
         let failure = has_failed.then(|| Failure { cause: "Exited".into(), exit_code: Some(2), reason: String::new() });
         let (value, started_at) = (String::new(), Time(0));
         let result = TaskResult {
@@ -253,27 +262,33 @@ mod tests {
     }
 
     #[test]
-    fn only_a_success_replaces_the_folder_of_an_earlier_job_and_never_one_of_the_user() {
-        let directory = tempfile::Builder::new().prefix("results").tempdir().unwrap();
-        let (folder, later) = (directory.path(), Time(u64::from(u32::MAX) * 1000));
-        fs::create_dir(folder.join("1")).unwrap();
-        fs::write(folder.join("1/own"), "").unwrap();
-        write(folder, later, false, "a");
-        assert!(folder.join("1/own").exists() && folder.join("1/new").exists());
-        write(folder, later, true, "b");
-        assert!(folder.join("1/own").exists() && folder.join("failed/1/new").exists());
-        write(folder, later, false, "c");
-        assert!(!folder.join("1/own").exists() && !folder.join("failed").exists());
+    fn results_of_an_earlier_job_are_moved_aside_and_the_users_folders_stay() {
+        for is_marked in [true, false] {
+            let directory = tempfile::Builder::new().prefix("results").tempdir().unwrap();
+            let folder = directory.path();
+            ["1/own", "2024"].iter().for_each(|name| fs::create_dir_all(folder.join(name)).unwrap());
+            let mut first = write(folder, 1, false, "a");
+            assert!(folder.join("1/own").exists() && folder.join("1/new").exists());
+            if !is_marked {
+                fs::remove_file(folder.join(".tombolo-job")).unwrap();
+            }
+            assert_eq!(write(folder, 2, true, "b").aside, [folder.join(".earlier/1")]);
+            assert!(!folder.join("1").exists() && first.begin().is_err());
+            assert!(write(folder, 2, false, "c").aside.is_empty() && !folder.join("failed").exists());
+            for name in ["1/new", "2024", ".earlier/1/1/own", ".earlier/1/1/new", ".earlier/1/tasks.tsv"] {
+                assert!(folder.join(name).exists(), "{name}");
+            }
+        }
     }
 
     #[test]
     fn file_that_has_changed_since_the_start_stays() {
         let directory = tempfile::Builder::new().prefix("results").tempdir().unwrap();
         let folder = directory.path();
-        write(folder, Time(0), false, "a");
-        assert!(write(folder, Time(0), false, "a").beside.is_empty());
+        write(folder, 1, false, "a");
+        assert!(write(folder, 1, false, "a").beside.is_empty());
         fs::write(folder.join("1/new"), "edited").unwrap();
-        assert_eq!(write(folder, Time(0), false, "a").beside, [folder.join("1/new.job-1")]);
+        assert_eq!(write(folder, 1, false, "a").beside, [folder.join("1/new.job-1")]);
         assert_eq!(fs::read_to_string(folder.join("1/new")).unwrap(), "edited");
     }
 }

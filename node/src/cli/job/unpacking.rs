@@ -2,6 +2,7 @@
 
 use std::{
     cell::Cell,
+    collections::BTreeSet,
     io::{self, Read},
     path::Path,
     sync::{
@@ -20,6 +21,8 @@ use super::{
 
 /// The most bytes between the contents of two entries. The reader of archives keeps long names in memory.
 const MAX_HEADERS: u64 = 64 << 10;
+/// The most skipped files that a note names.
+const NAMED: usize = 5;
 
 /// The parts of a result to use.
 #[derive(Clone, Copy)]
@@ -39,6 +42,8 @@ pub(super) struct Unpacker {
     pub(super) written: usize,
     /// The number and the bytes of those that were not.
     pub(super) skipped: (usize, u64),
+    /// The first of their names.
+    pub(super) skipped_names: BTreeSet<String>,
 }
 
 struct Limited<'a, R> {
@@ -89,6 +94,9 @@ impl Unpacker {
                 self.written += usize::from(is_file);
             } else if is_file {
                 self.skipped = (self.skipped.0 + 1, self.skipped.1.saturating_add(size));
+                if self.skipped_names.len() < NAMED {
+                    self.skipped_names.insert(path.strip_prefix(FILES).unwrap_or(&path).display().to_string());
+                }
             }
             let mut write = |content: Content<'_>| {
                 writer.as_mut().zip(to.as_ref()).map_or(Ok(()), |(writer, to)| writer.write(result, to, content))

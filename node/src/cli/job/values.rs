@@ -40,6 +40,11 @@ fn list(base: &Path, source: &str, files: Option<&[File]>) -> anyhow::Result<Lis
 
 fn lines(text: &str) -> anyhow::Result<Vec<String>> {
     let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+    let count = lines.clone().count();
+    ensure!(
+        count <= MAX_TASKS as usize,
+        "{count} tasks exceed the limit of {MAX_TASKS}: divide them among several jobs"
+    );
     let checked = lines.map(|(line, number): (&str, usize)| {
         ensure!(
             line.len() <= MAX_VALUE,

@@ -1,0 +1,66 @@
+//! Makes a folder of results belong to one job, so that the tasks of an earlier job never pass for its own.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use kernel::IntentId;
+
+use super::destinations::{EARLIER, FAILED, TABLE};
+
+/// The file with the id of the job, and the number of its numbered folders.
+const OWNER: &str = ".tombolo-job";
+
+fn owner(folder: &Path) -> Option<(IntentId, u32)> {
+    let text = fs::read_to_string(folder.join(OWNER)).ok()?;
+    let (id, count) = text.trim().split_once(' ')?;
+    id.parse().ok().zip(count.parse().ok())
+}
+
+/// Returns whether another job has claimed the folder.
+pub(super) fn is_taken(folder: &Path, job: IntentId) -> bool {
+    owner(folder).is_some_and(|(id, _)| id != job)
+}
+
+/// Returns the last task in a folder's table. Version 0.3 has left no other record of its jobs.
+pub(super) fn last_listed(folder: &Path) -> Option<u32> {
+    let table = fs::read_to_string(folder.join(TABLE)).ok()?;
+    table.strip_prefix("task\tvalue\t")?.lines().filter_map(|line| line.split('\t').next()?.parse().ok()).max()
+}
+
+/// Claims a folder for a job with `count` numbered folders in it. Returns where the results of an earlier job have gone. Unless
+/// the folder names that job, it had `listed` tasks.
+pub(super) fn claim(folder: &Path, job: IntentId, count: u32, listed: Option<u32>) -> io::Result<Option<PathBuf>> {
+    let earlier = match owner(folder) {
+        Some((id, _)) if id == job => return Ok(None),
+        Some((_, count)) => Some(count),
+        None => listed.map(|last| if count == 0 { 0 } else { last }),
+    };
+    let aside = earlier.map_or(Ok(None), |count| move_aside(folder, count))?;
+    fs::create_dir_all(folder)?;
+    // This comes last, so the next command completes an interrupted move.
+    let new = folder.join(OWNER).with_extension("new");
+    fs::write(&new, format!("{job} {count}\n"))?;
+    fs::rename(new, folder.join(OWNER)).map(|()| aside)
+}
+
+fn move_aside(folder: &Path, count: u32) -> io::Result<Option<PathBuf>> {
+    let succeeded = numbers(folder).filter(|task| *task <= count).map(|task| PathBuf::from(task.to_string()));
+    let failed = numbers(&folder.join(FAILED)).map(|task| Path::new(FAILED).join(task.to_string()));
+    let names: Vec<_> = succeeded.chain(failed).chain(folder.join(TABLE).exists().then(|| TABLE.into())).collect();
+    let all = folder.join(EARLIER);
+    let aside = all.join(numbers(&all).max().unwrap_or(0).saturating_add(1).to_string());
+    for name in &names {
+        let to = aside.join(name);
+        fs::create_dir_all(to.parent().unwrap_or(&aside))?;
+        fs::rename(folder.join(name), to)?;
+    }
+    Ok((!names.is_empty()).then_some(aside))
+}
+
+/// Returns the numbers of the folders that are named like those of tasks.
+fn numbers(folder: &Path) -> impl Iterator<Item = u32> + use<> {
+    let folders = fs::read_dir(folder).into_iter().flatten().flatten().filter(|entry| entry.path().is_dir());
+    folders.filter_map(|entry| entry.file_name().to_str().filter(|name| !name.starts_with(['0', '+']))?.parse().ok())
+}
