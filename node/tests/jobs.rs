@@ -154,3 +154,25 @@ async fn provider_runs_the_waiting_tasks_of_a_customer_that_is_off_and_then_free
     restored(&lab.pair.provider, &before).await;
     lab.pair.provider.until("/v1/status", |_| leftovers(lab.pair.provider.id()).is_empty()).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tasks_inherit_files_and_daemons_only_in_a_shared_folder() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("list", "");
+    let script = "echo -n f >>list; echo -n t >>/dev/shm/list; cat list /dev/shm/list; busybox ps | busybox grep -c '[s]leep 600$'; \
+                  busybox setsid busybox sleep 600 & until busybox ps | busybox grep -q '[s]leep 600$'; do :; done";
+    for (option, expected) in [("", "ft0\nft0\n"), ("--shared-folder", "ft0\nfftt1\n")] {
+        let output = finish(lab.run(&format!("--in . --tasks 2 --at-once 1 {option}"), script)).await;
+        assert_eq!((output.code, &*output.stdout), (Some(0), expected), "{output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_can_share_all_its_memory_and_fails_if_any_process_exceeds_it() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let script = "echo $OMP_NUM_THREADS; busybox df -m /dev/shm | busybox awk 'END { print $2 }'; \
+                  busybox dd if=/dev/zero bs=300M count=1 | cat >/dev/null";
+    let output = finish(lab.run("", script)).await;
+    assert_eq!((output.code, &*output.stdout), (Some(137), "1\n256\n"), "{output:?}");
+    assert!(output.stderr.contains("256Mi with --memory"), "{output:?}");
+}

@@ -7,7 +7,7 @@ use rear_proto::{
     pod::{Container, Mount, Value, Variable, Volume, VolumeSource},
     tasks::{
         Attempt, Brief, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS, NUMBER_PLACEHOLDER,
-        TASK_VARIABLE, WORKER_PORT,
+        SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
     },
     workload::{self as message, Restart},
 };
@@ -69,6 +69,9 @@ pub struct Worker {
     /// A command for `sh` that runs once in each slot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub setup: Option<String>,
+    /// Whether a task sees what the earlier ones in its slot have left.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub shared_folder: bool,
 }
 
 /// A file, folder or pattern of the working folder that comes back: `PATH` or `PATH:DIR`.
@@ -256,6 +259,11 @@ impl Component {
         for container in &mut pod.containers {
             container.worker = true;
             container.env.push(Variable { name: KEY_VARIABLE.to_owned(), value: Value::Text(key.to_string()) });
+            if worker.shared_folder {
+                container
+                    .env
+                    .push(Variable { name: SHARED_FOLDER_VARIABLE.to_owned(), value: Value::Text("1".to_owned()) });
+            }
         }
         workload
     }
@@ -295,7 +303,7 @@ impl Component {
     /// Returns the settings for its workers; `None` if it has none.
     pub(crate) fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
         let tasks = self.tasks.as_ref()?;
-        let Worker { out, setup, input: _ } = tasks.worker.as_ref()?;
+        let Worker { out, setup, input: _, shared_folder: _ } = tasks.worker.as_ref()?;
         Some(Brief {
             key: key(intent),
             count: tasks.count,

@@ -41,6 +41,7 @@ pub(super) fn read_tasks(
     let mut tasks = Tasks { count: 1, ..Tasks::default() };
     let mut worker = Worker {
         input: None,
+        shared_folder: false,
         out: one_or_more(fields, "out", |at| at.text()?.parse().map_err(|why: String| at.fail(why)))?,
         setup: fields.optional("setup").map(|at| at.text().map(str::to_owned)).transpose()?,
     };
@@ -49,7 +50,10 @@ pub(super) fn read_tasks(
         folder => files.folder = folder,
     }
     if let Some(at) = fields.optional("tasks") {
-        let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures"])?;
+        let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures", "sharedFolder"])?;
+        if let Some(at) = limits.optional("sharedFolder") {
+            worker.shared_folder = at.scalar()?.to_lowercase().parse().map_err(|_| at.fail("must be true or false"))?;
+        }
         let number = |key, least, most: u32| {
             let read = limits.optional(key).map(|at| at.whole(least, most.into())).transpose()?;
             Ok::<_, ParseError>(read.and_then(|number| u32::try_from(number).ok()))

@@ -167,7 +167,11 @@ impl Engine {
         // Unlike measurements, a quota includes deleted files that are still open. But no engine can change it.
         let has_fixed_limit = !keeps_files && options.allowance == 0;
         let quota = ("size".to_owned(), spec.disk_bytes().saturating_add(QUOTA_MARGIN).to_string());
+        // Only its contents count as memory. Manifests keep the 64 MiB that a cluster would give them.
+        let has_large_shm = (container.worker || keeps_files || options.resumes)
+            && mounts.iter().all(|mount| Path::new(&mount.path) != Path::new("/dev/shm"));
         let host = HostConfig {
+            shm_size: has_large_shm.then_some(memory),
             storage_opt: (self.disk.facts.has_quotas && has_fixed_limit).then(|| HashMap::from([quota])),
             network_mode: Some(format!("container:{namespace}")),
             pid_mode: spec.pod.share_processes.then(|| format!("container:{namespace}")),

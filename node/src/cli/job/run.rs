@@ -70,7 +70,10 @@ pub(crate) struct RunArgs {
     /// A command for sh that runs once in each place, before its first task
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
-    /// The longest time of a task
+    /// Let each task see the files and daemons that earlier tasks have left in its container, instead of undoing their changes
+    #[arg(long)]
+    shared_folder: bool,
+    /// The longest time of a task; it then gets SIGTERM, and 30 seconds to exit
     #[arg(long, value_name = "SPAN")]
     time: Option<Span>,
     /// How long to wait for the first place [default: 1d]
@@ -193,7 +196,12 @@ impl RunArgs {
             workload.resources.storage = Quantity::bytes(WORKER_STORAGE);
         }
         let count = self.tasks.unwrap_or(1);
-        let worker = has_worker.then(|| Worker { input: None, out: self.out.clone(), setup: self.setup.clone() });
+        let worker = has_worker.then(|| Worker {
+            input: None,
+            out: self.out.clone(),
+            setup: self.setup.clone(),
+            shared_folder: self.shared_folder,
+        });
         let tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };
         // The number of values comes with the input.
         let slots = if self.each.is_empty() {

@@ -25,3 +25,12 @@ fn signals_and_killed_background_processes_are_named() {
     let (failure, found) = run("sleep 600 &", brief(&[]));
     assert!(failure.is_none() && found["stderr"].contains("still running"), "{found:?}");
 }
+
+#[test]
+fn script_that_cannot_start_is_explained() {
+    let script = tempfile::NamedTempFile::new().unwrap();
+    for (text, cause) in [("#!/bin/sh\r\necho\r\n", "CRLF"), ("#!/opt/python\n", "interpreter, /opt/python")] {
+        fs::write(&script, text).unwrap();
+        assert!(diagnosis::not_started(script.path(), &io::ErrorKind::NotFound.into()).contains(cause));
+    }
+}
