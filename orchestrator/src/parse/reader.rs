@@ -85,6 +85,13 @@ impl<'a> ValueReader<'a> {
         }
     }
 
+    pub(super) fn boolean(&self) -> Result<bool, ParseError> {
+        let Value::Bool { value, .. } = &self.node.value else {
+            return Err(self.fail(format!("expected true or false, but found {}", self.what())));
+        };
+        Ok(*value)
+    }
+
     /// Reads an integer within bounds, with or without quotes.
     pub(super) fn whole(&self, least: u64, most: u64) -> Result<u64, ParseError> {
         let number = match &self.node.value {

@@ -52,7 +52,7 @@ pub(super) fn read_tasks(
     if let Some(at) = fields.optional("tasks") {
         let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures", "sharedFolder"])?;
         if let Some(at) = limits.optional("sharedFolder") {
-            worker.shared_folder = at.scalar()?.to_lowercase().parse().map_err(|_| at.fail("must be true or false"))?;
+            worker.shared_folder = at.boolean()?;
         }
         let number = |key, least, most: u32| {
             let read = limits.optional(key).map(|at| at.whole(least, most.into())).transpose()?;

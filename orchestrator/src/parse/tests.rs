@@ -463,12 +463,13 @@ const RESOURCES: &str = "      resources:";
 
 #[test]
 fn keys_of_tasks_make_a_job_with_workers() {
-    let keys = "      out: [results, '*.csv']\n      tasks: { count: 200, atOnce: 4, retries: 2, maxFailures: 5 }\n      resources:";
+    let keys = "      out: [results, '*.csv']\n      tasks: { count: 200, atOnce: 4, retries: 2, maxFailures: 5, sharedFolder: true }\n      resources:";
     let text = LEAST.replace("wasm: ./hello.wasm", "image: box").replace(RESOURCES, keys);
     let intent = resolved(&text);
     let (component, tasks) = intent.job().unwrap();
     assert_eq!((component.replicas, component.workload.retries), (4, Some(2)));
     assert_eq!((tasks.count, tasks.max_failures, tasks.worker.as_ref().unwrap().out.len()), (200, Some(5), 2));
+    assert!(tasks.worker.as_ref().unwrap().shared_folder);
 }
 
 #[test]
