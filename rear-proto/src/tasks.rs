@@ -12,6 +12,10 @@ use crate::workload::Cause;
 
 /// The word among the runtimes of offers for nodes that start workers.
 pub const WORKERS: &str = "tasks";
+/// The word for nodes whose workers also take standard input, tables of values and literal file names.
+pub const WORKERS_2: &str = "tasks-2";
+/// The time that a task gets to save its work after SIGTERM, as with Slurm and Kubernetes.
+pub const STOP_GRACE: Span = Span::secs(30);
 /// The port of a pod at which its worker listens: unregistered, and above those that Linux gives to connections.
 pub const WORKER_PORT: u16 = 61_011;
 /// The volume of a worker, with the working folder and the results.
@@ -22,6 +26,8 @@ pub const INPUT_FOLDER: &str = "/.tombolo/input";
 pub const KEY_VARIABLE: &str = "TOMBOLO_WORKER_KEY";
 /// The variable that makes a worker leave the changes of each task to the next one.
 pub const SHARED_FOLDER_VARIABLE: &str = "TOMBOLO_SHARED_FOLDER";
+/// The variable in which a provider tells a worker the image's entrypoint, if the job's command replaces that.
+pub const SKIPPED_ENTRYPOINT_VARIABLE: &str = "TOMBOLO_SKIPPED_ENTRYPOINT";
 /// The variable with the number of the task.
 pub const TASK_VARIABLE: &str = "TOMBOLO_TASK";
 /// The variable with the number of all tasks.

@@ -11,6 +11,8 @@ use kernel::{Digest, Key, Span, Time};
 use rear_proto::tasks::{Brief, Plan, Progress, TaskEnd};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+/// The version of these messages; those without one have 0. From 1 on, tasks are independent, and can be interrupted.
+pub const VERSION: u32 = 1;
 /// The most bytes of a message.
 pub const MAX_MESSAGE: u32 = 1 << 20;
 /// Archives up to this size follow their [`Report::Ended`], so that small tasks need no further request.
@@ -39,7 +41,7 @@ pub struct Opening {
 #[serde(rename_all = "camelCase")]
 pub enum Call {
     /// [`Order`]s and [`Report`]s follow; the first report is one of progress. It replaces an earlier such connection.
-    Control(Brief),
+    Control(Hello),
     /// The bytes of a result or a checkpoint follow, from this offset on; none if the worker no longer has it.
     Fetch { id: u64, from: u64 },
     /// An [`OutputPart`] follows with its bytes, or `null` if the task doesn't run. The offsets count only for the same run.
@@ -48,11 +50,30 @@ pub enum Call {
     Restore { task: u32, size: u64 },
 }
 
+/// The settings of a job, and what its customer understands.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hello {
+    #[serde(flatten)]
+    pub brief: Brief,
+    #[serde(default)]
+    pub version: u32,
+}
+
+/// A plan, and the fate of a running task that it lacks.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Assignment {
+    #[serde(flatten)]
+    pub plan: Plan,
+    /// Whether that task is interrupted and reported, instead of being killed and forgotten. Workers of version 0 ignore this.
+    #[serde(default)]
+    pub interrupts: bool,
+}
+
 /// A message of the customer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Order {
-    Plan(Plan),
+    Plan(Assignment),
     /// The worker may remove the results and checkpoints with these ids.
     Remove(Vec<u64>),
     Alive,
@@ -85,6 +106,29 @@ pub struct Outcome {
     pub value: String,
     /// Its output and its files; `None` if it has neither.
     pub archive: Option<Packed>,
+    #[serde(flatten)]
+    pub details: Details,
+}
+
+/// The parts of a result that workers of version 0 don't report.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Details {
+    /// The worker's [`VERSION`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+    /// Whether it was stopped by its customer or its provider. Its failure is then `Lost`, and the attempt may run again.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_interrupted: bool,
+    /// The checkpoint that a stopped task has left, with its id. The worker removes it along with the result.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<(u64, Packed)>,
+    /// The most bytes of memory that its container has used, without the page cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_memory: Option<u64>,
+    /// What has differed from a local run, as sentences for the user. Many tasks may have the same ones.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 impl Outcome {

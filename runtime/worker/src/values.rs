@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 /// The name of the file with the values, as JSON.
 pub const VALUES_FILE: &str = "values.json";
+/// The name of the file that each task gets as its standard input.
+pub const STDIN_FILE: &str = "stdin";
 /// The ending of the archives.
 pub const ARCHIVE_ENDING: &str = ".tar";
 
