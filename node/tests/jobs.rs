@@ -16,13 +16,13 @@ use crate::{
 };
 
 /// Two nodes, and the folder in which the consumer's user works.
-struct Lab {
-    pair: Pair,
-    folder: PathBuf,
+pub(crate) struct Lab {
+    pub(crate) pair: Pair,
+    pub(crate) folder: PathBuf,
 }
 
 impl Lab {
-    async fn new(settings: &str) -> Option<Self> {
+    pub(crate) async fn new(settings: &str) -> Option<Self> {
         if !create_image() {
             return None;
         }
@@ -33,34 +33,34 @@ impl Lab {
         Some(Self { pair, folder })
     }
 
-    fn program(&self, args: &[&str]) -> Command {
+    pub(crate) fn program(&self, args: &[&str]) -> Command {
         let mut command = self.pair.consumer.program();
         command.current_dir(&self.folder).args(args);
         command
     }
 
     /// Returns `job run` with these options and a script.
-    fn run(&self, options: &str, script: &str) -> Command {
+    pub(crate) fn run(&self, options: &str, script: &str) -> Command {
         let mut command = self.program(&["job", "run", "--name", "batch", "--image", IMAGE]);
         command.args("--cpu 100m --memory 256Mi --disk 64Mi".split(' ').chain(options.split_whitespace()));
         command.args(["--", "/bin/sh", "-c", script]);
         command
     }
 
-    fn write(&self, file: &str, text: &str) {
+    pub(crate) fn write(&self, file: &str, text: &str) {
         fs::write(self.folder.join(file), text).unwrap();
     }
 
-    fn read(&self, file: &str) -> String {
+    pub(crate) fn read(&self, file: &str) -> String {
         fs::read_to_string(self.folder.join(file)).unwrap()
     }
 
-    async fn until(&self, mut condition: impl FnMut(&Value) -> bool) {
+    pub(crate) async fn until(&self, mut condition: impl FnMut(&Value) -> bool) {
         self.pair.consumer.until("/v1/intents", |all| condition(&all[0]["tasks"])).await.unwrap();
     }
 }
 
-async fn finish(mut command: Command) -> Output {
+pub(crate) async fn finish(mut command: Command) -> Output {
     let done = command.output().await.unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     Output { code: done.status.code(), stdout: text(done.stdout), stderr: text(done.stderr) }
