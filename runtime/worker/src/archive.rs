@@ -1,6 +1,6 @@
 //! Archives of files in the format tar: the input of a job, the result of a task, and a checkpoint.
 //!
-//! They have files, folders and links. Of the permissions only the executable bit counts, and files have no owner.
+//! They have files, folders and links, with their permissions and their times in whole seconds, but without owners.
 
 use std::{
     ffi::OsString,
@@ -23,6 +23,16 @@ pub const STREAMS: [&str; 2] = ["stdout", "stderr"];
 pub const FILES: &str = "files";
 /// The most files of an input, or of one result.
 pub const MAX_FILES: usize = 100_000;
+/// Contents are padded to a multiple of this many bytes.
+const BLOCK: u64 = 512;
+
+/// How much an archive says about its folders and links.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fidelity {
+    Exact,
+    /// Without their times, which would change the digest of an unchanged input. Folders are writable, for the next archive.
+    Input,
+}
 
 /// A part of a file.
 #[derive(Debug, Clone)]
@@ -42,6 +52,18 @@ pub struct Hashing<W> {
 impl<W: Write> Hashing<W> {
     pub fn new(to: W) -> Self {
         Self { to, hash: Sha256::new(), size: 0 }
+    }
+
+    pub(crate) const fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// Counts bytes in the size and the digest, without passing them on.
+    pub(crate) fn skip(&mut self, bytes: &mut dyn Read) -> io::Result<()> {
+        let mut counting = Hashing { to: io::sink(), hash: self.hash.clone(), size: self.size };
+        io::copy(bytes, &mut counting)?;
+        (self.hash, self.size) = (counting.hash, counting.size);
+        Ok(())
     }
 
     /// Returns the size and the digest of all bytes.
@@ -67,7 +89,7 @@ impl<W: Write> Write for Hashing<W> {
     }
 }
 
-/// Writes an archive of files, each under a name, and returns its size and digest.
+/// Writes an archive of input files, each under a name, and returns its size and digest.
 ///
 /// # Errors
 /// If a file can't be read, with its path, or the archive can't be written.
@@ -75,38 +97,49 @@ pub fn pack<P: AsRef<Path>, N: AsRef<Path>>(
     files: impl IntoIterator<Item = (P, N)>,
     to: impl Write,
 ) -> io::Result<Packed> {
+    pack_with(files, to, Fidelity::Input, |_, contents, to| io::copy(contents, to).map(drop))
+}
+
+/// Writes an archive, and leaves the contents of each file to `write`.
+pub(crate) fn pack_with<P: AsRef<Path>, N: AsRef<Path>, W: Write>(
+    files: impl IntoIterator<Item = (P, N)>,
+    to: W,
+    fidelity: Fidelity,
+    mut write: impl FnMut(&Path, &mut dyn Read, &mut Hashing<BufWriter<W>>) -> io::Result<()>,
+) -> io::Result<Packed> {
     let mut builder = Builder::new(Hashing::new(BufWriter::with_capacity(256 << 10, to)));
+    let mut append = |path: &Path, name: &Path| {
+        let metadata = fs::symlink_metadata(path)?;
+        let (mut header, size) = (header_of(&metadata, fidelity), metadata.len());
+        if metadata.is_symlink() {
+            header.set_entry_type(EntryType::Symlink);
+            builder.append_link(&mut header, name, fs::read_link(path)?)
+        } else if metadata.is_dir() {
+            header.set_entry_type(EntryType::Directory);
+            builder.append_data(&mut header, name, io::empty())
+        } else if metadata.is_file() {
+            header.set_size(size);
+            builder.append_data(&mut header, name, io::empty())?;
+            // The archive stays readable if the file changes its size meanwhile.
+            write(path, &mut File::open(path)?.chain(io::repeat(0)).take(size), builder.get_mut())?;
+            io::copy(&mut io::repeat(0).take(size.next_multiple_of(BLOCK) - size), builder.get_mut()).map(drop)
+        } else {
+            Ok(())
+        }
+    };
     for (path, name) in files {
         let path = path.as_ref();
         let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
-        append(&mut builder, path, name.as_ref()).map_err(named)?;
+        append(path, name.as_ref()).map_err(named)?;
     }
     builder.into_inner()?.finish()
 }
 
-fn append(builder: &mut Builder<impl Write>, path: &Path, name: &Path) -> io::Result<()> {
-    let metadata = fs::symlink_metadata(path)?;
-    let mut header = header_of(&metadata);
-    if metadata.is_symlink() {
-        header.set_entry_type(EntryType::Symlink);
-        builder.append_link(&mut header, name, fs::read_link(path)?)
-    } else if metadata.is_dir() {
-        header.set_entry_type(EntryType::Directory);
-        builder.append_data(&mut header, name, io::empty())
-    } else if metadata.is_file() {
-        header.set_size(metadata.len());
-        // The archive stays readable if the file changes its size meanwhile.
-        builder.append_data(&mut header, name, File::open(path)?.chain(io::repeat(0)).take(metadata.len()))
-    } else {
-        Ok(())
-    }
-}
-
-fn header_of(metadata: &Metadata) -> Header {
+fn header_of(metadata: &Metadata, fidelity: Fidelity) -> Header {
     let mut header = file_header(0);
-    header.set_mode(if metadata.is_dir() || metadata.mode() & 0o100 != 0 { 0o755 } else { 0o644 });
-    // That of a folder changes with any file in it, and would change the digest of the input.
-    header.set_mtime(if metadata.is_file() { metadata.mtime().try_into().unwrap_or(0) } else { 0 });
+    let is_exact = fidelity == Fidelity::Exact || metadata.is_file();
+    header.set_mode((metadata.mode() & 0o777) | if is_exact { 0 } else { 0o700 });
+    header.set_mtime(if is_exact { metadata.mtime().try_into().unwrap_or(0) } else { 0 });
     header
 }
 
@@ -132,8 +165,8 @@ pub fn of_output(streams: [&[u8]; 2]) -> io::Result<Vec<u8>> {
 }
 
 /// Unpacks an archive of the worker's own customer.
-pub(crate) fn unpack(archive: &Path, into: &Path) -> io::Result<()> {
-    tar::Archive::new(io::BufReader::with_capacity(256 << 10, File::open(archive)?)).unpack(into)
+pub(crate) fn unpack(archive: File, into: &Path) -> io::Result<()> {
+    tar::Archive::new(io::BufReader::with_capacity(256 << 10, archive)).unpack(into)
 }
 
 /// Returns where an archive has the contents of the files that it has put into a folder.

@@ -1,4 +1,4 @@
-//! Explains why a program couldn't start, or was killed.
+//! Explains why a program couldn't start or was killed, and measures its memory.
 
 use std::{
     fs::{self, File},
@@ -12,6 +12,7 @@ use rustix::process::Signal;
 /// The files in which Linux counts the processes of this container that it has killed for lack of memory.
 const MEMORY_EVENTS: [&str; 2] = ["/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory/memory.oom_control"];
 const MEMORY_LIMITS: [&str; 2] = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+const MEMORY_STATS: [&str; 2] = ["/sys/fs/cgroup/memory.stat", "/sys/fs/cgroup/memory/memory.stat"];
 /// The most bytes of a script's first line that Linux reads.
 const FIRST_LINE: u64 = 256;
 
@@ -23,8 +24,20 @@ pub(crate) fn memory_kills() -> u64 {
     read_any(MEMORY_EVENTS).lines().find_map(|line| line.strip_prefix("oom_kill ")?.parse().ok()).unwrap_or(0)
 }
 
+/// Returns the bytes that this container uses, without the page cache, which Linux frees before it kills anything.
+pub(crate) fn memory_used() -> Option<u64> {
+    let stats = read_any(MEMORY_STATS);
+    let counted =
+        stats.lines().filter_map(|line| line.split_once(' ')).filter(|it| matches!(it.0, "anon" | "rss" | "shmem"));
+    counted.filter_map(|(_, bytes)| bytes.parse().ok()).reduce(u64::saturating_add)
+}
+
+pub(crate) fn memory_limit() -> Option<u64> {
+    read_any(MEMORY_LIMITS).trim().parse().ok()
+}
+
 pub(crate) fn out_of_memory() -> String {
-    let limit = read_any(MEMORY_LIMITS).trim().parse().map(|bytes| format!(" of {}", Quantity::bytes(bytes)));
+    let limit = memory_limit().map(|bytes| format!(" of {}", Quantity::bytes(bytes)));
     format!("a process ran out of memory and was killed: raise the limit{} with --memory", limit.unwrap_or_default())
 }
 

@@ -86,11 +86,19 @@ impl Family {
 
     /// Returns the files that they have open for writing.
     pub(crate) fn written_files(&self) -> BTreeSet<PathBuf> {
-        let links =
-            self.members().into_iter().flat_map(|it| fs::read_dir(format!("/proc/{}/fd", it.id))).flatten().flatten();
-        let writable = links.filter(|link| link.metadata().is_ok_and(|it| it.mode() & 0o200 != 0));
-        writable.flat_map(|link| fs::read_link(link.path())).filter(|file| file.is_file()).collect()
+        written_files(self.members())
     }
+}
+
+/// Returns the files that any program in the container has open for writing.
+pub(crate) fn all_written_files() -> BTreeSet<PathBuf> {
+    written_files(processes())
+}
+
+fn written_files(members: impl IntoIterator<Item = Member>) -> BTreeSet<PathBuf> {
+    let links = members.into_iter().flat_map(|it| fs::read_dir(format!("/proc/{}/fd", it.id))).flatten().flatten();
+    let writable = links.filter(|link| link.metadata().is_ok_and(|it| it.mode() & 0o200 != 0));
+    writable.flat_map(|link| fs::read_link(link.path())).filter(|file| file.is_file()).collect()
 }
 
 fn processes() -> impl Iterator<Item = Member> {

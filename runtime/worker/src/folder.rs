@@ -1,9 +1,9 @@
 //! The working folder: unpacks the input, and finds the files that a task has written.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     ffi::OsString,
-    fs::{self, Metadata},
+    fs::{self, File, Metadata},
     io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
@@ -16,12 +16,33 @@ use crate::{
     values::ARCHIVE_ENDING,
 };
 
-/// The size and the time of a file's last change; the same for all folders.
-pub(crate) type Stamp = (u64, i64, i64);
 /// Files and folders by their relative paths.
 pub(crate) type Listing = BTreeMap<PathBuf, Stamp>;
 
-const FOLDER: Stamp = (u64::MAX, 0, 0);
+/// The metadata that shows a change. That of a folder doesn't depend on its contents.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) struct Stamp {
+    pub(crate) size: u64,
+    pub(crate) mode: u32,
+    /// `None` for a folder.
+    pub(crate) modified: Option<(i64, i64)>,
+}
+
+impl Stamp {
+    pub(crate) fn of(found: &Metadata) -> Self {
+        let modified = (!found.is_dir()).then(|| (found.mtime(), found.mtime_nsec()));
+        Self { size: if found.is_file() { found.len() } else { 0 }, mode: found.mode(), modified }
+    }
+}
+
+/// What a task has left in the wanted parts of the working folder.
+#[derive(Default)]
+pub(crate) struct Written {
+    /// What comes back, and whether the next task can do without it.
+    pub(crate) files: BTreeMap<PathBuf, bool>,
+    /// Hidden files and caches, which only come back from a named folder.
+    pub(crate) hidden: Vec<PathBuf>,
+}
 
 /// Returns whether a path of `out` stands for several names.
 pub fn is_pattern(path: &str) -> bool {
@@ -40,6 +61,22 @@ enum Wanted {
     Path(PathBuf),
 }
 
+impl Wanted {
+    /// Reads a path of `out`, and returns the folder that must exist for it. `./NAME` is a file, and `NAME/` a folder.
+    fn read(text: &str, command: &[String]) -> (Self, Option<PathBuf>) {
+        match (text.strip_prefix("./"), text.strip_suffix('/')) {
+            _ if text == "." => (Self::All, None),
+            (Some(file), _) => (Self::Path(file.into()), Path::new(file).parent().map(Path::to_owned)),
+            (None, Some(folder)) => (Self::Path(folder.into()), Some(folder.into())),
+            (None, None) if is_pattern(text) => (
+                Glob::new(text).map_or_else(|_| Self::Path(text.into()), |it| Self::Pattern(it.compile_matcher())),
+                None,
+            ),
+            (None, None) => (Self::Path(text.into()), Some(folder_for(text, command))),
+        }
+    }
+}
+
 /// The working folder of a slot.
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
@@ -47,6 +84,8 @@ pub(crate) struct Folder {
     wanted: Vec<Wanted>,
     /// The folders that exist when a task starts.
     created: Vec<PathBuf>,
+    /// The wanted files before the setup.
+    unpacked: Listing,
     /// The wanted files before the task.
     before: Listing,
 }
@@ -61,16 +100,13 @@ impl Folder {
         }
         empty(&path)?;
         archives.sort();
-        archives.iter().try_for_each(|archive| archive::unpack(archive, &path))?;
-        let wanted = |text: &String| match Glob::new(text) {
-            _ if text == "." => Wanted::All,
-            Ok(glob) if is_pattern(text) => Wanted::Pattern(glob.compile_matcher()),
-            Ok(_) | Err(_) => Wanted::Path(text.into()),
-        };
-        // New files are never lost, also if nobody has asked for them.
-        let wanted = if out.is_empty() { vec![Wanted::All] } else { out.iter().map(wanted).collect() };
-        let created = out.iter().filter(|text| !is_pattern(text)).map(|text| folder_for(text, command)).collect();
-        Ok(Some(Self { path, archives, wanted, created, before: Listing::new() }))
+        archives.iter().try_for_each(|archive| archive::unpack(File::open(archive)?, &path))?;
+        let (mut wanted, created): (Vec<_>, Vec<_>) = out.iter().map(|text| Wanted::read(text, command)).unzip();
+        // New files are never lost, even if nobody has asked for them.
+        wanted.extend(out.is_empty().then_some(Wanted::All));
+        let created = created.into_iter().flatten().collect();
+        let folder = Self { path, archives, wanted, created, unpacked: Listing::new(), before: Listing::new() };
+        Ok(Some(Self { unpacked: folder.list(), ..folder }))
     }
 
     /// Returns where the archives of the input have each file.
@@ -94,14 +130,11 @@ impl Folder {
         let mut listing = Listing::new();
         let has_patterns = self.wanted.iter().any(|wanted| !matches!(wanted, Wanted::Path(_)));
         if has_patterns {
-            // A pattern may name the output of a compiler, which is marked as a cache.
-            let wants_all = self.wanted.iter().all(|wanted| !matches!(wanted, Wanted::Pattern(_)));
-            let is_skipped = |path: &Path| is_hidden(path) || wants_all && path.is_dir() && is_cache(path);
-            list(&self.path, Path::new(""), &is_skipped, &mut listing);
+            list(&self.path, Path::new(""), &|path| self.is_hidden(path), &mut listing);
             listing.retain(|path, stamp| {
                 self.wanted.iter().any(|wanted| match wanted {
                     Wanted::All => true,
-                    Wanted::Pattern(glob) => *stamp != FOLDER && glob.is_match(path),
+                    Wanted::Pattern(glob) => stamp.modified.is_some() && glob.is_match(path),
                     Wanted::Path(_) => false,
                 })
             });
@@ -114,18 +147,40 @@ impl Folder {
         listing
     }
 
-    /// Returns the wanted files that are new or changed, folders before their contents.
-    pub(crate) fn written(&self) -> Vec<PathBuf> {
-        self.list()
-            .into_iter()
-            .filter(|(path, stamp)| self.before.get(path) != Some(stamp))
-            .map(|(path, _)| path)
-            .collect()
+    /// Returns whether a path only comes back from a named folder.
+    fn is_hidden(&self, path: &Path) -> bool {
+        // A pattern may name the output of a compiler, which is marked as a cache.
+        let wants_all = self.wanted.iter().all(|wanted| !matches!(wanted, Wanted::Pattern(_)));
+        path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".")) || wants_all && is_cache(path)
+    }
+
+    fn is_named(&self, name: &Path) -> bool {
+        self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Path(path) if name.starts_with(path)))
+    }
+
+    /// Returns the wanted files that are new or changed. If the folder `is_reset` between tasks, named paths include what the
+    /// setup has put there.
+    pub(crate) fn written(&self, is_reset: bool) -> Written {
+        let mut written = Written::default();
+        for (name, stamp) in self.list() {
+            let (before, is_named) = (self.before.get(&name), self.is_named(&name));
+            let is_changed = before != Some(&stamp);
+            let is_of_setup = || self.unpacked.get(&name) != Some(&stamp) && !self.created.contains(&name);
+            if is_changed && !is_named && self.is_hidden(&self.path.join(&name)) {
+                written.hidden.extend((!name.ends_with("__pycache__")).then_some(name));
+            } else if is_changed || is_reset && is_named && is_of_setup() {
+                written.files.insert(name, before.is_none() || is_reset && is_changed);
+            }
+        }
+        let above = written.files.keys().flat_map(|name| name.ancestors().skip(1)).filter(|name| self.is_named(name));
+        let above: BTreeSet<_> = above.map(Path::to_owned).collect();
+        written.files.extend(above.into_iter().map(|folder| (folder, false)));
+        written
     }
 
     /// Removes the new ones of these files, once they are packed.
-    pub(crate) fn clear(&self, written: &[PathBuf]) {
-        for relative in written.iter().rev().filter(|path| !self.before.contains_key(*path)) {
+    pub(crate) fn clear(&self, written: &Written) {
+        for relative in written.files.keys().rev().filter(|path| !self.before.contains_key(*path)) {
             let path = self.path.join(relative);
             // A folder stays if it has files that nobody wants.
             let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir(&path));
@@ -143,20 +198,12 @@ fn folder_for(wanted: &str, command: &[String]) -> PathBuf {
     if is_created || path.extension().is_some() { path.parent().unwrap_or(path) } else { path }.to_owned()
 }
 
-fn is_hidden(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
-}
-
-fn stamp(metadata: &Metadata) -> Stamp {
-    if metadata.is_dir() { FOLDER } else { (metadata.len(), metadata.mtime(), metadata.mtime_nsec()) }
-}
-
-/// Adds a file, or a folder with its contents.
+/// Adds a file or a folder, and the contents of a folder unless they are skipped.
 fn add(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> bool, listing: &mut Listing) {
     let path = root.join(relative);
-    let Some(metadata) = fs::symlink_metadata(&path).ok().filter(|_| !is_skipped(&path)) else { return };
-    listing.insert(relative.to_owned(), stamp(&metadata));
-    if metadata.is_dir() {
+    let Ok(metadata) = fs::symlink_metadata(&path) else { return };
+    listing.insert(relative.to_owned(), Stamp::of(&metadata));
+    if metadata.is_dir() && !is_skipped(&path) {
         list(root, relative, is_skipped, listing);
     }
 }

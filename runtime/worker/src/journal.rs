@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::messages::Outcome;
+use crate::{messages::Outcome, parcel::Parcel};
 
 /// The lines of removed results after which the file is written again.
 const SLACK: usize = 1024;
@@ -20,19 +20,16 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Returns the results of an earlier worker, and removes all other files.
+    /// Returns the results of an earlier worker, and removes all other archives.
     pub(crate) fn open(folder: PathBuf) -> io::Result<(Self, VecDeque<Outcome>)> {
         fs::create_dir_all(&folder)?;
         let text = fs::read(folder.join("journal")).unwrap_or_default();
-        let size = |outcome: &Outcome| fs::metadata(archive(&folder, outcome.run)).ok().map(|file| file.len());
+        let is_whole = |it: &Outcome| it.archives().all(|(id, packed)| Parcel::new(&folder, id).size() == packed.size);
         let outcomes = text.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
-        let outcomes: VecDeque<_> = outcomes.filter(|it: &Outcome| it.archive.map(|it| it.size) == size(it)).collect();
-        let needed: BTreeSet<_> = outcomes.iter().map(|outcome| archive(&folder, outcome.run)).collect();
-        for entry in fs::read_dir(&folder)?.flatten().filter(|entry| entry.file_name() != "journal") {
-            if !needed.contains(&entry.path()) {
-                fs::remove_file(entry.path())?;
-            }
-        }
+        let outcomes: VecDeque<_> = outcomes.filter(is_whole).collect();
+        let needed: BTreeSet<_> = outcomes.iter().flat_map(Outcome::archives).map(|(id, _)| id).collect();
+        let found = fs::read_dir(&folder)?.flatten().filter_map(|entry| Parcel::id_of(&entry.path()));
+        found.filter(|id| !needed.contains(id)).for_each(|id| Parcel::new(&folder, id).remove());
         let file = rewrite(&folder, &outcomes)?;
         Ok((Self { folder, file, lines: outcomes.len() }, outcomes))
     }
@@ -43,17 +40,12 @@ impl Journal {
     }
 
     /// Drops the lines of removed results, once there are many. Until then, a restarted worker may report one again.
-    pub(crate) fn shorten(&mut self, waiting: &VecDeque<Outcome>) -> io::Result<()> {
-        if self.lines > 2 * waiting.len() + SLACK {
+    pub(crate) fn shorten(&mut self, waiting: &VecDeque<Outcome>, is_urgent: bool) -> io::Result<()> {
+        if is_urgent || self.lines > 2 * waiting.len() + SLACK {
             (self.file, self.lines) = (rewrite(&self.folder, waiting)?, waiting.len());
         }
         Ok(())
     }
-}
-
-/// Returns the path of the archive with this id.
-pub(crate) fn archive(folder: &Path, id: u64) -> PathBuf {
-    folder.join(id.to_string())
 }
 
 fn line(outcome: &Outcome) -> Vec<u8> {

@@ -11,6 +11,8 @@
 //! | `messages.rs`, `server.rs` | the messages between customer and worker; the worker's end of their connections |
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
+//! | `signals.rs` | how the provider ends a task |
+//! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
 //! | `baseline.rs`, `snapshot.rs` | the state in which each task starts; recording and restoring its files |
 //! | `command.rs`, `shell.rs`, `values.rs` | the command of a task; quoting in its script; the values that it may contain |
@@ -20,16 +22,19 @@ pub mod archive;
 mod baseline;
 mod checkpoints;
 mod clock;
-mod command;
+pub mod command;
 mod diagnosis;
 mod family;
 mod folder;
 mod journal;
 pub mod messages;
+mod parcel;
 mod process;
+mod result;
 mod runner;
 mod server;
 mod shell;
+mod signals;
 mod snapshot;
 mod state;
 #[cfg(test)]
@@ -99,7 +104,10 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         temporary: Vec::from_iter(temporary.filter(|_| is_contained).collect::<BTreeSet<_>>()),
         image_folder: resettable(".".into()).filter(|_| is_contained),
     };
-    serve(settings, listener)
+    let shared = Arc::new(Shared::open(settings)?);
+    signals::listen(&shared)?;
+    work(&shared, listener)?;
+    if shared.lock().is_leaving { signals::exit() } else { Ok(()) }
 }
 
 /// Runs a worker that accepts its customer at `listener`.
@@ -107,9 +115,12 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
 /// # Errors
 /// If it can't write to its folder.
 pub fn serve(settings: Settings, listener: TcpListener) -> io::Result<()> {
-    let shared = Arc::new(Shared::open(settings)?);
-    let (server, watcher) = (Arc::clone(&shared), Arc::clone(&shared));
+    work(&Arc::new(Shared::open(settings)?), listener)
+}
+
+fn work(shared: &Arc<Shared>, listener: TcpListener) -> io::Result<()> {
+    let (server, watcher) = (Arc::clone(shared), Arc::clone(shared));
     thread::Builder::new().spawn(move || server::accept(&server, &listener))?;
     thread::Builder::new().spawn(move || checkpoints::watch(&watcher))?;
-    runner::run(&shared)
+    runner::run(shared)
 }

@@ -132,6 +132,11 @@ pub struct Details {
 }
 
 impl Outcome {
+    /// Returns its archive and its checkpoint, each with its id.
+    pub(crate) fn archives(&self) -> impl Iterator<Item = (u64, Packed)> + use<> {
+        self.archive.map(|archive| (self.run, archive)).into_iter().chain(self.details.checkpoint)
+    }
+
     /// Returns the number of bytes that follow its report.
     pub fn inline(&self) -> Option<u64> {
         self.archive.map(|archive| archive.size).filter(|size| *size <= MAX_INLINE)

@@ -5,7 +5,7 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, Read as _, Write as _},
     os::{fd::OwnedFd, unix::process::CommandExt as _},
-    path::Path,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
         OnceLock,
@@ -15,7 +15,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rear_proto::{tasks::KEY_VARIABLE, workload::Cause};
+use rear_proto::{
+    tasks::{KEY_VARIABLE, STOP_GRACE},
+    workload::Cause,
+};
 use rustix::{
     event::{PollFd, PollFlags, Timespec, poll},
     io::Errno,
@@ -31,11 +34,13 @@ use crate::{
 };
 
 /// The pause between two checks of a program's limits.
-const CHECK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+const CHECK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 /// How long the output of an ended program may still arrive from children that have left its group.
 const LAST_OUTPUT: Duration = Duration::from_millis(200);
-/// The time that a program gets to save its work after SIGTERM, as with Slurm and Kubernetes.
-const STOP_GRACE: Duration = Duration::from_secs(30);
+/// The grace period at the disk limit. It is short, since the program may go on writing.
+const DISK_GRACE: Duration = Duration::from_secs(3);
+/// The shortest pause between two measurements of memory.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
 /// The time that the children of a finished program get to exit by themselves, as the readers of its output do.
 const CHILDREN_GRACE: Duration = Duration::from_millis(500);
 /// The exit codes of shells for a program that is missing, and for one that can't be started.
@@ -44,24 +49,40 @@ const NOT_EXECUTABLE: i32 = 126;
 /// Shells add this to the number of the signal that has ended a program.
 const SIGNALLED: i32 = 128;
 
+/// Why a program must end early.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Halt {
+    /// Nobody needs its result.
+    Cancel,
+    /// Its customer or its provider stops it.
+    Interrupt,
+    DiskLimit,
+}
+
 /// A program with its surroundings.
 pub(crate) struct Process<'a> {
     pub(crate) invocation: Invocation,
     pub(crate) folder: Option<&'a Path>,
+    pub(crate) stdin: Option<&'a Path>,
     /// The folder for its output.
     pub(crate) output: &'a Path,
     pub(crate) time: Option<Duration>,
-    pub(crate) is_cancelled: &'a (dyn Fn() -> bool + Sync),
+    pub(crate) halt: &'a (dyn Fn() -> Option<Halt> + Sync),
     /// Whether its children go on after its end, such as a server that a setup has started.
     pub(crate) keeps_children: bool,
     /// Whether the daemons that it starts count as its children.
     pub(crate) owns_daemons: bool,
 }
 
+#[derive(Default)]
 pub(crate) struct Ended {
+    /// `Lost` after an interruption.
     pub(crate) failure: Option<Cause>,
     /// Its processes, if it has started.
     pub(crate) family: Option<Family>,
+    pub(crate) peak_memory: Option<u64>,
+    /// The files that it was writing when the worker signalled it; `None` if it ended by itself.
+    pub(crate) cut: Option<BTreeSet<PathBuf>>,
 }
 
 /// A running program, as the thread sees it that copies its output.
@@ -73,6 +94,8 @@ struct Watched<'a> {
     /// Whether nobody waits for its other processes any more.
     has_ended: &'a AtomicBool,
     stop: &'a OnceLock<Stop>,
+    cut: BTreeSet<PathBuf>,
+    peak_memory: Option<u64>,
 }
 
 /// Why the worker stops a program, and when it kills it.
@@ -83,19 +106,18 @@ struct Stop {
 
 impl Watched<'_> {
     /// Asks the program to exit, or kills it if it gets no time. Only the first cause counts.
-    fn stop(&self, cause: Cause, grace: Duration) {
+    fn stop(&mut self, cause: Cause, grace: Duration) {
         let is_first = self.stop.set(Stop { cause, deadline: clock::now() + grace }).is_ok();
-        if grace.is_zero() {
-            self.family.signal(Signal::KILL);
-        } else if is_first {
-            self.family.signal(Signal::TERM);
+        if is_first || grace.is_zero() {
+            self.cut.extend(self.family.written_files());
+            self.family.signal(if grace.is_zero() { Signal::KILL } else { Signal::TERM });
         }
     }
 }
 
 impl Process<'_> {
     pub(crate) fn run(&self) -> io::Result<Ended> {
-        let unstarted = |code| Ended { failure: Some(Cause::Exited(code)), family: None };
+        let unstarted = |code| Ended { failure: Some(Cause::Exited(code)), ..Ended::default() };
         let Some((program, args)) = self.invocation.words.split_first() else {
             note(self.output, "the image has no command: name one after --")?;
             return Ok(unstarted(NOT_FOUND));
@@ -104,9 +126,9 @@ impl Process<'_> {
         command.args(args).envs(self.invocation.variables.iter().cloned()).env_remove(KEY_VARIABLE);
         self.folder.map(|folder| command.current_dir(folder));
         let others = self.owns_daemons.then(Others::now).flatten();
-        let (kills, began) = (memory_kills(), clock::now());
-        let spawned =
-            command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0).spawn();
+        let kills = memory_kills();
+        let stdin = self.stdin.map(File::open).transpose()?.map_or_else(Stdio::null, Stdio::from);
+        let spawned = command.stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0).spawn();
         let mut child = match spawned {
             Ok(child) => child,
             Err(error) => {
@@ -120,31 +142,44 @@ impl Process<'_> {
         // Linux then kills the task before the worker.
         let _ = fs::write(format!("/proc/{}/oom_score_adj", child.id()), "1000");
         let pipes = [child.stdout.take().map(OwnedFd::from), child.stderr.take().map(OwnedFd::from)];
-        let (family, has_ended, stop) = (Family { leader: pid, others }, AtomicBool::new(false), OnceLock::new());
-        let has_exited = AtomicBool::new(false);
-        let (status, cut_off) = thread::scope(|scope| {
-            let pipes = pipes.map(|pipe| pipe.map(File::from));
-            let watched =
-                Watched { family: &family, began, has_exited: &has_exited, has_ended: &has_ended, stop: &stop };
-            thread::Builder::new().spawn_scoped(scope, move || self.watch(&watched, pipes))?;
-            let status = wait_for(pid);
+        let family = Family { leader: pid, others };
+        let ended = self.supervise(&family, pipes.map(|pipe| pipe.map(File::from)), kills)?;
+        Ok(Ended { family: Some(family), ..ended })
+    }
+
+    /// Waits for a started program. Before it, Linux had killed so many processes for lack of memory.
+    fn supervise(&self, family: &Family, pipes: [Option<File>; 2], kills: u64) -> io::Result<Ended> {
+        let (has_exited, has_ended, stop) = (&AtomicBool::new(false), &AtomicBool::new(false), &OnceLock::new());
+        let (began, mut cut) = (clock::now(), BTreeSet::new());
+        let mut watched =
+            Watched { family, began, has_exited, has_ended, stop, cut: BTreeSet::new(), peak_memory: None };
+        let (status, cut_off, halt) = thread::scope(|scope| {
+            thread::Builder::new().spawn_scoped(scope, || self.watch(&mut watched, pipes))?;
+            let (status, halt) = (wait_for(family.leader), (self.halt)());
             has_exited.store(true, Ordering::Relaxed);
             let deadline = stop.get().map_or_else(|| clock::now() + CHILDREN_GRACE, |stop| stop.deadline);
             let cut_off = if self.keeps_children { Vec::new() } else { family.wait_until(deadline) };
             if !cut_off.is_empty() {
+                cut = family.written_files();
                 family.kill();
             }
             has_ended.store(true, Ordering::Relaxed);
-            io::Result::Ok((status?, cut_off))
+            io::Result::Ok((status?, cut_off, halt))
         })?;
+        let lacked_memory = memory_kills() > kills;
+        if lacked_memory {
+            note(self.output, &diagnosis::out_of_memory())?;
+        }
         let failure = match stop.get() {
             Some(stop) => Some(stop.cause),
-            None if memory_kills() > kills => {
-                note(self.output, &diagnosis::out_of_memory()).map(|()| Some(Cause::OutOfMemory))?
-            }
+            // A machine that shuts down signals the program along with the worker.
+            None if halt == Some(Halt::Interrupt) => Some(Cause::Lost),
+            None if lacked_memory => Some(Cause::OutOfMemory),
             None => self.judge(status, &cut_off)?,
         };
-        Ok(Ended { failure, family: Some(family) })
+        cut.append(&mut watched.cut);
+        let peak_memory = lacked_memory.then(diagnosis::memory_limit).flatten().or(watched.peak_memory);
+        Ok(Ended { failure, family: None, peak_memory, cut: stop.get().filter(|_| !lacked_memory).map(|_| cut) })
     }
 
     /// Returns the failure of a program that has ended by itself, and notes what its exit code doesn't show.
@@ -163,22 +198,26 @@ impl Process<'_> {
         Ok(status.exit_status().map_or(Some(Cause::Crashed), |code| (code != 0).then_some(Cause::Exited(code))))
     }
 
-    /// Stops the program if its time is over, or nobody needs it.
-    fn enforce_limits(&self, watched: &Watched<'_>) {
-        if (self.is_cancelled)() || watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now()) {
-            watched.stop(Cause::Lost, Duration::ZERO);
-        } else if !watched.has_exited.load(Ordering::Relaxed)
-            && self.time.is_some_and(|time| clock::now() - watched.began > time)
-        {
-            watched.stop(Cause::TimeLimit, STOP_GRACE);
+    /// Stops the program if its time is over, or it must halt.
+    fn enforce_limits(&self, watched: &mut Watched<'_>) {
+        let is_overdue = watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now());
+        match if is_overdue { Some(Halt::Cancel) } else { (self.halt)() } {
+            Some(Halt::Cancel) => watched.stop(Cause::Lost, Duration::ZERO),
+            _ if watched.has_exited.load(Ordering::Relaxed) => {}
+            Some(Halt::Interrupt) => watched.stop(Cause::Lost, STOP_GRACE.to_std()),
+            Some(Halt::DiskLimit) => watched.stop(Cause::DiskLimit, DISK_GRACE),
+            None if self.time.is_some_and(|time| clock::now() - watched.began > time) => {
+                watched.stop(Cause::TimeLimit, STOP_GRACE.to_std());
+            }
+            None => {}
         }
     }
 
     /// Copies the output until the program has ended.
-    fn watch(&self, watched: &Watched<'_>, mut pipes: [Option<File>; 2]) {
+    fn watch(&self, watched: &mut Watched<'_>, mut pipes: [Option<File>; 2]) {
         let Watched { began, has_ended, .. } = *watched;
         let (mut files, mut buffer) = ([None, None], vec![0; 64 << 10]);
-        let mut ended_at = None;
+        let (mut ended_at, mut next_measurement) = (None, began);
         loop {
             let is_open = pipes.iter().any(Option::is_some);
             if has_ended.load(Ordering::Relaxed) {
@@ -187,6 +226,10 @@ impl Process<'_> {
                 }
             } else {
                 self.enforce_limits(watched);
+            }
+            if clock::now() >= next_measurement {
+                watched.peak_memory = watched.peak_memory.max(diagnosis::memory_used());
+                next_measurement = clock::now() + MEMORY_INTERVAL;
             }
             if !is_open {
                 // The pipes close a moment before the end, unless the program has closed them itself.

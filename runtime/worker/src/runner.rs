@@ -3,25 +3,28 @@
 use std::{
     fs::{self, File},
     io,
-    path::{Path, PathBuf},
+    path::PathBuf,
+    thread,
+    time::Duration,
 };
 
-use kernel::Span;
+use kernel::{Quantity, Span};
 use rear_proto::{
-    tasks::{Brief, COUNT_VARIABLE, TASK_VARIABLE, TaskEnd},
+    tasks::{Brief, COUNT_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd},
     workload::Cause,
 };
 
 use crate::{
-    archive::{self, FILES, MAX_FILES, STREAMS},
+    archive,
     baseline::Baseline,
-    clock,
+    checkpoints, clock,
     command::{Invocation, Task},
-    folder::{self, Folder},
-    messages::{self, Outcome, Packed, heartbeat},
-    process::{Ended, Process, note},
+    folder::{self, Folder, Written},
+    messages::{self, Details, Outcome, heartbeat},
+    process::{Ended, Halt, Process, note},
+    result::{self, Selection},
     state::{Running, Shared},
-    values::{VALUES_FILE, Values},
+    values::{STDIN_FILE, VALUES_FILE, Values},
 };
 
 /// The variable with the number of a task's attempt.
@@ -36,11 +39,14 @@ const UNBUFFERED_VARIABLE: &str = "PYTHONUNBUFFERED";
 const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU_COUNT"];
 /// The way around the cost of independent tasks.
 const SHARING: &str = "if tasks may see each other's files, pass --shared-folder";
+/// The pause after a task has exceeded the disk limit, in which the provider sees that the space is free again.
+const AFTER_EXCESS: Duration = Duration::from_secs(3);
 
 struct Runner<'a> {
     shared: &'a Shared,
     brief: Brief,
     values: Values,
+    stdin: Option<PathBuf>,
     folder: Option<Folder>,
     /// Whether the input is unpacked, and the setup has succeeded.
     is_set_up: bool,
@@ -50,7 +56,7 @@ struct Runner<'a> {
     defaults: Vec<(String, String)>,
 }
 
-/// Runs tasks, until there are none and the customer has been away for a lease.
+/// Runs tasks, until there are none and the customer has been away for a lease, or the provider stops the worker.
 pub(crate) fn run(shared: &Shared) -> io::Result<()> {
     let values = match fs::read(shared.settings.input.join(VALUES_FILE)) {
         Ok(bytes) => serde_json::from_slice(&bytes)?,
@@ -58,8 +64,17 @@ pub(crate) fn run(shared: &Shared) -> io::Result<()> {
         Err(error) => return Err(error),
     };
     let Some((first, brief)) = next(shared) else { return Ok(()) };
-    let mut runner =
-        Runner { shared, brief, values, folder: None, is_set_up: false, baseline: None, defaults: default_variables() };
+    let stdin = Some(shared.settings.input.join(STDIN_FILE)).filter(|file| file.exists());
+    let mut runner = Runner {
+        shared,
+        brief,
+        values,
+        stdin,
+        folder: None,
+        is_set_up: false,
+        baseline: None,
+        defaults: default_variables(),
+    };
     runner.run(first)?;
     while let Some((running, _)) = next(shared) {
         runner.run(running)?;
@@ -72,12 +87,13 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
     loop {
         let mut state = shared.lock();
         if let Some(attempt) = state.next() {
-            let running = Running { attempt, run: messages::new_id(), is_cancelled: false, checkpoint: None };
+            let running = Running { attempt, run: messages::new_id(), halt: None, is_saving: false, checkpoint: None };
             state.running = Some(running);
             drop(state);
             return shared.change(|state| Some((running, state.brief.clone()?)));
         }
-        if state.alone_for() >= state.lease().to_std().max(heartbeat(state.lease()) * 2) {
+        let has_left = state.is_leaving && (state.results.is_empty() || state.alone_since.is_some());
+        if has_left || state.alone_for() >= state.lease().to_std().max(heartbeat(state.lease()) * 2) {
             state.has_ended = true;
             return None;
         }
@@ -94,30 +110,31 @@ impl Runner<'_> {
         let (started, began) = (clock::time(), clock::now());
         let task = Task { number: attempt.task, values: self.values.of(attempt.task) };
         let ran = prepared
-            .and_then(|failure| if failure.is_some() { Ok(failure) } else { self.run_task(&task, attempt.number) });
-        let mut failure = ran.or_else(|error| note(&output, &error.to_string()).map(|()| Some(cause_of(&error))))?;
-        let (duration, value) = (Span::from_std(clock::now() - began), task.value());
-        let written = self.folder.as_ref().filter(|_| is_prepared).map(Folder::written).unwrap_or_default();
-        if written.len() > MAX_FILES {
-            note(&output, &format!("the task has written {} files; the first {MAX_FILES} come back", written.len()))?;
-            failure = failure.or(Some(Cause::DiskLimit));
-        }
-        let is_cancelled = shared.lock().running.is_none_or(|running| running.is_cancelled);
-        let mut archive =
-            if is_cancelled { Ok(None) } else { self.pack(run, &written[..written.len().min(MAX_FILES)]) };
-        if let Err(error) = &archive {
-            note(&output, &format!("cannot pack the files of the task: {error}"))?;
-            (failure, archive) = (failure.or(Some(cause_of(error))), self.pack(run, &[]));
-        }
-        let outcome = Outcome { run, end: TaskEnd { attempt, failure, duration }, started, value, archive: archive? };
+            .and_then(|failure| failure.map_or_else(|| self.run_task(&task, attempt.number), |it| Ok(failed(it))));
+        let ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
+        let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
+        let folder = self.folder.as_ref().filter(|_| is_prepared);
+        let written = folder.map(|folder| folder.written(self.baseline.is_some())).unwrap_or_default();
+        let is_wanted = shared.lock().attempt().is_some();
+        let outcome = is_wanted.then(|| {
+            let (details, value) = (self.details(&ended)?, task.value());
+            self.pack(Outcome { run, end, started, value, archive: None, details }, &written)
+        });
+        let outcome = outcome.transpose()?;
         // The customer sees the task either running or finished.
-        let unfetched = shared.change(|state| {
-            let checkpoint = state.running.take().and_then(|running| running.checkpoint);
-            if is_cancelled { Ok(checkpoint) } else { state.add(outcome).map(|()| checkpoint) }
+        let halt = shared.change(|state| {
+            let halt = state.running.and_then(|running| running.halt);
+            state.finish(outcome).map(|()| halt)
         })?;
-        unfetched.iter().for_each(|(id, _)| drop(fs::remove_file(shared.archive(*id))));
         ["output", "checkpoint"].iter().try_for_each(|name| folder::empty(&shared.path(name)))?;
         self.folder.iter().for_each(|folder| folder.clear(&written));
+        if matches!(halt, Some(Halt::DiskLimit | Halt::Cancel)) {
+            // Its temporary files must not wait for the next task, which reports it if they can't be removed.
+            let _ = self.baseline.as_mut().map(Baseline::reset);
+        }
+        if halt == Some(Halt::DiskLimit) {
+            thread::sleep(AFTER_EXCESS);
+        }
         Ok(())
     }
 
@@ -136,10 +153,14 @@ impl Runner<'_> {
         }
         if let Some(setup) = self.brief.setup.as_ref().filter(|_| !self.is_set_up) {
             let words = ["sh", "-c", setup].map(str::to_owned).into();
-            let Ended { failure, family } = self.start(Invocation { words, variables: Vec::new() }, true)?;
+            let Ended { failure, family, .. } = self.start(Invocation { words, variables: Vec::new() }, true)?;
             self.baseline.as_mut().map_or(Ok(()), |it| it.note_setup(family, failure.is_none()))?;
             if failure.is_some() {
-                return note(&output, "the setup failed").map(|()| failure);
+                return note(
+                    &output,
+                    if failure == Some(Cause::Lost) { "the setup was interrupted" } else { "the setup failed" },
+                )
+                .map(|()| failure);
             }
         }
         self.is_set_up = true;
@@ -159,11 +180,12 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Option<Cause>> {
+    fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
         let (checkpoint, restored) = (self.shared.path("checkpoint"), self.shared.restored(task.number));
-        if restored.exists() {
-            archive::unpack(&restored, &checkpoint)?;
+        if let Ok(archive) = File::open(&restored) {
+            // Without its name, the archive isn't charged to the job.
             fs::remove_file(restored)?;
+            archive::unpack(archive, &checkpoint)?;
         }
         let mut invocation = task.invocation(&self.shared.settings.command)?;
         let variables = [
@@ -174,7 +196,9 @@ impl Runner<'_> {
             (CHECKPOINT_VARIABLE, checkpoint.to_string_lossy().into_owned()),
         ];
         invocation.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
-        self.start(invocation, false).map(|ended| ended.failure)
+        let mark = |is_saving| self.shared.lock().running.iter_mut().for_each(|it| it.is_saving = is_saving);
+        mark(true);
+        self.start(invocation, false).inspect(|_| mark(false))
     }
 
     fn start(&self, mut invocation: Invocation, is_setup: bool) -> io::Result<Ended> {
@@ -183,27 +207,64 @@ impl Runner<'_> {
         let process = Process {
             invocation,
             folder: self.folder.as_ref().map(|folder| &*folder.path),
+            stdin: self.stdin.as_deref().filter(|_| !is_setup),
             output: &shared.path("output"),
             time: self.brief.time.filter(|_| !is_setup).map(Span::to_std),
             // The next task needs the setup, too.
-            is_cancelled: &|| !is_setup && shared.lock().running.is_none_or(|running| running.is_cancelled),
+            halt: &|| shared.lock().running?.halt.filter(|halt| !is_setup || *halt != Halt::Cancel),
             keeps_children: is_setup,
             owns_daemons: !shared.settings.shares_folder,
         };
         process.run()
     }
 
-    /// Packs the output and these files; `None` if there is nothing.
-    fn pack(&self, run: u64, written: &[PathBuf]) -> io::Result<Option<Packed>> {
-        let (output, work) = (self.shared.path("output"), self.shared.path("work"));
-        let streams = STREAMS.into_iter().map(|name| (output.join(name), PathBuf::from(name)));
-        let files = written.iter().map(|file| (work.join(file), Path::new(FILES).join(file)));
-        let all: Vec<_> = streams.filter(|(path, _)| path.exists()).chain(files).collect();
-        if all.is_empty() {
-            return Ok(None);
-        }
-        archive::pack(all, File::create(self.shared.archive(run))?).map(Some)
+    /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
+    fn details(&self, ended: &Ended) -> io::Result<Details> {
+        let is_fetched = self.shared.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
+        let last =
+            ended.cut.as_ref().filter(|_| is_fetched).map_or(Ok(None), |cut| checkpoints::last(self.shared, cut));
+        let checkpoint = last.or_else(|error| {
+            note(&self.shared.path("output"), &format!("the checkpoint was not updated: {error}")).map(|()| None)
+        })?;
+        let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE)
+            .map(|it| format!("the image's entrypoint ({it}) was skipped: to run it, pass --use-entrypoint"));
+        Ok(Details {
+            version: Some(messages::VERSION),
+            is_interrupted: ended.failure == Some(Cause::Lost),
+            checkpoint,
+            peak_memory: ended.peak_memory,
+            notes: skipped.into_iter().collect(),
+        })
     }
+
+    /// Adds the output and the written files to a result.
+    fn pack(&self, mut outcome: Outcome, written: &Written) -> io::Result<Outcome> {
+        let (output, parcel, storage) =
+            (self.shared.path("output"), self.shared.parcel(outcome.run), self.brief.storage);
+        let Selection { files, is_too_large, notes } =
+            result::select(written, &self.shared.path("work"), &output, storage)?;
+        outcome.details.notes.extend(notes);
+        let failure = &mut outcome.end.failure;
+        *failure = failure.or(is_too_large.then_some(Cause::DiskLimit));
+        if *failure == Some(Cause::DiskLimit) && files.len() < archive::MAX_FILES {
+            note(
+                &output,
+                &format!("the task exceeded its disk limit of {}: raise it with --disk", Quantity::bytes(storage)),
+            )?;
+        }
+        outcome.archive =
+            parcel.pack(&Vec::from_iter(result::streams(&output).into_iter().chain(files))).or_else(|error| {
+                parcel.remove();
+                *failure = failure.or(Some(cause_of(&error)));
+                note(&output, &format!("cannot pack the files of the task: {error}"))?;
+                parcel.pack(&result::streams(&output))
+            })?;
+        Ok(outcome)
+    }
+}
+
+fn failed(cause: Cause) -> Ended {
+    Ended { failure: Some(cause), ..Ended::default() }
 }
 
 fn default_variables() -> Vec<(String, String)> {

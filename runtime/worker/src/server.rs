@@ -4,17 +4,16 @@ use std::{
     fs::{self, File},
     io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write as _},
     net::{Shutdown, TcpListener, TcpStream},
+    os::unix::fs::FileExt as _,
     sync::Arc,
     thread,
     time::Duration,
 };
 
-use rear_proto::tasks::Brief;
-
 use crate::{
     archive::STREAMS,
     clock,
-    messages::{self, Call, MAX_OUTPUT, OUTPUT_WAIT, Opening, Order, OutputPart, Report, WINDOW, heartbeat},
+    messages::{self, Call, Hello, MAX_OUTPUT, OUTPUT_WAIT, Opening, Order, OutputPart, Report, WINDOW, heartbeat},
     state::Shared,
 };
 
@@ -45,12 +44,8 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
         return Err(io::ErrorKind::PermissionDenied.into());
     }
     match call {
-        Call::Control(brief) => control(shared, &stream, brief),
-        Call::Fetch { id, from } => {
-            let mut file = File::open(shared.archive(id))?;
-            file.seek(SeekFrom::Start(from))?;
-            io::copy(&mut file, &mut stream).map(drop)
-        }
+        Call::Control(hello) => control(shared, &stream, hello),
+        Call::Fetch { id, from } => send(shared, &mut stream, id, from),
         Call::Output { task, run, from } => output(shared, &mut stream, task, run, from),
         Call::Restore { task, size } => {
             let part = shared.path("restored").join(format!("{}.part", messages::new_id()));
@@ -65,11 +60,26 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
     }
 }
 
+/// Sends a result or a checkpoint, from an offset on.
+fn send(shared: &Shared, stream: &mut TcpStream, id: u64, mut from: u64) -> io::Result<()> {
+    let checkpoint = {
+        let state = shared.lock();
+        state.running.and_then(|running| running.checkpoint).filter(|it| it.0 == id).and(state.checkpoint.clone())
+    };
+    let Some(file) = checkpoint else { return shared.parcel(id).send(from, stream) };
+    let mut piece = vec![0; 256 << 10];
+    while let count @ 1.. = file.read_at(&mut piece, from)? {
+        stream.write_all(&piece[..count])?;
+        from += count as u64;
+    }
+    Ok(())
+}
+
 /// Receives plans and sends reports, until the connection breaks or another one replaces it.
-fn control(shared: &Shared, stream: &TcpStream, brief: Brief) -> io::Result<()> {
-    let interval = heartbeat(brief.lease);
+fn control(shared: &Shared, stream: &TcpStream, hello: Hello) -> io::Result<()> {
+    let interval = heartbeat(hello.brief.lease);
     stream.set_read_timeout(Some(interval * 3))?;
-    let connection = shared.change(|state| state.begin_connection(brief));
+    let connection = shared.change(|state| state.begin_connection(hello));
     let end = || {
         shared.change(|state| {
             if state.connection == connection {
@@ -112,7 +122,8 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
                 && let Some(size) = outcome.inline()
             {
                 // If a task has removed the archive, the customer finds it damaged, and has the task run again.
-                let bytes = fs::read(shared.archive(outcome.run)).unwrap_or_default();
+                let mut bytes = Vec::new();
+                let _ = shared.parcel(outcome.run).send(0, &mut bytes);
                 io::copy(&mut bytes.chain(io::repeat(0)).take(size), &mut stream)?;
             }
         }

@@ -2,9 +2,10 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
-    fs, io,
+    fs::{self, File},
+    io,
     path::PathBuf,
-    sync::{Condvar, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -13,12 +14,16 @@ use rear_proto::tasks::{Attempt, Brief, Plan, Progress, Share};
 
 use crate::{
     Settings, clock, folder,
-    journal::{self, Journal},
-    messages::{Outcome, Packed, WINDOW, heartbeat},
+    journal::Journal,
+    messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat},
+    parcel::Parcel,
+    process::Halt,
 };
 
 /// The lease before the customer has named its own.
 const DEFAULT_LEASE: Span = Span::secs(60);
+/// Waiting results of up to this many bytes are not to blame when a task exceeds the disk limit.
+const NEGLIGIBLE: u64 = 1 << 20;
 
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
@@ -31,17 +36,24 @@ pub(crate) struct Shared {
 pub(crate) struct Running {
     pub(crate) attempt: Attempt,
     pub(crate) run: u64,
-    /// Whether the plan no longer has it.
-    pub(crate) is_cancelled: bool,
+    /// Why it must end early.
+    pub(crate) halt: Option<Halt>,
+    /// Whether the checkpoint folder belongs to its program: it is neither being restored nor being packed.
+    pub(crate) is_saving: bool,
     /// Its checkpoint, until the customer has it.
     pub(crate) checkpoint: Option<(u64, Packed)>,
 }
 
 pub(crate) struct State {
     pub(crate) brief: Option<Brief>,
+    pub(crate) customer_version: u32,
     queue: VecDeque<Attempt>,
     share: Share,
     pub(crate) running: Option<Running>,
+    /// The archive of its checkpoint.
+    pub(crate) checkpoint: Option<Arc<File>>,
+    /// The files that were open for writing at its latest checkpoint, such as logs.
+    pub(crate) open_at_checkpoint: BTreeSet<PathBuf>,
     /// The attempts that have ended, as long as a plan may still name them.
     done: BTreeSet<Attempt>,
     /// The results that wait, oldest first.
@@ -49,6 +61,8 @@ pub(crate) struct State {
     /// The bytes of their archives.
     bytes: u64,
     input_bytes: u64,
+    /// Whether tasks need so much storage that each waits until the results before it are gone.
+    is_tight: bool,
     /// How many of them the present connection has got.
     pub(crate) reported: usize,
     journal: Journal,
@@ -56,6 +70,8 @@ pub(crate) struct State {
     pub(crate) connection: u64,
     /// Since when there is none.
     pub(crate) alone_since: Option<Instant>,
+    /// Whether the provider is stopping the container.
+    pub(crate) is_leaving: bool,
     pub(crate) has_ended: bool,
 }
 
@@ -64,10 +80,13 @@ impl Shared {
         let (journal, results) = Journal::open(settings.folder.join("results"))?;
         let state = State {
             brief: None,
+            customer_version: 0,
             queue: VecDeque::new(),
             share: Share::default(),
             running: None,
-            done: results.iter().map(|outcome| outcome.end.attempt).collect(),
+            checkpoint: None,
+            open_at_checkpoint: BTreeSet::new(),
+            done: results.iter().filter_map(ended).collect(),
             bytes: results.iter().map(size).sum(),
             input_bytes: fs::read_dir(&settings.input)
                 .into_iter()
@@ -81,6 +100,8 @@ impl Shared {
             journal,
             connection: 0,
             alone_since: Some(clock::now()),
+            is_tight: false,
+            is_leaving: false,
             has_ended: false,
         };
         let shared = Self { settings, state: Mutex::new(state), changed: Condvar::new() };
@@ -95,8 +116,8 @@ impl Shared {
         self.settings.folder.join(name)
     }
 
-    pub(crate) fn archive(&self, id: u64) -> PathBuf {
-        journal::archive(&self.path("results"), id)
+    pub(crate) fn parcel(&self, id: u64) -> Parcel {
+        Parcel::new(&self.path("results"), id)
     }
 
     /// Returns the path of the checkpoint that the customer has sent for a task.
@@ -123,9 +144,13 @@ impl Shared {
     /// Removes results and checkpoints that the customer no longer needs.
     pub(crate) fn remove(&self, ids: &[u64]) -> io::Result<()> {
         let ids: BTreeSet<_> = ids.iter().copied().collect();
-        self.change(|state| state.remove(&ids))?;
-        ids.into_iter().for_each(|id| drop(fs::remove_file(self.archive(id))));
-        Ok(())
+        let state = self.lock();
+        let confirmed = state.results.iter().take(state.reported).filter(|outcome| ids.contains(&outcome.run));
+        let archives: Vec<_> = confirmed.flat_map(Outcome::archives).collect();
+        drop(state);
+        // The next task may be waiting for their storage.
+        archives.into_iter().for_each(|(id, _)| self.parcel(id).remove());
+        self.change(|state| state.remove(&ids))
     }
 }
 
@@ -138,12 +163,41 @@ impl State {
         self.alone_since.map_or(Duration::ZERO, |since| clock::now() - since)
     }
 
-    pub(crate) fn follow(&mut self, Plan { tasks, share }: Plan) {
-        let running = self.running.as_mut().filter(|running| !running.is_cancelled);
-        let attempt = running.as_ref().map(|running| running.attempt);
-        running.into_iter().for_each(|running| running.is_cancelled = !tasks.contains(&running.attempt));
+    /// Returns the attempt that runs, and will have a result.
+    pub(crate) fn attempt(&self) -> Option<Attempt> {
+        self.running.filter(|running| running.halt != Some(Halt::Cancel)).map(|running| running.attempt)
+    }
+
+    /// Ends the running task. Only the first cause counts.
+    pub(crate) fn halt(&mut self, cause: Halt) {
+        let Some(running) = self.running.as_mut().filter(|running| running.halt.is_none()) else { return };
+        running.halt = Some(cause);
+        // The results of other tasks have taken part of its storage, so it runs again once they are gone.
+        if cause == Halt::DiskLimit && self.bytes > NEGLIGIBLE {
+            (running.halt, self.is_tight) = (Some(Halt::Cancel), true);
+            self.queue.push_front(running.attempt);
+        }
+    }
+
+    /// Interrupts the running task, and begins no other one.
+    pub(crate) fn leave(&mut self) {
+        self.is_leaving = true;
+        self.halt(Halt::Interrupt);
+    }
+
+    /// Ends the running task, with its result if anybody wants that.
+    pub(crate) fn finish(&mut self, outcome: Option<Outcome>) -> io::Result<()> {
+        (self.running, self.checkpoint, self.open_at_checkpoint) = (None, None, BTreeSet::new());
+        outcome.map_or(Ok(()), |outcome| self.add(outcome))
+    }
+
+    pub(crate) fn follow(&mut self, Assignment { plan: Plan { tasks, share }, interrupts }: Assignment) {
+        let attempt = self.attempt();
+        if attempt.is_some_and(|attempt| !tasks.contains(&attempt)) {
+            self.halt(if interrupts { Halt::Interrupt } else { Halt::Cancel });
+        }
         let mut named: BTreeSet<_> = tasks.iter().copied().collect();
-        named.extend(self.results.iter().map(|outcome| outcome.end.attempt));
+        named.extend(self.results.iter().filter_map(ended));
         self.done.retain(|done| named.contains(done));
         self.queue = tasks.into_iter().filter(|task| Some(*task) != attempt).collect();
         self.share = share;
@@ -151,7 +205,10 @@ impl State {
 
     /// Removes and returns the next task. There is none while results take half of the storage that the input leaves.
     pub(crate) fn next(&mut self) -> Option<Attempt> {
-        self.brief.as_ref().filter(|brief| self.bytes <= brief.storage.saturating_sub(self.input_bytes) / 2)?;
+        let half = self.brief.as_ref()?.storage.saturating_sub(self.input_bytes) / 2;
+        if self.is_leaving || self.bytes > if self.is_tight { NEGLIGIBLE } else { half } {
+            return None;
+        }
         // A customer that closes the slot disconnects a moment before.
         let is_away = self.alone_for() >= heartbeat(self.lease());
         loop {
@@ -163,9 +220,9 @@ impl State {
         }
     }
 
-    pub(crate) fn add(&mut self, outcome: Outcome) -> io::Result<()> {
+    fn add(&mut self, outcome: Outcome) -> io::Result<()> {
         self.journal.add(&outcome)?;
-        self.done.insert(outcome.end.attempt);
+        self.done.extend(ended(&outcome));
         self.bytes += size(&outcome);
         self.results.push_back(outcome);
         Ok(())
@@ -173,6 +230,8 @@ impl State {
 
     fn remove(&mut self, ids: &BTreeSet<u64>) -> io::Result<()> {
         let reported: Vec<_> = self.results.drain(..self.reported).collect();
+        // An interruption that is reported twice could be taken for that of a later run.
+        let has_interruption = reported.iter().any(|outcome| outcome.details.is_interrupted);
         for outcome in reported.into_iter().rev() {
             if ids.contains(&outcome.run) {
                 (self.bytes, self.reported) = (self.bytes - size(&outcome), self.reported - 1);
@@ -180,26 +239,28 @@ impl State {
                 self.results.push_front(outcome);
             }
         }
-        if let Some(running) = &mut self.running {
-            running.checkpoint.take_if(|(id, _)| ids.contains(id));
+        if self.running.as_mut().and_then(|running| running.checkpoint.take_if(|(id, _)| ids.contains(id))).is_some() {
+            self.checkpoint = None;
         }
-        self.journal.shorten(&self.results)
+        self.journal.shorten(&self.results, has_interruption)
     }
 
     /// Returns the running task, and the finished ones whose results the customer has yet to get.
     pub(crate) fn progress(&self) -> Progress {
-        let is_missing =
-            |at: usize, outcome: &Outcome| at >= self.reported || outcome.inline() != outcome.archive.map(|it| it.size);
+        let is_missing = |at: usize, outcome: &Outcome| {
+            at >= self.reported
+                || outcome.inline() != outcome.archive.map(|it| it.size)
+                || outcome.details.is_interrupted
+                || outcome.details.checkpoint.is_some()
+        };
         let results = self.results.iter().enumerate().take(4 * WINDOW).filter(|(at, outcome)| is_missing(*at, outcome));
-        Progress {
-            running: self.running.filter(|running| !running.is_cancelled).map(|running| running.attempt),
-            finished: results.map(|(_, outcome)| outcome.end.attempt).collect(),
-        }
+        Progress { running: self.attempt(), finished: results.map(|(_, outcome)| outcome.end.attempt).collect() }
     }
 
     /// Forgets the ends that the customer has confirmed: a new connection may ask for those tasks again.
-    pub(crate) fn begin_connection(&mut self, brief: Brief) -> u64 {
-        self.done = self.results.iter().map(|outcome| outcome.end.attempt).collect();
+    pub(crate) fn begin_connection(&mut self, Hello { brief, version }: Hello) -> u64 {
+        self.customer_version = version;
+        self.done = self.results.iter().filter_map(ended).collect();
         (self.brief, self.reported, self.alone_since) = (Some(brief), 0, None);
         self.connection += 1;
         self.connection
@@ -207,5 +268,10 @@ impl State {
 }
 
 fn size(outcome: &Outcome) -> u64 {
-    outcome.archive.map_or(0, |archive| archive.size)
+    outcome.archives().map(|(_, archive)| archive.size).sum()
+}
+
+/// Returns the attempt of a result, unless that may run again.
+fn ended(outcome: &Outcome) -> Option<Attempt> {
+    (!outcome.details.is_interrupted).then_some(outcome.end.attempt)
 }

@@ -3,6 +3,7 @@
 
 mod endings;
 mod independence;
+mod results;
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +21,7 @@ use rear_proto::{
 use tempfile::TempDir;
 
 use super::*;
-use crate::messages::{Call, Opening, Order, Outcome, Report, read, write};
+use crate::messages::{Assignment, Call, Hello, Opening, Order, Outcome, Report, VERSION, read, write};
 
 const KEY: Key = Key([7; 16]);
 
@@ -28,6 +29,7 @@ struct Worker {
     folder: TempDir,
     script: String,
     address: SocketAddr,
+    shared: Arc<Shared>,
     thread: JoinHandle<io::Result<()>>,
 }
 
@@ -49,7 +51,14 @@ impl Worker {
             image_folder: None,
         };
         let address = listener.local_addr().unwrap();
-        Self { folder, script, address, thread: thread::spawn(move || serve(settings, listener)) }
+        let shared = Arc::new(Shared::open(settings).unwrap());
+        Self {
+            folder,
+            script,
+            address,
+            shared: Arc::clone(&shared),
+            thread: thread::spawn(move || work(&shared, listener)),
+        }
     }
 
     fn call(&self, key: Key, call: Call) -> TcpStream {
@@ -58,9 +67,21 @@ impl Worker {
         stream
     }
 
+    fn fetch(&self, id: u64, from: u64) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.call(KEY, Call::Fetch { id, from }).read_to_end(&mut bytes).unwrap();
+        bytes
+    }
+
+    /// Waits until a task has printed something.
+    fn wait_for_output(&self, task: u32) {
+        let part = || read(&mut self.call(KEY, Call::Output { task, run: None, from: [0; 2] })).unwrap();
+        while !matches!(part(), Some(messages::OutputPart { sizes: [(1..), _], .. })) {}
+    }
+
     /// Returns a connection for plans, and the first report.
     fn connect(&self, brief: Brief) -> (Customer, Progress) {
-        let mut stream = self.call(KEY, Call::Control(brief));
+        let mut stream = self.call(KEY, Call::Control(Hello { brief, version: VERSION }));
         let Report::Progress(progress) = read(&mut stream).unwrap() else {
             panic!("the first report must be of progress")
         };
@@ -77,8 +98,8 @@ struct Customer(TcpStream);
 
 impl Customer {
     fn plan(&mut self, tasks: &[u32], share: Share) {
-        write(&mut self.0, &Order::Plan(Plan { tasks: tasks.iter().copied().map(Attempt::first).collect(), share }))
-            .unwrap();
+        let plan = Plan { tasks: tasks.iter().copied().map(Attempt::first).collect(), share };
+        write(&mut self.0, &Order::Plan(Assignment { plan, interrupts: false })).unwrap();
     }
 
     /// Returns the first report that `pick` takes.
@@ -102,13 +123,16 @@ impl Customer {
         let outcome = self.report(|report| if let Report::Ended(outcome) = report { Some(outcome) } else { None });
         let mut bytes = vec![0; usize::try_from(outcome.inline().unwrap_or(0)).unwrap()];
         self.0.read_exact(&mut bytes).unwrap();
-        let mut archive = tar::Archive::new(&bytes[..]);
-        let file = |mut entry: tar::Entry<'_, _>| {
-            (entry.path().unwrap().display().to_string(), io::read_to_string(&mut entry).unwrap())
-        };
-        let files = archive.entries().unwrap().map(|entry| file(entry.unwrap())).collect();
-        (outcome, files)
+        (outcome, files_in(&bytes))
     }
+}
+
+fn files_in(archive: &[u8]) -> BTreeMap<String, String> {
+    let file = |mut entry: tar::Entry<'_, _>| {
+        (entry.path().unwrap().display().to_string(), io::read_to_string(&mut entry).unwrap())
+    };
+    let mut archive = tar::Archive::new(archive);
+    archive.entries().unwrap().map(Result::unwrap).filter(|it| !it.header().entry_type().is_dir()).map(file).collect()
 }
 
 fn files(entries: &[(&str, &str)]) -> BTreeMap<String, String> {
@@ -191,7 +215,7 @@ fn task_starts_elsewhere_from_its_checkpoint() {
     customer.plan(&[4], Share::default());
     let id =
         customer.report(|report| if let Report::Checkpoint { task: 4, id, .. } = report { Some(id) } else { None });
-    let bytes = fs::read(first.folder.path().join(format!("job/results/{id}"))).unwrap();
+    let bytes = first.fetch(id, 0);
     customer.plan(&[], Share::default());
     customer.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
 

@@ -34,3 +34,64 @@ fn script_that_cannot_start_is_explained() {
         assert!(diagnosis::not_started(script.path(), &io::ErrorKind::NotFound.into()).contains(cause));
     }
 }
+
+/// Starts a script that saves its state at SIGTERM, and waits until it is ready for that.
+fn training() -> (Worker, Customer) {
+    let saving = "echo best >out/model; echo 7 >$TOMBOLO_CHECKPOINT/epoch; exit";
+    let worker = Worker::start(&format!("trap '{saving}' TERM; sh -c 'echo ready; exec sleep 600' & wait"));
+    let (mut customer, _) = worker.connect(brief(&["out"]));
+    customer.plan(&[1], Share::default());
+    customer.wait_for_start(1);
+    worker.wait_for_output(1);
+    (worker, customer)
+}
+
+#[test]
+fn interrupted_task_hands_over_its_work_and_can_run_again() {
+    let (worker, mut customer) = training();
+    write(&mut customer.0, &Order::Plan(Assignment { interrupts: true, ..Assignment::default() })).unwrap();
+    let (outcome, found) = customer.result();
+    assert!(outcome.details.is_interrupted && outcome.end.failure == Some(Cause::Lost));
+    assert_eq!(found, files(&[("stdout", "ready\n"), ("files/out/model", "best\n")]));
+    assert_eq!(files_in(&worker.fetch(outcome.details.checkpoint.unwrap().0, 0)), files(&[("epoch", "7\n")]));
+
+    customer.plan(&[1, 2], Share::default());
+    customer.wait_for_start(1);
+    worker.wait_for_output(1);
+    worker.shared.change(state::State::leave);
+    let again = customer.result().0;
+    assert!(again.details.is_interrupted && again.run != outcome.run);
+    write(&mut customer.0, &Order::Remove(vec![outcome.run, again.run])).unwrap();
+    worker.thread.join().unwrap().unwrap();
+    assert_eq!(Worker::start_in(worker.folder, worker.script).connect(brief(&[])).1, Progress::default());
+}
+
+#[test]
+fn file_that_a_signal_has_cut_does_not_become_a_checkpoint() {
+    let worker = Worker::start("true");
+    let model = worker.shared.path("checkpoint/model");
+    fs::write(&model, "half").unwrap();
+    assert!(checkpoints::last(&worker.shared, &[model].into()).unwrap_err().to_string().contains("model"));
+}
+
+#[test]
+fn task_keeps_its_output_and_files_at_the_disk_limit() {
+    let (worker, mut customer) = training();
+    worker.shared.change(|state| state.halt(process::Halt::DiskLimit));
+    let (outcome, found) = customer.result();
+    assert_eq!((outcome.end.failure, &*found["files/out/model"]), (Some(Cause::DiskLimit), "best\n"));
+    assert!(found["stderr"].contains("--disk"), "{found:?}");
+}
+
+#[test]
+fn task_runs_again_if_waiting_results_have_taken_its_storage() {
+    let worker = Worker::start("[ {#} = 2 ] || exec seq 400000; if mkdir ../ran; then echo ready; exec sleep 600; fi");
+    let (mut customer, _) = worker.connect(brief(&["out"]));
+    customer.plan(&[1, 2], Share::default());
+    let first = customer.result().0;
+    worker.wait_for_output(2);
+    worker.shared.change(|state| state.halt(process::Halt::DiskLimit));
+    write(&mut customer.0, &Order::Remove(vec![first.run])).unwrap();
+    let end = customer.result().0.end;
+    assert_eq!((end.attempt, end.failure), (Attempt::first(2), None));
+}

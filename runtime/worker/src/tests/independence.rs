@@ -48,7 +48,7 @@ fn with_input() -> TempDir {
 
 fn locally(input: &Path, script: &str, task: u32) -> String {
     let copy = tempfile::tempdir().unwrap();
-    archive::unpack(input, copy.path()).unwrap();
+    archive::unpack(fs::File::open(input).unwrap(), copy.path()).unwrap();
     let output =
         Command::new("sh").args(["-c", script]).env("TOMBOLO_TASK", task.to_string()).current_dir(&copy).output();
     folder::empty(copy.path()).unwrap();

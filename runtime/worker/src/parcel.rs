@@ -1,0 +1,109 @@
+//! Stores an archive without a second copy of its files, so that packing doesn't count against the job's disk limit.
+//!
+//! The file `ID` has the archive without the contents of the moved files. Each of these is `ID.parts/OFFSET`, named after its
+//! position in the whole archive.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::{self, Read as _, Seek as _, SeekFrom, Write},
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    archive::{self, Fidelity},
+    family, folder,
+    messages::Packed,
+};
+
+/// Up to this many bytes, copying the files is cheaper than moving them.
+const MAX_COPIED: u64 = 1 << 20;
+
+/// A file, folder or link for an archive.
+pub(crate) struct Item {
+    pub(crate) path: PathBuf,
+    pub(crate) name: PathBuf,
+    pub(crate) size: u64,
+    /// Whether nothing needs it at its path any more.
+    pub(crate) may_move: bool,
+}
+
+/// An archive on the worker's volume.
+pub(crate) struct Parcel(PathBuf);
+
+impl Parcel {
+    pub(crate) fn new(folder: &Path, id: u64) -> Self {
+        Self(folder.join(id.to_string()))
+    }
+
+    /// Returns the id of the parcel to which a path belongs.
+    pub(crate) fn id_of(path: &Path) -> Option<u64> {
+        path.file_stem()?.to_str()?.parse().ok()
+    }
+
+    fn parts_folder(&self) -> PathBuf {
+        self.0.with_extension("parts")
+    }
+
+    fn parts(&self) -> BTreeMap<u64, PathBuf> {
+        let parts = fs::read_dir(self.parts_folder()).into_iter().flatten().flatten();
+        parts.filter_map(|part| Some((part.file_name().to_str()?.parse().ok()?, part.path()))).collect()
+    }
+
+    /// Packs the items; `None` if there are none.
+    pub(crate) fn pack(&self, items: &[Item]) -> io::Result<Option<Packed>> {
+        if items.is_empty() {
+            return Ok(None);
+        }
+        let mut movable = BTreeSet::new();
+        if items.iter().map(|item| item.size).sum::<u64>() > MAX_COPIED {
+            // A server of the setup would go on writing to a moved file.
+            let open = family::all_written_files();
+            let closed = items.iter().filter(|it| it.may_move && it.size > 0 && !open.contains(&it.path));
+            movable.extend(closed.map(|item| &*item.path));
+            fs::create_dir(self.parts_folder())?;
+        }
+        let (files, mut moves) = (items.iter().map(|item| (&item.path, &item.name)), Vec::new());
+        let packed = archive::pack_with(files, File::create(&self.0)?, Fidelity::Exact, |path, contents, to| {
+            if movable.contains(path) {
+                moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
+                to.skip(contents)
+            } else {
+                io::copy(contents, to).map(drop)
+            }
+        })?;
+        for (path, part) in moves {
+            fs::rename(&path, &part).or_else(|_| fs::copy(&path, &part).map(drop))?;
+        }
+        Ok(Some(packed))
+    }
+
+    /// Returns the size of the whole archive, as far as its files exist.
+    pub(crate) fn size(&self) -> u64 {
+        self.parts().values().chain([&self.0]).flat_map(fs::metadata).map(|file| file.len()).sum()
+    }
+
+    /// Writes the whole archive, from an offset on.
+    pub(crate) fn send(&self, from: u64, to: &mut impl Write) -> io::Result<()> {
+        let (rest, mut position) = (File::open(&self.0)?, 0);
+        let mut send_until = |mut file: &File, end: u64| {
+            let length = end.saturating_sub(position);
+            let skipped = from.saturating_sub(position).min(length);
+            position = end;
+            file.seek(SeekFrom::Current(skipped.cast_signed()))?;
+            io::copy(&mut file.take(length - skipped), to).map(drop)
+        };
+        for (offset, path) in self.parts() {
+            let part = File::open(path)?;
+            send_until(&rest, offset)?;
+            send_until(&part, offset.saturating_add(part.metadata()?.len()))?;
+        }
+        send_until(&rest, u64::MAX)
+    }
+
+    pub(crate) fn remove(&self) {
+        // Either may be missing.
+        let _ = fs::remove_file(&self.0);
+        let _ = folder::remove(&self.parts_folder());
+    }
+}
