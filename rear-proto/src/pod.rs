@@ -366,6 +366,12 @@ impl Pod {
         self.containers.iter().any(|container| container.worker)
     }
 
+    /// Returns the grace period that it asks for. A worker needs that of its task, and as long again to hand over the result.
+    pub fn grace(&self) -> Option<kernel::Span> {
+        let stated = self.grace_seconds.map(|seconds| kernel::Span::secs(seconds.into()));
+        if self.has_worker() { Some(kernel::Span::secs(60)) } else { stated }
+    }
+
     /// Returns whether a volume survives restarts of the pod.
     pub fn keeps_data(&self) -> bool {
         self.volumes.iter().any(|volume| matches!(volume.source, VolumeSource::Kept { .. }))

@@ -98,8 +98,8 @@ impl Config {
     /// Returns the grace period of a workload, before its provider's limit applies.
     pub(crate) fn grace_of(&self, workload: &Workload, lifetimes: Lifetimes) -> Span {
         let Image::Pod(text) = &workload.image else { return self.usual_grace() };
-        match Pod::from_json(text).ok().and_then(|pod| pod.grace_seconds) {
-            Some(seconds) => Span::secs(seconds.into()),
+        match Pod::from_json(text).ok().and_then(|pod| pod.grace()) {
+            Some(grace) => grace,
             None if lifetimes == Lifetimes::Docker => self.usual_grace().min(POD_GRACE),
             None => POD_GRACE,
         }

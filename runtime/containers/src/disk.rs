@@ -5,12 +5,14 @@
 //! | `facts.rs` | the engine's folder, its free space, and whether it has quotas |
 //! | `floor.rs` | the space that must stay free, and the stages of a shortage |
 //! | `accounts.rs` | decides which pod must stop |
+//! | `overrun.rs` | how long a job's worker may be over its limit |
 //! | `meter.rs`, `stopped.rs` | measures a running pod; a stopped one |
 
 mod accounts;
 mod facts;
 mod floor;
 mod meter;
+mod overrun;
 mod stopped;
 
 use std::path::Path;

@@ -12,8 +12,8 @@ use bollard::errors::Error;
 use bollard::exec::{CreateExecOptions, StartExecResults};
 use bollard::models::{ContainerCreateBody, ContainerInspectResponse, SystemInfo, VolumeCreateRequest};
 use bollard::query_parameters::{
-    CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, RemoveContainerOptionsBuilder,
-    StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
+    CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, KillContainerOptionsBuilder,
+    RemoveContainerOptionsBuilder, StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
 use futures::StreamExt as _;
 use jiff::Timestamp;
@@ -210,6 +210,11 @@ impl Engine {
         let options = StopContainerOptionsBuilder::default().t(seconds).build();
         let docker = self.docker.clone().with_timeout(self.docker.timeout().saturating_add(grace));
         unless_missing(docker.stop_container(name, Some(options)).await)
+    }
+
+    /// Sends a signal to the first process of a container.
+    pub(super) async fn signal(&self, name: &str, signal: &str) -> Result<(), Error> {
+        self.docker.kill_container(name, Some(KillContainerOptionsBuilder::default().signal(signal).build())).await
     }
 
     /// Removes a container with its anonymous volumes, running or not.

@@ -15,8 +15,8 @@ use super::workload::Workload;
 /// Least and most milliseconds after the end of a container whose events count. The engine responds only when they have passed.
 const EVENTS_AFTER: (i64, i64) = (50, 2000);
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The signal that makes servers read their settings again.
-const HANG_UP: &str = "1";
+/// SIGHUP makes servers read their settings again, and SIGXFSZ tells a worker about its disk limit.
+const NO_STOPS: [&str; 2] = ["1", "25"];
 
 /// Returns the reason for a workload that somebody else has stopped.
 pub(super) fn stopped() -> Reason {
@@ -48,5 +48,5 @@ impl Workload {
 
 fn is_stop(event: &EventMessage) -> bool {
     let signal = event.actor.as_ref().and_then(|actor| actor.attributes.as_ref()?.get("signal"));
-    matches!(event.action.as_deref(), Some("kill" | "stop")) && signal.is_none_or(|it| it != HANG_UP)
+    matches!(event.action.as_deref(), Some("kill" | "stop")) && signal.is_none_or(|it| !NO_STOPS.contains(&&**it))
 }

@@ -9,7 +9,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::Resources;
+use kernel::{Resources, Span};
 use rear_proto::pod::{Bundle, CAPABILITIES, Container, Pod, Value};
 use rear_proto::tasks::WORKER_PORT;
 use sha2::{Digest as _, Sha256};
@@ -101,7 +101,7 @@ impl PodSpec {
 
     /// Returns the time that containers get to stop.
     pub fn grace(&self) -> Duration {
-        self.pod.grace_seconds.map_or(DEFAULT_GRACE, |seconds| Duration::from_secs(seconds.into()))
+        self.pod.grace().map_or(DEFAULT_GRACE, Span::to_std)
     }
 
     /// Returns a digest that changes with any part of the specification that needs new containers. A running pod can get other hosts.

@@ -11,6 +11,7 @@ use kernel::Quantity;
 
 use super::accounts::{Excess, NOTABLE};
 use super::floor::Level;
+use super::overrun::Overrun;
 use crate::errors::is_missing;
 use crate::sockets::{self, Command};
 use crate::volumes::PlannedVolume;
@@ -125,12 +126,14 @@ impl Workload {
         volumes.retain(|number| !frozen.contains(number));
         // A part that can't be measured keeps its last size.
         let (mut layers, mut in_volumes) = (vec![0; self.spec.pod.all_containers().count()], 0);
+        let mut overrun = None;
         loop {
             tokio::time::sleep(pause).await;
             let headroom = disk.accounts().headroom(id).unwrap_or_default();
             let headroom = if before.level == Level::Room { headroom } else { headroom.min(NOTABLE) };
             let due = readings.wait_for(|now| now.level != before.level || now.taken - before.taken > headroom);
-            drop(tokio::time::timeout(MEASURE_INTERVAL.saturating_sub(pause), due).await);
+            let longest = if overrun.is_some() { Duration::ZERO } else { MEASURE_INTERVAL.saturating_sub(pause) };
+            drop(tokio::time::timeout(longest, due).await);
             before = *readings.borrow();
             let began = now();
             for (number, layer) in layers.iter_mut().enumerate() {
@@ -146,9 +149,20 @@ impl Workload {
             pause = ((now() - began) * REST).clamp(LEAST_PAUSE, MEASURE_INTERVAL);
             let bytes = layers.iter().copied().fold(fixed.saturating_add(in_volumes), u64::saturating_add);
             self.report_size(bytes);
-            if let Some(excess) = disk.judge(id, bytes) {
+            let Some(excess) = disk.judge(id, bytes) else {
+                overrun = None;
+                continue;
+            };
+            let is_tolerated = overrun.get_or_insert_with(|| Overrun::new(disk.age())).tolerates(bytes, disk.age());
+            if !(is_tolerated && before.level == Level::Room && self.end_task().await) {
                 return excess;
             }
         }
+    }
+
+    /// Tells the pod's worker to end its task because of the disk limit. Returns whether there is a worker.
+    async fn end_task(&self) -> bool {
+        let Some(number) = self.spec.pod.all_containers().position(|container| container.worker) else { return false };
+        self.engine.signal(&self.engine.container(&self.spec.id, number), "SIGXFSZ").await.is_ok()
     }
 }
