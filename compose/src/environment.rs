@@ -13,7 +13,7 @@ pub(crate) fn read(service: &Field<'_>) -> BTreeMap<String, Filled> {
     for entry in service.list("env_file") {
         read_file(&entry, &mut variables);
     }
-    let mut variables = variables.0;
+    let mut variables = variables.own;
     for (name, field) in service.map("environment") {
         let value = if matches!(field.item.value, Value::Null) {
             field.item.origin.variables.get(name, field.cx)

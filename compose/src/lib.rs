@@ -148,7 +148,7 @@ fn read(project: &Project, cx: &Context<'_>, random: &mut dyn FnMut() -> [u8; 32
         note_override(project, first, cx);
     }
     let name = name(project, &variables, cx);
-    variables.0.entry(NAME.to_owned()).or_insert_with(|| name.clone().unwrap_or_default());
+    variables.own.entry(NAME.to_owned()).or_insert_with(|| name.clone().unwrap_or_default());
     let variables = Rc::new(variables);
     let file = |(path, text): &(PathBuf, String)| {
         let origin = Origin { name: cx.shown(path), folder: cx.folder.clone(), variables: Rc::clone(&variables) };

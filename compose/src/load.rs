@@ -18,7 +18,7 @@ use crate::{
     variables::{Use, Variables},
 };
 
-/// The longest chain of `extends` or `include`. A longer one is a circle.
+/// The longest chain of `extends` or `include`. This also ends circles.
 const MAX_DEPTH: usize = 16;
 /// The most files that `extends` and `include` read.
 const MAX_FILES: usize = 256;
@@ -112,7 +112,9 @@ impl<'a> Loader<'a> {
         own.take("extends");
         let Some(extends) = field.get("extends") else { return Some(own) };
         if depth == MAX_DEPTH {
-            extends.refuse("the services extend each other in a circle: remove one 'extends'");
+            extends.refuse(format!(
+                "the services extend each other in a circle, or more than {MAX_DEPTH} levels deep: remove one 'extends'"
+            ));
             return None;
         }
         extends.check_variables();
@@ -157,7 +159,7 @@ impl<'a> Loader<'a> {
         field.check_variables();
         for entry in field.items() {
             if depth == MAX_DEPTH {
-                return entry.refuse("the files include each other in a circle: remove one 'include'");
+                return entry.refuse(format!("the files include each other in a circle, or more than {MAX_DEPTH} levels deep: remove one 'include'"));
             }
             let Some(mut project) = self.included(&entry, depth) else { continue };
             for key in SECTIONS {
@@ -191,8 +193,7 @@ impl<'a> Loader<'a> {
                 entry.refuse(format!("{} doesn't exist: create it", self.cx.shown(&plain(&path))));
             }
         }
-        variables.0.extend(outer.0.clone());
-        let variables = Rc::new(variables);
+        let variables = Rc::new(entry.ok(variables.inside(outer, self.cx))?);
         let mut texts = Vec::new();
         for path in files {
             let name = self.cx.shown(&plain(&path));

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 use crate::{
@@ -43,12 +44,30 @@ impl From<&str> for Filled {
 
 /// The variables from files. Those of the shell win over them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Variables(pub(crate) BTreeMap<String, Filled>);
+pub(crate) struct Variables {
+    pub(crate) own: BTreeMap<String, Filled>,
+    /// Those of the project that includes this one.
+    outer: Option<Rc<Self>>,
+}
+
+/// The memory that a variable takes besides its text, mostly for the set of its sources.
+const VARIABLE_BYTES: usize = 640;
 
 impl Variables {
+    /// Returns the variables of an included project. Those of the `outer` project win.
+    pub(crate) fn inside(mut self, outer: &Rc<Self>, cx: &Context<'_>) -> Result<Self, String> {
+        self.own.retain(|name, _| outer.find(name).is_none());
+        cx.grow(self.own.len() * VARIABLE_BYTES)?;
+        Ok(Self { own: self.own, outer: Some(Rc::clone(outer)) })
+    }
+
+    fn find(&self, name: &str) -> Option<&Filled> {
+        self.own.get(name).or_else(|| self.outer.as_ref()?.find(name))
+    }
+
     pub(crate) fn get(&self, name: &str, cx: &Context<'_>) -> Option<Filled> {
         let of_shell = |text| Filled { text, uses: [Use::Shell(name.to_owned())].into() };
-        cx.machine.variable(name).map(of_shell).or_else(|| self.0.get(name).cloned())
+        cx.machine.variable(name).map(of_shell).or_else(|| self.find(name).cloned())
     }
 
     pub(crate) fn fill(&self, text: &str, cx: &Context<'_>) -> Result<Filled, String> {
@@ -75,7 +94,7 @@ impl Variables {
                 }
             };
             filled.uses.insert(Use::File(path.clone(), text.len() as u64));
-            read.0.insert(name, filled);
+            read.own.insert(name, filled);
         }
         Ok(true)
     }
@@ -91,7 +110,7 @@ struct Recorder<'a> {
 
 impl Lookup for Recorder<'_> {
     fn value(&mut self, name: &str) -> Result<Option<String>, String> {
-        let found = self.variables.get(name, self.cx).or_else(|| self.earlier.0.get(name).cloned());
+        let found = self.variables.get(name, self.cx).or_else(|| self.earlier.find(name).cloned());
         let Some(Filled { text, uses }) = found else { return Ok(None) };
         self.cx.grow(text.len() + uses.len() * size_of::<Use>())?;
         self.uses.extend(uses);

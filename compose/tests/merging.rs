@@ -101,6 +101,17 @@ volumes: { data: }";
 }
 
 #[test]
+fn included_projects_share_the_outer_variables_and_their_own_are_limited() {
+    let variables: String = (0..5000).map(|number| format!("V{number}=1\n")).collect();
+    let project = || {
+        sample(&format!("include: [{}]", ["db/compose.yaml"; 50].join(", ")))
+            .file("db/compose.yaml", "services: { db: { image: 'db:$V7' } }")
+    };
+    assert_eq!(project().file(".env", &variables).file("db/.env", "V7=2").runs().container("db").image, "db:1");
+    project().file("db/.env", &variables).is_refused(&["more than 128 MiB"]);
+}
+
+#[test]
 fn services_of_other_profiles_are_ignored_with_their_errors() {
     let text = "services:
   web: { image: a, depends_on: { tools: { condition: service_started, required: false } } }
