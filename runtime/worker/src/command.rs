@@ -8,7 +8,7 @@ use rear_proto::tasks::NUMBER_PLACEHOLDER;
 
 use crate::shell::{self, Context, Delimiter};
 
-const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ash", "zsh"];
+pub(crate) const SHELLS: [&str; 7] = ["sh", "bash", "dash", "ash", "zsh", "ksh", "mksh"];
 
 /// A program to start.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -18,9 +18,24 @@ pub(crate) struct Invocation {
 }
 
 /// The number and the values of a task.
-pub(crate) struct Task<'a> {
-    pub(crate) number: u32,
-    pub(crate) values: Vec<(Option<&'a str>, &'a str)>,
+pub struct Task<'a> {
+    pub number: u32,
+    pub values: Vec<(Option<&'a str>, &'a str)>,
+}
+
+/// Returns the texts between braces that could be the names of placeholders.
+pub fn names(text: &str) -> impl Iterator<Item = &str> {
+    let starts = text.match_indices('{').filter(|(at, _)| !text[..*at].ends_with('$'));
+    starts.filter_map(|(at, _)| Some(text[at + 1..].split_once('}')?.0))
+}
+
+/// Returns a word as it must be typed in a shell.
+pub fn quoted(word: &str) -> String {
+    if is_plain(word) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+fn is_plain(word: &str) -> bool {
+    !word.is_empty() && word.chars().all(|it| it.is_ascii_alphanumeric() || "_-+.,/:=@%".contains(it))
 }
 
 impl Task<'_> {
@@ -46,33 +61,52 @@ impl Task<'_> {
         Some((name.len() + 2, words))
     }
 
+    /// Returns whether the task has a placeholder with this name.
+    pub fn knows(&self, name: &str) -> bool {
+        self.placeholder(&format!("{{{name}}}")).is_some()
+    }
+
     /// Returns the command for this task. Without any placeholder, its values are the last arguments.
     pub(crate) fn invocation(&self, command: &[String]) -> io::Result<Invocation> {
-        let has_placeholder = |word: &String| word.match_indices('{').any(|(at, _)| self.at(word, at).is_some());
-        let appends = !self.values.is_empty() && !command.iter().any(has_placeholder);
-        let script = script_of(command);
-        let mut invocation = Invocation::default();
-        for (at, word) in command.iter().enumerate() {
-            if script == Some(at) && word == "{}" && self.values.len() == 1 {
-                // With `sh -c {}`, the values are the scripts.
-                invocation.words.push(self.value());
-            } else if script == Some(at) {
-                // After these, the value would be a command.
-                let takes_value = !word.trim_end().ends_with([';', '&', '|']) && !word.trim().is_empty();
-                let is_last = appends && takes_value && command.len() == at + 1;
-                let script = if is_last { format!("{} {{}}", word.trim_end()) } else { word.clone() };
-                let script = self.script(&script, &mut invocation.variables)?;
-                invocation.words.push(script);
-            } else if let Some((_, words)) = self.placeholder(word).filter(|(length, _)| *length == word.len()) {
-                invocation.words.extend(words);
-            } else {
-                invocation.words.push(self.literal(word));
+        // A number must also work where a variable doesn't, as in `{1..9}`.
+        let is_number = |word: &str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
+        Ok(Invocation { words: self.words(command, is_number)?, variables: Vec::new() })
+    }
+
+    /// Returns the command for people to read: in scripts, only values with special characters become variables.
+    ///
+    /// # Errors
+    /// If a value can't be put into the script.
+    pub fn preview(&self, command: &[String]) -> io::Result<Vec<String>> {
+        self.words(command, is_plain)
+    }
+
+    fn words(&self, command: &[String], is_inlined: fn(&str) -> bool) -> io::Result<Vec<String>> {
+        let mut command = command.to_vec();
+        // An entrypoint such as `bash -lc` takes the script itself.
+        if let Some(&at) = scripts_of(&command).first()
+            && matches!(&command[at..], [shell, option, _] if shell == "sh" && option == "-c")
+        {
+            command.drain(at..at + 2);
+        }
+        let scripts = scripts_of(&command);
+        if !self.values.is_empty() && !command.iter().flat_map(|word| names(word)).any(|name| self.knows(name)) {
+            match scripts.last().filter(|at| **at + 1 == command.len()) {
+                Some(&at) if takes_argument(&command[at]) => command[at] = format!("{} {{}}", command[at].trim_end()),
+                Some(_) => {}
+                None => command.push("{}".to_owned()),
             }
         }
-        if appends && script.is_none_or(|at| command.len() > at + 1) {
-            invocation.words.extend(self.values.iter().map(|(_, value)| (*value).to_owned()));
+        let mut words = Vec::new();
+        for (at, word) in command.iter().enumerate() {
+            match self.placeholder(word).filter(|(length, _)| *length == word.len()) {
+                // With `sh -c {}`, the values are the scripts.
+                Some((_, values)) if values.len() == 1 || !scripts.contains(&at) => words.extend(values),
+                _ if scripts.contains(&at) => words.push(self.script(word, is_inlined)?),
+                _ => words.push(self.literal(word)),
+            }
         }
-        Ok(invocation)
+        Ok(words)
     }
 
     /// Returns the placeholder at an offset. `${NAME}` belongs to the shell.
@@ -80,71 +114,105 @@ impl Task<'_> {
         self.placeholder(&text[at..]).filter(|_| !text[..at].ends_with('$'))
     }
 
-    /// Replaces each placeholder with the result of `with`, which gets the texts before and after it.
-    fn replace(&self, text: &str, mut with: impl FnMut(&str, &str, Vec<String>) -> String) -> String {
+    /// Replaces each placeholder. `append` gets the result so far, the text after the placeholder, and its words.
+    fn replace(&self, text: &str, mut append: impl FnMut(&mut String, &str, Vec<String>)) -> String {
         let (mut replaced, mut done) = (String::new(), 0);
         for (at, _) in text.match_indices('{') {
             if let Some((length, words)) = self.at(text, at).filter(|_| at >= done) {
                 replaced += &text[done..at];
-                replaced += &with(&text[..at], &text[at + length..], words);
                 done = at + length;
+                append(&mut replaced, &text[done..], words);
             }
         }
         replaced + &text[done..]
     }
 
-    fn script(&self, script: &str, variables: &mut Vec<(String, String)>) -> io::Result<String> {
-        let mut ends_document = false;
+    fn script(&self, script: &str, is_inlined: fn(&str) -> bool) -> io::Result<String> {
+        let (mut variables, mut is_misread) = (Vec::new(), false);
         let replaced = self.replace(script, |before, after, words| {
-            let context = shell::context_after(before);
-            if let Context::HereDocument(end @ Delimiter { is_quoted: true, .. }) = &context {
-                let start = before.rfind('\n').map_or(0, |at| at + 1);
-                let line = self.literal(script[start..].lines().next().unwrap_or_default());
-                ends_document |= line.split('\n').any(|line| end.is(line));
-                return words.join(" ");
+            let contexts = shell::contexts_after(before);
+            let context = contexts.last().unwrap_or(&Context::Commands(None));
+            if let Context::HereDocument(end @ Delimiter { is_quoted: true, .. }) = context {
+                let (start, value) = (before.rsplit('\n').next().unwrap_or_default(), words.join(" "));
+                let lines = format!("{start}{value}{}", self.literal(after.lines().next().unwrap_or_default()));
+                is_misread |= lines.split('\n').any(|line| end.is(line))
+                    || end.strips_tabs && format!("\n{}{value}", start.trim_start_matches('\t')).contains("\n\t")
+                    || contexts.contains(&Context::Commands(Some('`'))) && value.contains(['`', '\\']);
+                return before.push_str(&value);
+            }
+            // A backslash must not escape the start of the reference.
+            if (before.len() - before.trim_end_matches('\\').len()) % 2 == 1 && *context != Context::SingleQuotes {
+                if matches!(context, Context::Commands(_) | Context::Parameter(false)) {
+                    before.pop();
+                } else {
+                    before.push('\\');
+                }
             }
             let reference = |word: String| {
-                // A number must also work where a variable doesn't, as in `{1..9}`.
-                if !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit()) && !absorbs_digits(before, after)
-                {
+                if is_inlined(&word) && !absorbs_digits(before, after) {
                     return word;
                 }
                 let is_number = word.parse::<i64>().is_ok();
-                let name = format!("TOMBOLO_WORD_{}", variables.len() + 1);
-                variables.push((name.clone(), word));
+                let index = variables.iter().position(|known| *known == word).unwrap_or_else(|| {
+                    variables.push(word);
+                    variables.len() - 1
+                });
+                let name = variable(index);
                 match context {
                     Context::Arithmetic if is_number => format!("${{{name}}}"),
-                    Context::Commands(_) | Context::Comment | Context::Arithmetic => format!("\"${{{name}}}\""),
+                    Context::Commands(_) | Context::Comment | Context::Arithmetic | Context::Parameter(_) => {
+                        format!("\"${{{name}}}\"")
+                    }
                     Context::DoubleQuotes | Context::HereDocument(_) => format!("${{{name}}}"),
                     Context::SingleQuotes => format!("'\"${{{name}}}\"'"),
                     Context::EscapingQuotes => format!("'\"${{{name}}}\"$'"),
                 }
             };
-            words.into_iter().map(reference).collect::<Vec<_>>().join(" ")
+            let references = words.into_iter().map(reference).collect::<Vec<_>>().join(" ");
+            before.push_str(&references);
         });
-        if ends_document {
-            return Err(io::Error::other("the task's value would end the here-document: choose another delimiter"));
+        if is_misread {
+            return Err(io::Error::other(
+                "the shell would misread the task's value in the here-document: remove the quotes from its delimiter",
+            ));
         }
-        Ok(replaced)
+        // The script sets them itself, because a program such as `env -i` or `sudo` may clear its environment.
+        let exports =
+            variables.iter().enumerate().map(|(index, word)| format!("export {}={}; ", variable(index), quoted(word)));
+        Ok(exports.chain([replaced]).collect())
     }
 
     fn literal(&self, text: &str) -> String {
-        self.replace(text, |_, _, words| words.join(" "))
+        self.replace(text, |before, _, words| before.push_str(&words.join(" ")))
     }
 }
 
-/// Returns the index of the script, if the command has a shell with one, also behind a program such as `env` or `timeout`.
-fn script_of(command: &[String]) -> Option<usize> {
-    let is_shell =
-        |word: &String| Path::new(word).file_name().is_some_and(|name| SHELLS.iter().any(|shell| name == *shell));
-    let (mut at, mut has_script) = (command.iter().position(is_shell)? + 1, false);
-    while let Some(option) = command.get(at)?.strip_prefix(['-', '+']) {
-        let is_short = !option.starts_with('-');
-        has_script |= is_short && option.contains('c');
-        // `-o` has a value.
-        at += if is_short && option.ends_with('o') { 2 } else { 1 };
-    }
-    has_script.then_some(at)
+fn variable(index: usize) -> String {
+    format!("TOMBOLO_WORD_{}", index + 1)
+}
+
+/// Returns whether a word after a script would be an argument, rather than a command or a part of a here-document.
+fn takes_argument(script: &str) -> bool {
+    let script = script.trim_end();
+    !script.is_empty()
+        && !script.ends_with([';', '&', '|'])
+        && !matches!(shell::contexts_after(script).last(), Some(Context::HereDocument(_)))
+}
+
+/// Returns the indices of the scripts of shells, also behind a program such as `env` or an entrypoint, which may be a shell too.
+fn scripts_of(command: &[String]) -> Vec<usize> {
+    let script_of = |shell: usize| {
+        Path::new(&command[shell]).file_name().filter(|name| SHELLS.iter().any(|shell| name == shell))?;
+        let (mut at, mut has_script) = (shell + 1, false);
+        while let Some(option) = command.get(at)?.strip_prefix(['-', '+']) {
+            let is_short = !option.starts_with('-');
+            has_script |= is_short && option.contains('c');
+            let has_value = is_short && option.contains(['o', 'O']) || matches!(option, "-rcfile" | "-init-file");
+            at += 1 + usize::from(has_value);
+        }
+        has_script.then_some(at)
+    };
+    (0..command.len()).filter_map(script_of).collect()
 }
 
 /// Returns whether a shell would read digits between two texts as part of a variable's name, or as a file descriptor.
@@ -206,14 +274,35 @@ mod tests {
             ("cat <<-'A' <<\\B; echo {}\n\t'\n\tA\n$x {}\nB\necho {}", format!("$x {value}\n{value}\n{value}\n")),
             ("# it's {}\nprintf '<%s>' a#{} $((1 << 2))\necho {}", format!("<a#{value}><4>{value}\n")),
             ("echo \"`printf '<%s>' {}` {}\"", format!("<{value}> {value}\n")),
+            (r#"printf '<%s>' "C:\{}" \{} '\{}'"#, format!(r"<C:\{value}><{value}><\{value}>")),
+            (r#"x={}yz; printf '<%s>' "${x##{}}" "${y:-"{}"}" ${y:-{}}"#, format!("<yz><{value}><{value}>")),
+            (r#"echo "$(case a in a) printf '<%s>' {};; esac) {}""#, format!("<{value}> {value}\n")),
+            ("cat <<END\n${y:-{}} \\{}\nEND", format!("{value} \\{value}\n")),
+            ("cat <<END\ntext\nEND", "text\n".to_owned()),
             ("x=a; echo $x{#} {#}>&1", "a7 7\n".to_owned()),
             ("printf '<%s>' x;", "<x>".to_owned()),
             (r#"echo "$(printf '<%s>' {}) {}""#, format!("<{value}> {value}\n")),
             (r#"printf '<%s>' {} "-{}-" '-{}-' $(({#} + 1)) "${#}""#, format!("<{value}><-{value}-><-{value}-><8><0>")),
         ] {
-            let Invocation { words, variables } = invocation(&["env", "sh", "-ec", script], &[(None, value)]);
-            let output = std::process::Command::new("env").args(&words[1..]).envs(variables).output().unwrap();
-            assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
+            for shell in ["sh", "bash"] {
+                assert_eq!(printed(&["env", shell, "-ec", script], value), expected, "{shell}: {script}");
+            }
         }
+    }
+
+    #[test]
+    fn values_stay_text_behind_an_entrypoint() {
+        let value = "it's  $HOME";
+        for entrypoint in [&["env", "-i"][..], &["sh", "-c", "exec \"$@\"", "--"], &["bash", "-O", "extglob", "-c"]] {
+            for script in ["printf %s {}", "printf %s"] {
+                assert_eq!(printed(&[entrypoint, &["sh", "-c", script]].concat(), value), value, "{entrypoint:?}");
+            }
+        }
+    }
+
+    fn printed(command: &[&str], value: &str) -> String {
+        let Invocation { words, variables } = invocation(command, &[(None, value)]);
+        let output = std::process::Command::new(&words[0]).args(&words[1..]).envs(variables).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
     }
 }

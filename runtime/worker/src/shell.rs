@@ -3,9 +3,11 @@
 /// The construct that is open at the end of a script's beginning.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Context {
-    /// Commands, up to this closing character.
+    /// Commands, up to this closing character; `None` in a `case` statement, and outside of any construct.
     Commands(Option<char>),
     Comment,
+    /// `${…}`, and whether it is inside double quotes or a here-document.
+    Parameter(bool),
     Arithmetic,
     DoubleQuotes,
     SingleQuotes,
@@ -20,7 +22,7 @@ pub(crate) struct Delimiter {
     word: String,
     /// Whether it has quotes, so that the shell expands nothing in the document.
     pub(crate) is_quoted: bool,
-    strips_tabs: bool,
+    pub(crate) strips_tabs: bool,
 }
 
 impl Delimiter {
@@ -50,12 +52,23 @@ fn ends_word(letter: char) -> bool {
     " \t\n;&|<>()".contains(letter)
 }
 
-/// Returns the context of the text that follows `script`.
-pub(crate) fn context_after(script: &str) -> Context {
-    use Context::{Arithmetic, Commands, Comment, DoubleQuotes, EscapingQuotes, HereDocument, SingleQuotes};
+/// Returns whether `rest` starts with a keyword, at a place after `before` where a command can start.
+fn has_keyword(before: &str, rest: &str, keyword: &str) -> bool {
+    rest.strip_prefix(keyword).is_some_and(|after| after.starts_with(|it| ends_word(it) || it == '`'))
+        && before.chars().next_back().is_none_or(|it| ends_word(it) || it == '`')
+        && matches!(
+            before.trim_end_matches([' ', '\t']).rsplit(|it| ends_word(it) || it == '`').next(),
+            Some("" | "{" | "!" | "if" | "then" | "elif" | "else" | "while" | "until" | "do")
+        )
+}
+
+/// Returns the contexts of the text that follows `script`, the innermost last.
+pub(crate) fn contexts_after(script: &str) -> Vec<Context> {
+    use Context::{Arithmetic, Commands, Comment, DoubleQuotes, EscapingQuotes, HereDocument, Parameter, SingleQuotes};
     let (mut open, mut documents, mut rest) = (Vec::new(), Vec::new(), script);
     while let Some(letter) = rest.chars().next() {
-        let before = script[..script.len() - rest.len()].chars().next_back();
+        let read = &script[..script.len() - rest.len()];
+        let before = read.chars().next_back();
         let mut length = letter.len_utf8();
         match (open.last().unwrap_or(&Commands(None)), letter) {
             (HereDocument(end), _) if before == Some('\n') && rest.split_once('\n').is_some_and(|it| end.is(it.0)) => {
@@ -66,7 +79,9 @@ pub(crate) fn context_after(script: &str) -> Context {
                 length = 0;
                 open.pop();
             }
-            (SingleQuotes | EscapingQuotes, '\'') | (DoubleQuotes, '"') | (Arithmetic, ')') => drop(open.pop()),
+            (SingleQuotes | EscapingQuotes, '\'') | (DoubleQuotes, '"') | (Arithmetic, ')') | (Parameter(_), '}') => {
+                drop(open.pop())
+            }
             (Commands(Some(end)), _) if *end == letter => drop(open.pop()),
             (Comment | SingleQuotes | HereDocument(Delimiter { is_quoted: true, .. }), _) => {}
             (_, '\\') => length += rest[1..].chars().next().map_or(0, char::len_utf8),
@@ -77,10 +92,19 @@ pub(crate) fn context_after(script: &str) -> Context {
                 length = 2;
                 open.push(Commands(Some(')')));
             }
+            (outer, '$') if rest.starts_with("${") => {
+                let is_quoted = matches!(outer, DoubleQuotes | HereDocument(_) | Parameter(true));
+                open.push(Parameter(is_quoted));
+            }
+            // The bracket after a pattern closes nothing.
+            (Commands(_), 'c') if has_keyword(read, rest, "case") => open.push(Commands(None)),
+            (Commands(None), 'e') if has_keyword(read, rest, "esac") => drop(open.pop()),
             (Arithmetic, '(') => open.push(Arithmetic),
             (Commands(_), '(') => open.push(Commands(Some(')'))),
-            (Commands(_), '"') => open.push(DoubleQuotes),
-            (Commands(_), '\'') => open.push(if before == Some('$') { EscapingQuotes } else { SingleQuotes }),
+            (Commands(_) | Parameter(_), '"') => open.push(DoubleQuotes),
+            (Commands(_) | Parameter(false), '\'') => {
+                open.push(if before == Some('$') { EscapingQuotes } else { SingleQuotes })
+            }
             (Commands(_), '#') if before.is_none_or(|it| ends_word(it) && it != ')') => open.push(Comment),
             (Commands(_), '<') if rest.starts_with("<<<") => length = 3,
             (Commands(_), '<') if rest.starts_with("<<") => documents.push(Delimiter::read(&rest[2..])),
@@ -89,5 +113,5 @@ pub(crate) fn context_after(script: &str) -> Context {
         }
         rest = &rest[length..];
     }
-    open.pop().unwrap_or(Commands(None))
+    open
 }

@@ -16,26 +16,35 @@ pub struct Values {
 }
 
 /// Values of one kind.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct List {
     /// The name of their placeholder.
     pub name: Option<String>,
     pub values: Vec<String>,
+    /// Whether it is a further column of a table: it advances with the list before it, and adds no combinations.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_column: bool,
 }
 
 impl Values {
     /// Returns the number of combinations.
     pub fn count(&self) -> u64 {
-        self.lists.iter().fold(1, |count, list| count.saturating_mul(list.values.len() as u64))
+        self.lists
+            .iter()
+            .filter(|list| !list.is_column)
+            .fold(1, |count, list| count.saturating_mul(list.values.len() as u64))
     }
 
     /// Returns the value of each list for a task, with the name of the list.
-    pub(crate) fn of(&self, task: u32) -> Vec<(Option<&str>, &str)> {
+    pub fn of(&self, task: u32) -> Vec<(Option<&str>, &str)> {
         let mut rest = task.saturating_sub(1) as usize;
         let mut values = Vec::new();
         for list in self.lists.iter().rev().filter(|list| !list.values.is_empty()) {
             values.insert(0, (list.name.as_deref(), &*list.values[rest % list.values.len()]));
-            rest /= list.values.len();
+            if !list.is_column {
+                rest /= list.values.len();
+            }
         }
         values
     }
