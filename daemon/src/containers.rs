@@ -9,7 +9,13 @@ use daemon_files::{
 };
 use daemon_host::{clock::Clock, host::AgentHandle};
 use orchestrator::intent::{ALL_PORTS, UDP};
-use rear_proto::{Signer, gpu::Device, library, pod::COMPOSE, tasks::WORKERS};
+use rear_proto::{
+    Signer,
+    gpu::Device,
+    library,
+    pod::COMPOSE,
+    tasks::{WORKERS, WORKERS_2},
+};
 use runtime::{
     ClusterError, Containers, ContainersConfig, DiskFloor, Driver, Drivers, Event, Kubernetes, KubernetesConfig,
     Library, Network, RelayConfig,
@@ -41,7 +47,7 @@ pub(crate) fn announce_abilities(config: &mut Config, cluster: Option<&Kubernete
     let has_containers = config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME);
     let words: &[&str] = match cluster {
         None if !has_containers => &[library::FILES],
-        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS, COMPOSE],
+        None => &[library::IMAGES, library::FILES, ALL_PORTS, UDP, WORKERS, WORKERS_2, COMPOSE],
         Some(cluster) if cluster.receives_files() && config.runtime.kube_image_port > 0 => {
             &[library::IMAGES, library::FILES]
         }

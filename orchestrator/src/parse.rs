@@ -230,7 +230,7 @@ fn check_kind(root: &ValueReader<'_>) -> Result<(), ParseError> {
 }
 
 fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(Component, Option<String>), ParseError> {
-    const KEYS: [&str; 23] = [
+    const KEYS: [&str; 25] = [
         "name",
         "wasm",
         "image",
@@ -250,7 +250,9 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
         "aliases",
         "tasks",
         "in",
+        "followLinks",
         "out",
+        "outFile",
         "setup",
         "lifetimes",
         "disk",

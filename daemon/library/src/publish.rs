@@ -82,6 +82,23 @@ impl Library {
         Ok(Reference { item: JOB_INPUT.parse()?, target: Target::Manifest(manifest) })
     }
 
+    /// Returns the job input `new`, in which the files with the `kept` names are those of `old`.
+    ///
+    /// # Errors
+    /// If one of the inputs is not stored here.
+    pub async fn merge_inputs(&self, new: &Reference, old: &Reference, kept: &[&str]) -> Result<Reference, Refusal> {
+        let mut files = Vec::new();
+        for (input, is_old) in [(new, false), (old, true)] {
+            let digest = input.manifest().ok_or_else(|| malformed(format!("{input} is not the input of a job")))?;
+            for (name, digest) in self.manifest_of(&input.item, digest).await?.files() {
+                if kept.contains(&name.as_str()) == is_old {
+                    files.push(PublishedFile { name: name.as_str().to_owned(), digest });
+                }
+            }
+        }
+        self.publish_input(files).await
+    }
+
     /// Stores the manifest of these files. Returns it and all blobs that it names.
     async fn store_manifest(&self, files: Vec<PublishedFile>) -> Result<Vec<Blob>, Refusal> {
         let find = |PublishedFile { name, digest }| match self.touch(digest) {

@@ -7,14 +7,14 @@ use rear_proto::{
     pod::{Container, Mount, Value, Variable, Volume, VolumeSource},
     tasks::{
         Attempt, Brief, COUNT_VARIABLE, INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, MAX_TASKS, NUMBER_PLACEHOLDER,
-        SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT,
+        SHARED_FOLDER_VARIABLE, TASK_VARIABLE, WORKER_PORT, WORKERS_2,
     },
     workload::{self as message, Restart},
 };
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Image, Intent, MAX_WORDS, Workload,
+    Component, Image, Intent, MAX_WORDS, Out, OutKind, Workload,
     check::{Checked, most, wrong},
 };
 
@@ -72,48 +72,12 @@ pub struct Worker {
     /// Whether a task sees what the earlier ones in its slot have left.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub shared_folder: bool,
-}
-
-/// A file, folder or pattern of the working folder that comes back: `PATH` or `PATH:DIR`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
-pub struct Out {
-    /// The path or pattern, without `./` and a last slash; `.` for all new files.
-    pub path: String,
-    /// The folder at the customer that the results of all tasks share.
-    pub shared: Option<String>,
-}
-
-impl std::str::FromStr for Out {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (path, shared) = text.split_once(':').map_or((text, None), |(path, folder)| (path, Some(folder)));
-        let parts: Vec<_> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
-        let shown = text.escape_debug();
-        if path.is_empty() || path.starts_with('/') || parts.contains(&"..") || text.contains('\0') {
-            return Err(format!("'{shown}' is not in the working folder: use a path such as 'results' or '*.csv'"));
-        }
-        if shared == Some("") {
-            return Err(format!("'{shown}' lacks a folder after the colon"));
-        }
-        let path = if parts.is_empty() { ".".to_owned() } else { parts.join("/") };
-        Ok(Self { path, shared: shared.map(str::to_owned) })
-    }
-}
-
-impl TryFrom<String> for Out {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        text.parse()
-    }
-}
-
-impl From<Out> for String {
-    fn from(Out { path, shared }: Out) -> Self {
-        shared.map_or_else(|| path.clone(), |folder| format!("{path}:{folder}"))
-    }
+    /// Whether the input has a file for the standard input of the tasks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stdin: bool,
+    /// Whether the values include several columns of one table.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub columns: bool,
 }
 
 /// The order of waiting intents: those with a higher priority start first.
@@ -171,6 +135,12 @@ impl Intent {
         }
     }
 
+    /// Returns the runtime that offers need, if workers of the first version would misread the job.
+    pub(crate) fn worker_word(&self) -> Option<&'static str> {
+        let worker = self.job()?.1.worker.as_ref()?;
+        (worker.stdin || worker.columns || worker.out.iter().any(|out| out.kind == OutKind::File)).then_some(WORKERS_2)
+    }
+
     /// Returns the reference of the job's input.
     pub(crate) fn input(&self) -> Option<Reference> {
         self.job()?.1.worker.as_ref()?.input.as_ref()?.parse().ok()
@@ -196,6 +166,14 @@ impl Intent {
 }
 
 impl Component {
+    /// Returns the command of its tasks, with its placeholders, and without the parts that the image adds.
+    pub fn command(&self) -> Vec<String> {
+        let mut workload = self.workload.clone();
+        let Some(pod) = workload.make_pod() else { return workload.args };
+        let words = pod.containers.iter().take(1).flat_map(|it| it.command.iter().chain(&it.args));
+        words.map(|word| word.replace("$$", "$")).collect()
+    }
+
     fn check_job(&self, path: &str, tasks: &Tasks) -> Checked {
         let workload = &self.workload;
         if !(1..=MAX_TASKS).contains(&tasks.count) {
@@ -303,11 +281,12 @@ impl Component {
     /// Returns the settings for its workers; `None` if it has none.
     pub(crate) fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
         let tasks = self.tasks.as_ref()?;
-        let Worker { out, setup, input: _, shared_folder: _ } = tasks.worker.as_ref()?;
+        let Worker { out, setup, input: _, shared_folder: _, stdin: _, columns: _ } = tasks.worker.as_ref()?;
+        let command = self.command();
         Some(Brief {
             key: key(intent),
             count: tasks.count,
-            out: out.iter().map(|out| out.path.clone()).collect(),
+            out: out.iter().map(|out| out.for_worker(&command)).collect(),
             setup: setup.clone(),
             time: self.workload.wall,
             storage: self.workload.resources.storage.to_units(),
@@ -319,22 +298,4 @@ impl Component {
 /// Returns the key of a job's workers. Providers never learn the id of an intent.
 fn key(intent: IntentId) -> Key {
     Key::derive("key of workers", &[intent.as_bytes()])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn results_come_only_from_the_working_folder() {
-        let read = |text: &str| text.parse::<Out>().map(String::from);
-        for (text, plain) in
-            [("./results/", "results"), ("./", "."), ("a//b", "a/b"), ("*.mp4:../small", "*.mp4:../small")]
-        {
-            assert_eq!(read(text).as_deref(), Ok(plain));
-        }
-        for wrong in ["", "/etc", "../up", "a/../../b", "a:", ":a"] {
-            assert!(read(wrong).is_err(), "{wrong}");
-        }
-    }
 }

@@ -7,13 +7,14 @@ use super::{
     ParseError, read_path,
     reader::{MapReader, ValueReader},
 };
-use crate::intent::{Component, DEFAULT_SLOTS, Image, MAX_RETRIES, MAX_SLOTS, Tasks, WORKER_STORAGE, Worker};
+use crate::intent::{Component, DEFAULT_SLOTS, Image, MAX_RETRIES, MAX_SLOTS, Out, Tasks, WORKER_STORAGE, Worker};
 
 /// The input of a job as its document names it, relative to that.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct JobFiles {
-    /// The working folder.
-    pub folder: Option<String>,
+    /// The contents of the working folder, each as `SOURCE[:PATH]`.
+    pub sources: Vec<String>,
+    pub follows_links: bool,
     /// The sources of the tasks' values: files, patterns or lists.
     pub each: Vec<String>,
     /// Whether the document leaves the storage to the size of the folder.
@@ -22,7 +23,7 @@ pub struct JobFiles {
 
 impl JobFiles {
     pub const fn is_empty(&self) -> bool {
-        self.folder.is_none() && self.each.is_empty()
+        self.sources.is_empty() && self.each.is_empty()
     }
 }
 
@@ -32,23 +33,25 @@ pub(super) fn read_tasks(
     component: &mut Component,
     files: &mut JobFiles,
 ) -> Result<(), ParseError> {
-    if ["tasks", "in", "out", "setup"].iter().all(|key| fields.optional(key).is_none()) {
+    if ["tasks", "in", "followLinks", "out", "outFile", "setup"].iter().all(|key| fields.optional(key).is_none()) {
         return Ok(());
     }
     if let Some(at) = fields.optional("replicas") {
         return Err(at.fail("a workload with tasks or files has no replicas: use 'tasks: { count: 8, atOnce: 4 }'"));
     }
     let mut tasks = Tasks { count: 1, ..Tasks::default() };
-    let mut worker = Worker {
-        input: None,
-        shared_folder: false,
-        out: one_or_more(fields, "out", |at| at.text()?.parse().map_err(|why: String| at.fail(why)))?,
-        setup: fields.optional("setup").map(|at| at.text().map(str::to_owned)).transpose()?,
-    };
-    match fields.optional("in").map(|at| read_path(&at)).transpose()? {
-        Some(reference) if Reference::is_one(&reference) => worker.input = Some(reference),
-        folder => files.folder = folder,
+    let mut out = one_or_more(fields, "out", |at| {
+        let out = at.text()?.parse::<Out>().and_then(|out| out.check_placeholders(&[]).map(|()| out));
+        out.map_err(|why| at.fail(why))
+    })?;
+    out.extend(one_or_more(fields, "outFile", |at| Out::file(at.scalar()?).map_err(|why| at.fail(why)))?);
+    let setup = fields.optional("setup").map(|at| at.text().map(str::to_owned)).transpose()?;
+    let mut worker = Worker { out, setup, ..Worker::default() };
+    match &*one_or_more(fields, "in", read_path)? {
+        [reference] if Reference::is_one(reference) => worker.input = Some(reference.clone()),
+        sources => files.sources = sources.to_vec(),
     }
+    files.follows_links = fields.optional("followLinks").map_or(Ok(false), |at| at.boolean())?;
     if let Some(at) = fields.optional("tasks") {
         let limits = at.map(&["count", "each", "atOnce", "retries", "maxFailures", "sharedFolder"])?;
         if let Some(at) = limits.optional("sharedFolder") {

@@ -473,6 +473,13 @@ fn keys_of_tasks_make_a_job_with_workers() {
 }
 
 #[test]
+fn only_jobs_that_need_new_workers_ask_for_them() {
+    let job = |keys| LEAST.replace("wasm: ./hello.wasm", &format!("image: box\n      {keys}"));
+    assert_eq!(resolved(&job("outFile: 'a:[1]'")).port_words(), [rear_proto::tasks::WORKERS_2]);
+    assert_eq!(resolved(&job("out: lr0.1/")).port_words(), [""; 0]);
+}
+
+#[test]
 fn wrong_tasks_are_refused() {
     for (keys, expected) in [
         ("tasks: { count: 100001 }", "100000"),
@@ -480,6 +487,8 @@ fn wrong_tasks_are_refused() {
         ("tasks: { count: 4, each: a.txt }", "tasks need either 'count' or 'each'"),
         ("tasks: { count: 4 }\n      replicas: 2", "a workload with tasks or files has no replicas"),
         ("out: ../results", "../results"),
+        ("outFile: ../results", "../results"),
+        ("out: '{#}.txt'", "placeholders only work in the command"),
     ] {
         let error = parse(&LEAST.replace(RESOURCES, &format!("      {keys}\n{RESOURCES}"))).unwrap_err().to_string();
         assert!(error.contains(expected), "{keys}: {error}");

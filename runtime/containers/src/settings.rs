@@ -14,6 +14,7 @@ use driver::pod::{PodSpec, capabilities};
 use driver::spec::Limits;
 use futures::TryStreamExt as _;
 use rear_proto::pod::Container;
+use rear_proto::tasks::SKIPPED_ENTRYPOINT_VARIABLE;
 
 use super::devices;
 use super::engine::Engine;
@@ -118,7 +119,7 @@ impl Engine {
             mounts,
             frozen,
             names,
-            variables,
+            mut variables,
             command,
             args,
             program,
@@ -140,6 +141,12 @@ impl Engine {
             }
         }
         let (command, args) = if container.worker {
+            // Any argument replaces the image's own, which leaves its entrypoint.
+            let mut entrypoint = image.command_line(Vec::new(), vec![String::new()]);
+            entrypoint.pop();
+            if !command.is_empty() && !command.starts_with(&entrypoint) {
+                variables.push(format!("{SKIPPED_ENTRYPOINT_VARIABLE}={}", entrypoint.join(" ")));
+            }
             let program = program.below(BESIDE_IMAGE);
             mounted.extend(program.files().map(|(source, target)| bound(&source.to_string_lossy(), target, true)));
             (program.command(&WORKER_ARGS.map(str::to_owned)), image.command_line(command, args))
