@@ -1,1 +1,36 @@
 //! Jobs.
+
+use std::fs::File;
+
+use crate::{
+    containers::SETTINGS,
+    jobs::{Lab, finish},
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retry_with_a_repaired_script_keeps_the_columns_and_standard_input() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    lab.write("runs.csv", "sample,rate\r\na,0.1\r\n\"b, c\",0.2\r\n");
+    lab.write("data", "piped");
+    lab.write("old.sh", "[ $2 = 0.1 ] && echo old \"$@\" $(cat) >'OUT:[1]'");
+    lab.write("new.sh", "echo new \"$@\" $(cat) >'OUT:[1]'");
+    let run = |options: &str| {
+        let options = format!("--each runs.csv --at-once 1 --in old.sh:bin/run --out-file OUT:[1] {options}");
+        let mut command = lab.run(&options, "/bin/sh bin/run {sample} {rate} {LR}");
+        command.stdin(File::open(lab.folder.join("data")).unwrap());
+        finish(command)
+    };
+
+    let output = run("--dry-run").await;
+    assert_eq!(output.stdout, "/bin/sh -c '/bin/sh bin/run a 0.1 {LR}'\n", "{output:?}");
+    assert!(["2 tasks", "as text: {LR}", "--stdin"].iter().all(|it| output.stderr.contains(it)), "{output:?}");
+    let output = run("--out {rate}.txt").await;
+    assert!(output.code == Some(125) && !output.stderr.contains("sending"), "{output:?}");
+
+    let output = run("--stdin").await;
+    assert_eq!(output.code, Some(1), "{output:?}");
+    let output = finish(lab.program(&["job", "retry", "batch", "--in", "new.sh:bin/run", "--memory", "300MB"])).await;
+    assert!(output.code == Some(0) && output.stderr.contains("new copy"), "{output:?}");
+    let results = [1, 2].map(|task| lab.read(&format!("results/{task}/OUT:[1]")));
+    assert_eq!(results, ["old a 0.1 {LR} piped\n", "new b, c 0.2 {LR} piped\n"]);
+}

@@ -14,6 +14,15 @@ fn words(command: &[String]) -> impl Iterator<Item = &Path> {
     command.iter().flat_map(|word| word.split_whitespace()).map(Path::new)
 }
 
+fn is_script(word: &Path) -> bool {
+    word.extension().is_some_and(|it| SCRIPTS.iter().any(|known| it.eq_ignore_ascii_case(known)))
+}
+
+/// Returns a script or program in the current folder that the command seems to run.
+pub(super) fn local_program(command: &[String]) -> Option<&Path> {
+    words(command).find(|word| word.is_relative() && (is_script(word) || word.starts_with(".")) && word.is_file())
+}
+
 /// Returns a small image that has the program of a command.
 pub(super) fn image(command: &[String]) -> &'static str {
     let program = words(command).next().unwrap_or(Path::new(""));
@@ -28,9 +37,7 @@ pub(super) fn image(command: &[String]) -> &'static str {
 
 /// Returns the name of the script or the program, with a higher number than any of these intents has.
 pub(super) fn name(command: &[String], others: &[Intent]) -> String {
-    let is_script =
-        |word: &&Path| word.extension().is_some_and(|it| SCRIPTS.iter().any(|known| it.eq_ignore_ascii_case(known)));
-    let program = words(command).take(3).find(is_script).or_else(|| words(command).next());
+    let program = words(command).take(3).find(|word| is_script(word)).or_else(|| words(command).next());
     let stem = program.and_then(Path::file_stem).unwrap_or_default().to_string_lossy().to_lowercase();
     let stem: String =
         stem.chars().map(|it| if it.is_ascii_alphanumeric() { it } else { '-' }).take(MAX_STEM).collect();

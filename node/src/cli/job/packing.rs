@@ -1,4 +1,4 @@
-//! Uploads the input of a job: its working folder as archives, and the values of its tasks.
+//! Uploads the input of a job: its working folder as archives, the values of its tasks and their standard input.
 //!
 //! The names of the files decide where an archive ends. So a changed file changes one archive, and the node and its providers
 //! have the others from the run before.
@@ -10,20 +10,16 @@ use std::{
 
 use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
 use kernel::{Digest, Quantity};
-use orchestrator::{
-    intent::{Intent, Out},
-    parse::JobFiles,
-};
+use orchestrator::{intent::Intent, parse::JobFiles};
 use tokio::{sync::mpsc, task::spawn_blocking};
 use worker::{
     archive::pack,
-    values::{ARCHIVE_ENDING, VALUES_FILE, Values},
+    values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values},
 };
 
 use super::{
-    destinations::result_folders,
-    input::{File, Listing},
-    values,
+    input::{File, Listing, Sources},
+    preview, stdin, values,
 };
 use crate::cli::{
     api_path::ApiPath,
@@ -43,9 +39,13 @@ const ENTRY_BYTES: u64 = 512;
 const LISTED: usize = 6;
 
 /// The input of a job, before its upload.
+#[derive(Default)]
 pub(super) struct Input {
-    listing: Option<Listing>,
-    values: Values,
+    pub(super) listing: Option<Listing>,
+    pub(super) values: Values,
+    pub(super) has_stdin: bool,
+    /// What the user may not expect.
+    pub(super) notes: Vec<String>,
 }
 
 /// Uploads the files that a document names, relative to `base`, and completes its intent.
@@ -55,31 +55,82 @@ pub(in crate::cli) async fn upload_for_document(
     base: &Path,
     files: &JobFiles,
 ) -> anyhow::Result<()> {
-    let out = intent.worker_mut().map(|worker| worker.out.clone()).unwrap_or_default();
-    let folder = files.folder.as_ref().map(|folder| daemon::data_dir::home::expand(Path::new(folder)));
-    Input::read(base, folder.as_deref(), &files.each, &out)?.upload(client, intent, files.needs_storage).await
+    let paths = files.sources.iter().map(|source| daemon::data_dir::home::expand(Path::new(source))).collect();
+    let sources = Sources { paths, follow_links: files.follows_links };
+    let input = Input::read(base, &sources, &files.each, intent, files.needs_storage)?;
+    input.upload_for(client, intent).await
 }
 
 impl Input {
-    /// Lists the folder and reads the values. Paths are relative to `base`.
-    pub(super) fn read(base: &Path, folder: Option<&Path>, each: &[String], out: &[Out]) -> anyhow::Result<Self> {
-        let listing = folder
-            .map(|folder| base.join(folder))
-            .map(|root| Listing::read(&root, &result_folders(&root, out)))
-            .transpose()?;
-        let values = values::read(base, each, listing.as_ref().map(|listing| &*listing.files))?;
-        Ok(Self { listing, values })
+    /// Lists the files and reads the values of an intent's job. Sets the number of its tasks, and its storage if it
+    /// `needs_storage`. Paths are relative to `base`.
+    pub(super) fn read(
+        base: &Path,
+        sources: &Sources,
+        each: &[String],
+        intent: &mut Intent,
+        needs_storage: bool,
+    ) -> anyhow::Result<Self> {
+        let Some(component) = intent.workloads.iter_mut().find(|it| it.tasks.is_some()) else {
+            return Ok(Self::default());
+        };
+        let (command, tasks) = (component.command(), component.tasks.get_or_insert_default());
+        let Some(worker) = &mut tasks.worker else { return Ok(Self::default()) };
+        let listing = sources.list(base, &worker.out)?;
+        let (values, mut notes) = values::read(base, each, listing.as_ref().map(|listing| &*listing.files), &command)?;
+        let names: Vec<_> = values.lists.iter().filter_map(|list| list.name.as_deref()).collect();
+        worker
+            .out
+            .iter()
+            .try_for_each(|out| out.check_placeholders(&names))
+            .map_err(|why| anyhow::anyhow!("--out {why}"))?;
+        worker.columns = values.lists.iter().any(|list| list.is_column);
+        let has_stdin = worker.stdin;
+        if !values.lists.is_empty() {
+            tasks.count = u32::try_from(values.count())?;
+            component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(u16::MAX));
+        }
+        if tasks.count > 1 || !values.lists.is_empty() {
+            notes.extend(preview::unreplaced(component, &values));
+        }
+        if let Some(listing) = listing.as_ref().filter(|_| needs_storage) {
+            // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
+            let bytes = listing.bytes() / ARCHIVE_BYTES * ARCHIVE_BYTES;
+            let storage = &mut component.workload.resources.storage;
+            *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
+        }
+        Ok(Self { listing, values, has_stdin, notes })
     }
 
-    /// Uploads it, and sets the input of the intent's job, the number of its tasks, and its storage if it `needs_storage`.
-    pub(super) async fn upload(self, client: &Client, intent: &mut Intent, needs_storage: bool) -> anyhow::Result<()> {
-        let Self { listing, values } = self;
+    /// Returns the notes, after a line about the files that starts with `verb`.
+    pub(super) fn summary(&self, verb: &str) -> Vec<String> {
+        let files =
+            self.listing.iter().flat_map(|it| [format!("{verb} {}", contents(it))].into_iter().chain(it.notes.clone()));
+        files.chain(self.notes.clone()).collect()
+    }
+
+    /// Uploads it as the input of the intent's job.
+    pub(super) async fn upload_for(self, client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
+        if let (Some(reference), Some(worker)) = (self.upload(client, &intent.name).await?, intent.worker_mut()) {
+            worker.input = Some(reference);
+        }
+        Ok(())
+    }
+
+    /// Uploads it, and returns its reference; `None` if it is empty.
+    pub(super) async fn upload(self, client: &Client, job: &str) -> anyhow::Result<Option<String>> {
+        self.summary("sending").iter().for_each(|line| preview::note(job, line));
+        let Self { listing, values, has_stdin, .. } = self;
         let mut files = Vec::new();
+        if has_stdin {
+            let mut file = spawn_blocking(stdin::save).await??;
+            let digest = upload_written(client, move |mut to| io::copy(&mut file, &mut to).map(drop)).await?;
+            files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
+        }
         if let Some(listing) = &listing {
-            terminal::eprint_line(&terminal::escape_controls(&format!("{}: {}", intent.name, announcement(listing))));
             let bar = terminal::transfer("packing", listing.bytes());
             for (number, part) in parts(&listing.files).into_iter().enumerate() {
-                let digest = upload_archive(client, &listing.root, part).await?;
+                let digest = upload_archive(client, part).await?;
                 files.push(LibraryFile { name: format!("{number:03}{ARCHIVE_ENDING}"), digest });
                 bar.inc(part.iter().map(|file| file.size).sum());
             }
@@ -91,33 +142,20 @@ impl Input {
             files.push(LibraryFile { name: VALUES_FILE.to_owned(), digest });
         }
         if files.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         let JobInput { reference } = read(&client.post("/v1/inputs", &InputBody { files }).await?)?;
-        for component in &mut intent.workloads {
-            let Some(tasks) = &mut component.tasks else { continue };
-            tasks.worker.iter_mut().for_each(|worker| worker.input = Some(reference.clone()));
-            if !values.lists.is_empty() {
-                tasks.count = u32::try_from(values.count())?;
-                component.replicas = component.replicas.min(u16::try_from(tasks.count).unwrap_or(u16::MAX));
-            }
-            // In whole steps, so that jobs with small folders have the same need, and wait in one queue.
-            let bytes =
-                listing.as_ref().filter(|_| needs_storage).map_or(0, Listing::bytes) / ARCHIVE_BYTES * ARCHIVE_BYTES;
-            let storage = &mut component.workload.resources.storage;
-            *storage = Quantity::bytes(storage.to_units().saturating_add(bytes));
-        }
-        Ok(())
+        Ok(Some(reference))
     }
 }
 
-fn announcement(listing: &Listing) -> String {
+fn contents(listing: &Listing) -> String {
     let files = listing.files.iter().filter(|file| !file.is_folder).count();
     let mut names: Vec<_> = listing.left_out.iter().take(LISTED).map(|name| name.display().to_string()).collect();
     names
         .extend(listing.left_out.len().checked_sub(LISTED).filter(|more| *more > 0).map(|more| format!("{more} more")));
     let left_out = if names.is_empty() { String::new() } else { format!("; left out: {}", names.join(", ")) };
-    format!("sending {}, {}{left_out}", count(files, "file"), size(listing.bytes()))
+    format!("{}, {}{left_out}", count(files, "file"), size(listing.bytes()))
 }
 
 /// Divides the files among archives. An empty folder has one, too.
@@ -138,18 +176,26 @@ fn parts(files: &[File]) -> Vec<&[File]> {
 }
 
 /// Uploads an archive of these files, unless the node has it.
-async fn upload_archive(client: &Client, root: &Path, files: &[File]) -> anyhow::Result<Digest> {
-    let paths: Vec<_> = files.iter().map(|file| (root.join(&file.name), file.name.clone())).collect();
+async fn upload_archive(client: &Client, files: &[File]) -> anyhow::Result<Digest> {
+    let paths: Vec<_> = files.iter().map(|file| (file.path.clone(), file.name.clone())).collect();
     let again = paths.clone();
     let digest = spawn_blocking(move || pack(paths, io::sink())).await??.digest;
     if client.has(ApiPath::from("/v1/library/blobs").push_name("digest", &digest.to_string())?).await? {
         return Ok(digest);
     }
+    // A file may have changed since the first pass.
+    upload_written(client, move |to| pack(again, to).map(drop)).await
+}
+
+/// Uploads the bytes that a blocking function writes.
+async fn upload_written(
+    client: &Client,
+    write: impl FnOnce(Pieces) -> io::Result<()> + Send + 'static,
+) -> anyhow::Result<Digest> {
     let (sender, mut pieces) = mpsc::channel(4);
-    let packing = spawn_blocking(move || pack(again, Pieces(sender)));
+    let packing = spawn_blocking(move || write(Pieces(sender)));
     let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
     let uploaded = client.upload_pieces("/v1/library/blobs", pieces).await;
-    // A file may have changed since the first pass.
     let Uploaded { digest, .. } = read(&uploaded?)?;
     packing.await??;
     Ok(digest)
@@ -176,7 +222,12 @@ mod tests {
 
     #[test]
     fn new_file_changes_at_most_two_archives_and_their_number_is_limited() {
-        let file = |number: u32, size| File { name: format!("data/{number:05}").into(), size, is_folder: false };
+        let file = |number: u32, size| File {
+            path: "".into(),
+            name: format!("data/{number:05}").into(),
+            size,
+            is_folder: false,
+        };
         let names = |files: &[File]| -> BTreeSet<Vec<_>> {
             parts(files).into_iter().map(|part| part.iter().map(|file| file.name.clone()).collect()).collect()
         };

@@ -1,13 +1,10 @@
 //! `tombolo job run`: makes an intent of the arguments, and submits it.
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, path::Path};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use clap::Args;
-use daemon::api::schema::{self, SubmitBody, Submitted};
+use daemon::api::schema::{self, Created, SubmitBody};
 use kernel::{Digest, Quantity, Resources, Span};
 use orchestrator::intent::{
     Component, DEFAULT_SLOTS, DEFAULT_TERM, Image, Intent, MAX_SLOTS, Out, Port, Priority, Tasks, WORKER_STORAGE,
@@ -15,12 +12,14 @@ use orchestrator::intent::{
 };
 use rear_proto::{Rate, Selector, library::Reference, tasks::MAX_TASKS};
 
-use super::{Selection, defaults, follow::Follow, interrupts::Interrupt, packing::Input};
+use super::{
+    Selection, amounts, defaults, follow::Follow, input::Sources, interrupts::Interrupt, packing::Input, preview, stdin,
+};
 use crate::cli::{
     Global,
+    api_path::ApiPath,
     client::Client,
     options::{Variables, constraints, option_of},
-    paths,
     response::read,
     terminal,
 };
@@ -30,29 +29,38 @@ pub(crate) struct RunArgs {
     /// The container image [default: one for Python, R or Node.js if the command needs it, else Debian]
     #[arg(long)]
     image: Option<String>,
+    /// Pass the command to the image's entrypoint, as `docker run` does, instead of skipping the entrypoint
+    #[arg(long)]
+    use_entrypoint: bool,
     /// The cores of each task
     #[arg(long, default_value = "1", value_name = "CORES")]
     cpu: Quantity,
     /// The memory of each task
-    #[arg(long, default_value = "2Gi", value_name = "BYTES")]
+    #[arg(long, default_value = "2Gi", value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
     /// The GPUs of each task
     #[arg(long, default_value = "0", value_name = "NUMBER")]
     gpu: u16,
     /// The disk space for the working folder and for results that wait [default: the size of --in, and 2Gi]
-    #[arg(long, value_name = "BYTES")]
+    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
     disk: Option<Quantity>,
-    /// The folder whose copy is the working folder there; hidden files and those in .tomboloignore stay here
-    #[arg(long = "in", value_name = "DIR", value_parser = paths())]
-    folder: Option<PathBuf>,
-    /// A file, folder or pattern of the working folder that comes back, or . for all new files; with :DIR, all tasks write to DIR
+    #[command(flatten)]
+    sources: Sources,
+    /// Read all of standard input before the job starts, and give each task a copy
+    #[arg(long)]
+    stdin: bool,
+    /// A file, folder or pattern of the working folder that comes back, or . for all new files; with :DIR, all tasks write to DIR.
+    /// A PATH that ends in / is created as a folder
     #[arg(long, value_name = "PATH[:DIR]")]
     out: Vec<Out>,
+    /// A file that comes back; its name is taken literally
+    #[arg(long, value_name = "NAME", value_parser = Out::file, allow_hyphen_values = true)]
+    out_file: Vec<Out>,
     /// A folder in which the program sees files of the library, such as /models=library.internal/smollm2:1
     #[arg(long, value_name = "DIR=REFERENCE", value_parser = mount)]
     mount: Vec<(String, String)>,
     /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; several make all
-    /// combinations
+    /// combinations. A CSV or TSV file is read as a table if the command names one of its columns
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
     each: Vec<String>,
     /// Run this number of tasks
@@ -74,13 +82,13 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     shared_folder: bool,
     /// The longest time of a task; it then gets SIGTERM, and 30 seconds to exit
-    #[arg(long, value_name = "SPAN")]
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     time: Option<Span>,
     /// How long to wait for the first place [default: 1d]
-    #[arg(long, value_name = "SPAN")]
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     wait: Option<Span>,
     /// How long the tasks go on without this node [default: 3d]
-    #[arg(long, value_name = "SPAN")]
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     away: Option<Span>,
     /// low, normal or high, among the waiting intents of this node
     #[arg(long, default_value = "normal")]
@@ -108,32 +116,57 @@ pub(crate) struct RunArgs {
     /// Print only the name of the job, and let it run
     #[arg(short, long)]
     detach: bool,
+    /// Remove the job once it has ended and its files are written
+    #[arg(long, conflicts_with = "detach")]
+    rm: bool,
+    /// Print the command of the first task, without sending or running anything
+    #[arg(long)]
+    dry_run: bool,
     /// The program and its arguments, or one text for sh. {} stands for the value of the task, {.} for that without its ending, {/}
-    /// without folders, {/.} without both, {NAME} for the value of a list, and {#} for the number of the task
+    /// without folders, {/.} without both, {NAME} for the value of a list or column, and {#} for the number of the task
     #[arg(trailing_var_arg = true, required_unless_present = "image")]
     command: Vec<String>,
 }
 
 pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let name = match args.name.clone() {
-        Some(name) => name,
-        None => defaults::name(&args.command, &client.read::<Vec<schema::Intent>>("/v1/intents").await?),
+    ensure!(
+        !args.stdin || !args.each.iter().any(|source| matches!(&**source, "-" | "/dev/stdin")),
+        "--stdin and --each cannot both read standard input: put the values into a file"
+    );
+    let client = (!args.dry_run).then(|| Client::find(global)).transpose()?;
+    let name = match (args.name.clone(), &client) {
+        (Some(name), _) => name,
+        (None, Some(client)) => {
+            defaults::name(&args.command, &client.read::<Vec<schema::Intent>>("/v1/intents").await?)
+        }
+        (None, None) => defaults::name(&args.command, &[]),
     };
-    let input = Input::read(Path::new(""), args.folder.as_deref(), &args.each, &args.out)?;
-    let mut intent = args.intent(&name, args.workload(&client, &name).await?)?;
+    let (workload, component) = args.workload(&name)?;
+    ensure!(!args.stdin || component.is_none(), "--stdin needs a container: pass the data to a component with --mount");
+    let mut intent = args.intent(&name, workload)?;
+    let mut input = Input::read(Path::new(""), &args.sources, &args.each, &mut intent, args.disk.is_none())?;
+    input.notes.extend(args.unsent(component.is_none()));
     // Before anything is uploaded.
     intent.check().map_err(|invalid| anyhow::anyhow!("{}: {}", option_of(&invalid.path), invalid.why))?;
-    input.upload(&client, &mut intent, args.disk.is_none()).await?;
+    let Some(client) = client else {
+        return preview::show(global, &intent, &input.values, &input.summary("would send"));
+    };
+    if let Some(bytes) = component {
+        client.upload("/v1/modules", bytes).await?;
+    }
+    input.upload_for(&client, &mut intent).await?;
     let body = SubmitBody { intent: serde_json::to_value(intent)?, contract: None };
-    let response = client.post("/v1/intents", &body).await?;
+    let path = ApiPath::from("/v1/intents").with_query("uniqueName", &args.name.is_none().to_string())?;
+    let response = client.post(path, &body).await?;
+    let Created { id, name: given, notes } = read(&response)?;
+    let name = given.unwrap_or(name);
+    notes.iter().for_each(|note| preview::note(&name, note));
     if args.detach {
         return Ok(terminal::print_line(&if global.json() { response.to_string() } else { name })?);
     }
-    let Submitted { id } = read(&response)?;
     let (keep_order, interrupt) = (args.keep_order, Interrupt::Stops);
     let all = Follow::of(Selection::all(id.to_string()));
-    Follow { prints: true, writes: true, waits: true, keep_order, interrupt, ..all }.run(global).await
+    Follow { prints: true, writes: true, waits: true, removes: args.rm, keep_order, interrupt, ..all }.run(global).await
 }
 
 fn mount(text: &str) -> anyhow::Result<(String, String)> {
@@ -143,8 +176,23 @@ fn mount(text: &str) -> anyhow::Result<(String, String)> {
 }
 
 impl RunArgs {
-    /// Returns the program with its settings, and uploads it if it is a component.
-    async fn workload(&self, client: &Client, name: &str) -> anyhow::Result<Workload> {
+    /// Returns notes on what a local run would have, but the job lacks.
+    fn unsent(&self, is_container: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        if !self.stdin && stdin::may_have_data(std::io::stdin()) {
+            let remedy = if is_container { "; pass --stdin to send it" } else { "" };
+            notes.push(format!("standard input is ignored{remedy}"));
+        }
+        let program = defaults::local_program(&self.command).filter(|_| is_container && self.sources.paths.is_empty());
+        notes.extend(
+            program
+                .map(|file| format!("{} is not sent with the job; pass `--in .` to send this folder", file.display())),
+        );
+        notes
+    }
+
+    /// Returns the program with its settings, and its bytes if it is a component.
+    fn workload(&self, name: &str) -> anyhow::Result<(Workload, Option<Vec<u8>>)> {
         let gpu = Quantity::units(self.gpu.into());
         let resources = Resources {
             cpu: self.cpu,
@@ -166,8 +214,7 @@ impl RunArgs {
         {
             let bytes = std::fs::read(file).with_context(|| format!("cannot read {file}"))?;
             let image = Image::Wasm { digest: Digest::of(&bytes), size: bytes.len() as u64, mounts: BTreeMap::new() };
-            client.upload("/v1/modules", bytes).await?;
-            return Ok(Workload { args: args.to_vec(), ..with(image, self.variables.read()?) });
+            return Ok((Workload { args: args.to_vec(), ..with(image, self.variables.read()?) }, Some(bytes)));
         }
         let image = self.image.clone().unwrap_or_else(|| {
             let image = defaults::image(&self.command);
@@ -181,26 +228,31 @@ impl RunArgs {
         let is_script = matches!(&*self.command, [only] if only.contains(char::is_whitespace));
         let shell = ["sh", "-c"].into_iter().filter(|_| is_script).map(str::to_owned);
         let command: Vec<_> = shell.chain(self.command.iter().map(literal)).collect();
-        let containers = workload.make_pod().into_iter().flat_map(|pod| &mut pod.containers);
-        containers.for_each(|container| container.command.clone_from(&command));
-        Ok(workload)
+        for container in workload.make_pod().into_iter().flat_map(|pod| &mut pod.containers) {
+            let words = if self.use_entrypoint { &mut container.args } else { &mut container.command };
+            words.clone_from(&command);
+        }
+        Ok((workload, None))
     }
 
     fn intent(&self, name: &str, mut workload: Workload) -> anyhow::Result<Intent> {
         if !self.mount.is_empty() {
             workload.mount(self.mount.iter().cloned().collect());
         }
-        let has_files = self.folder.is_some() || !self.each.is_empty() || !self.out.is_empty() || self.setup.is_some();
+        let out = [&*self.out, &self.out_file].concat();
+        let has_files =
+            !self.sources.paths.is_empty() || !self.each.is_empty() || !out.is_empty() || self.setup.is_some();
         let has_worker = has_files || !matches!(workload.image, Image::Wasm { .. });
         if has_worker && self.disk.is_none() {
             workload.resources.storage = Quantity::bytes(WORKER_STORAGE);
         }
         let count = self.tasks.unwrap_or(1);
         let worker = has_worker.then(|| Worker {
-            input: None,
-            out: self.out.clone(),
+            out,
             setup: self.setup.clone(),
             shared_folder: self.shared_folder,
+            stdin: self.stdin,
+            ..Worker::default()
         });
         let tasks = Tasks { count, max_failures: self.max_failures, worker, ..Tasks::default() };
         // The number of values comes with the input.

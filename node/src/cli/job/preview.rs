@@ -1,0 +1,68 @@
+//! Tells the user what the tasks of a job will run, before it starts.
+
+use std::collections::BTreeSet;
+
+use anyhow::Context as _;
+use orchestrator::intent::{Component, Intent};
+use rear_proto::pod::Value;
+use serde_json::json;
+use worker::{
+    command::{Task, names, quoted},
+    values::Values,
+};
+
+use crate::cli::{Global, cells::count, terminal};
+
+/// Prints a sentence about a job.
+pub(super) fn note(job: &str, text: &str) {
+    terminal::eprint_line(&terminal::escape_controls(&format!("{job}: {text}")));
+}
+
+/// Prints the first task of a job that isn't submitted.
+pub(super) fn show(global: &Global, intent: &Intent, values: &Values, notes: &[String]) -> anyhow::Result<()> {
+    let (component, tasks) = intent.job().context("the intent has no tasks")?;
+    let command = Task { number: 1, values: values.of(1) }.preview(&component.command())?;
+    if global.json() {
+        let plan = json!({ "tasks": tasks.count, "command": command, "notes": notes });
+        return Ok(terminal::print_line(&plan.to_string())?);
+    }
+    notes.iter().for_each(|text| note(&intent.name, text));
+    let first = if component.command().is_empty() { "runs the image's own command" } else { "is:" };
+    note(&intent.name, &format!("would run {}; the first {first}", count(tasks.count as usize, "task")));
+    let command = command.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ");
+    Ok(command.lines().try_for_each(|line| terminal::print_line(&terminal::escape_controls(line)))?)
+}
+
+/// Returns notes on texts that look like placeholders, but aren't replaced.
+pub(super) fn unreplaced(component: &Component, values: &Values) -> Vec<String> {
+    let (task, command) = (Task { number: 1, values: values.of(1) }, component.command());
+    let listed = |names: BTreeSet<&str>| names.iter().map(|name| format!("{{{name}}}")).collect::<Vec<_>>().join(", ");
+    let mut notes = Vec::new();
+    let unknown = command.iter().flat_map(|word| names(word)).filter(|name| is_name(name) && !task.knows(name));
+    let unknown = listed(unknown.collect());
+    if !unknown.is_empty() {
+        let known = ["", "#"].into_iter().chain(values.lists.iter().filter_map(|list| list.name.as_deref()));
+        let known = listed(known.filter(|name| task.knows(name)).collect());
+        notes.push(format!("unknown placeholders are left as text: {unknown}; this job has {known}"));
+    }
+    let mut workload = component.workload.clone();
+    let variables = workload.make_pod().into_iter().flat_map(|pod| &pod.containers).flat_map(|it| &it.env);
+    let mut others: Vec<_> = variables
+        .filter_map(|it| if let Value::Text(text) = &it.value { Some((&*it.name, text)) } else { None })
+        .collect();
+    for worker in component.tasks.iter().flat_map(|tasks| &tasks.worker) {
+        others.extend(worker.setup.iter().map(|setup| ("--setup", setup)));
+        others.extend(worker.out.iter().map(|out| ("--out-file", &out.path)));
+    }
+    for (place, text) in others {
+        if let Some(name) = names(text).find(|name| task.knows(name)) {
+            notes.push(format!("{{{name}}} in {place} is left as text: placeholders only work in the command"));
+        }
+    }
+    notes
+}
+
+/// Returns whether a text in braces looks like a name or a placeholder of GNU parallel, rather than like code.
+fn is_name(text: &str) -> bool {
+    text.trim() == text && !text.contains("..") && text.chars().all(|it| it.is_alphanumeric() || " _-./%".contains(it))
+}

@@ -1,0 +1,72 @@
+//! `tombolo job retry`: runs the tasks that haven't succeeded, optionally with new files or limits.
+
+use std::path::Path;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use daemon::api::schema::{Intent, RetryBody};
+use kernel::{Quantity, Span};
+
+use super::{
+    Selection, amounts,
+    follow::{self, Follow},
+    input::Sources,
+    interrupts::Interrupt,
+    packing::Input,
+    preview::note,
+};
+use crate::cli::{Global, client::Client, complete, intents, terminal};
+
+#[derive(Debug, Args)]
+#[command(mut_arg("in", |arg| arg.help("Replace the whole working folder, as in `job run`; the tasks keep their values and standard input")))]
+pub(crate) struct RetryArgs {
+    /// The job
+    #[arg(add = complete::intents())]
+    name: String,
+    /// Only tasks that have not succeeded; this is the default
+    #[arg(long)]
+    failed: bool,
+    #[command(flatten)]
+    sources: Sources,
+    /// A new memory limit for each task
+    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
+    memory: Option<Quantity>,
+    /// A new time limit for each task
+    #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
+    time: Option<Span>,
+    /// A new limit for the disk space, including the working folder
+    #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
+    disk: Option<Quantity>,
+    /// Remove the job once it has ended and its files are written
+    #[arg(long, conflicts_with = "detach")]
+    rm: bool,
+    /// Don't follow the job
+    #[arg(short, long)]
+    detach: bool,
+}
+
+pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()> {
+    let (client, name) = (Client::find(global)?, &args.name);
+    let job: Intent = client.read(intents::path(name)?).await?;
+    let (id, tasks) = (job.id.to_string(), job.tasks.with_context(|| format!("{name} has no tasks to retry"))?);
+    let out: Vec<_> = tasks.out.iter().filter_map(|out| out.parse().ok()).collect();
+    let listing = args.sources.list(Path::new(""), &out)?;
+    ensure!(
+        listing.is_none() || tasks.ended,
+        "cannot change the files of {name} while it is running: run `tombolo job stop {name}` first"
+    );
+    let input = Input { listing, ..Input::default() }.upload(&client, name).await?;
+    let body = RetryBody { input, memory: args.memory, time: args.time, storage: args.disk };
+    let printed = follow::count_results(&client, &id).await?;
+    let response = client.post(intents::path(&id)?.push("retry"), &body).await?;
+    if body.input.is_some() {
+        note(name, "retrying with the new copy of the input; tasks that have succeeded keep their results");
+    } else if tasks.input.is_some() {
+        note(name, "retrying with the copy of the input that was sent earlier; pass --in to send changed files");
+    }
+    if args.detach {
+        return Ok(terminal::print_line(&if global.json() { response.to_string() } else { args.name })?);
+    }
+    let (all, interrupt) = (Follow::of(Selection::all(id)), Interrupt::Stops);
+    Follow { prints: true, printed, writes: true, waits: true, removes: args.rm, interrupt, ..all }.run(global).await
+}
