@@ -36,6 +36,7 @@ impl TimerKey for Timer {
             TimerKind::Drained => "stop of removed replicas",
             TimerKind::Accounts => "next request for an account",
             TimerKind::Job => "next check of a job",
+            TimerKind::Slots => "check of the slots that wait",
             TimerKind::Starts => "check whether providers have started the replicas",
         }
     }
@@ -58,6 +59,8 @@ pub(crate) enum TimerKind {
     Accounts,
     /// The workers of a job may need new plans, or its time is over.
     Job,
+    /// A slot may have waited for too long.
+    Slots,
     /// The replicas that scaling has removed have had time for their last requests.
     Drained,
     /// A provider may have taken too long to start a replica.

@@ -16,6 +16,7 @@ mod forms;
 mod gpus;
 mod networks;
 mod order;
+mod out;
 mod ports;
 mod schedule;
 mod services;
@@ -41,10 +42,11 @@ pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
 pub use gpus::GpuFilters;
 pub use networks::MAX_SHARED_PORTS;
 pub use order::Condition;
+pub use out::{Out, OutKind};
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};
 pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
 pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
-pub use tasks::{DEFAULT_SLOTS, INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Out, Priority, Tasks, WORKER_STORAGE, Worker};
+pub use tasks::{DEFAULT_SLOTS, INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, WORKER_STORAGE, Worker};
 pub use uses::UsedService;
 
 /// Maximum number of workloads of one intent.

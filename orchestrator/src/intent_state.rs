@@ -516,7 +516,11 @@ impl IntentState {
         let is_stopped = is_live && self.replicas.iter().all(Replica::is_service) && self.intent.schedules.is_empty();
         let restart_reason = self.restart_reason.as_deref().or(self.schedule_trouble.as_deref()).filter(|_| is_live);
         let own = self.reason.as_ref().map(|why| &*why.text).or(self.order_reason.as_deref());
-        restart_reason.or(own).or_else(|| self.address_trouble()).or(is_stopped.then_some(NO_REPLICAS))
+        self.job_wait()
+            .or(restart_reason)
+            .or(own)
+            .or_else(|| self.address_trouble())
+            .or(is_stopped.then_some(NO_REPLICAS))
     }
 
     /// Returns the cause for which the intent lacks a place.

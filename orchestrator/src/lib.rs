@@ -36,6 +36,7 @@ pub mod schedules;
 mod selector;
 pub mod services;
 pub mod story;
+pub mod survey;
 mod tasks;
 pub mod view;
 pub mod yaml;

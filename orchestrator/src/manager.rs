@@ -4,6 +4,7 @@ mod applications;
 mod data;
 mod observing;
 mod queries;
+mod queue;
 mod revisions;
 mod turns;
 
@@ -123,8 +124,8 @@ impl Manager {
         let mut context = Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out };
         let before = state.buys_capacity().then(|| state.capacity());
         act(state, &mut context);
-        state.watch_starts(&mut context);
         state.close(&mut context);
+        state.watch_starts(&mut context);
         let capacity = before.and_then(|before| Some(state.capacity()).filter(|capacity| *capacity != before));
         if state.is_over() {
             deleted.extend(intents.remove(&id).map(|state| state.view(me)));
@@ -304,6 +305,10 @@ impl Manager {
     }
 
     fn control(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, control: Control) -> Result<(), Refusal> {
+        if let Control::Survey(providers) = &control {
+            self.apply_survey(cx, id, providers);
+            return Ok(());
+        }
         if let Control::UpdateDeletingData(intent) = control {
             return self.update(cx, id, *intent, true);
         }
@@ -320,9 +325,10 @@ impl Manager {
                     state.learn_images(&intent);
                     Ok(())
                 }
-                Control::UpdateDeletingData(_) => Ok(()),
-                Control::StopTasks => state.stop_tasks(context),
-                Control::RetryTasks => state.retry_tasks(context),
+                Control::UpdateDeletingData(_) | Control::Survey(_) => Ok(()),
+                Control::StopTasks => state.stop_tasks(),
+                Control::RetryTasks(repair) => state.retry_tasks(context, repair),
+                Control::LoseResults(tasks) => state.lose_results(context, &tasks),
                 Control::Report(news) => {
                     news.into_iter().for_each(|(request, news)| state.slot_news(context, request, news));
                     Ok(())
@@ -521,6 +527,7 @@ impl kernel::Manager for Manager {
                     self.with(cx, intent, |state, context| state.retry(context, replica));
                 }
                 TimerKind::Job => self.with(cx, intent, IntentState::job_due),
+                TimerKind::Slots => self.with(cx, intent, IntentState::check_slots),
                 TimerKind::Stable(replica) => {
                     self.with(cx, intent, |state, context| state.clear_restart_reason(context, replica));
                 }

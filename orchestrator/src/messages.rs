@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kernel::{ContractId, IntentId, NodeId, RequestId, Span, Ticket};
+use kernel::{ContractId, IntentId, NodeId, Quantity, RequestId, Span, Ticket};
 use manager_messages::{ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Refusal, Row, Step, Trace,
     local::Placement,
     story::Action,
-    tasks::{Brief, Plan, Progress, TaskEnd},
+    tasks::{Attempt, Brief, Plan, Progress, TaskEnd},
     workload::LogLine,
 };
 
@@ -158,9 +158,13 @@ pub enum Control {
     /// Stop the job; its results stay.
     StopTasks,
     /// Run the failed tasks again, and those that a stopped job has left.
-    RetryTasks,
+    RetryTasks(Repair),
+    /// Note that the stored results of these tasks are gone. A running job repeats them; in any other, they have failed.
+    LoseResults(Vec<u32>),
     /// Take news of workers, from the executor of jobs. The response confirms that their results count.
     Report(Vec<(RequestId, SlotNews)>),
+    /// Take the state of all providers, to explain why this job and those behind it in the queue are waiting.
+    Survey(std::sync::Arc<[crate::survey::Provider]>),
     /// Set the numbers of replicas of these workloads.
     Scale(BTreeMap<String, u16>),
     /// Take the daemon's report about the address of a workload with several replicas.
@@ -172,6 +176,31 @@ pub enum Control {
         /// Its URL, or the reason why it can't be opened yet; the daemon retries until it succeeds.
         opened: Result<String, String>,
     },
+}
+
+/// Changes to a job for the tasks that a retry runs.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Repair {
+    /// The library reference of a new input, with the same values of the tasks.
+    pub input: Option<String>,
+    /// The memory of each task.
+    pub memory: Option<Quantity>,
+    /// The time limit of each task.
+    pub time: Option<Span>,
+    /// The storage of each slot, including the input.
+    pub storage: Option<Quantity>,
+}
+
+/// The state of the transfers between this node and a worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Transfer {
+    /// Nothing holds them up. Long transfers report this at intervals.
+    #[default]
+    Advances,
+    /// No data has arrived for a while.
+    Stalls,
+    /// This node's disk is too full.
+    LacksSpace,
 }
 
 /// News of the worker in a slot.
@@ -188,6 +217,10 @@ pub enum SlotNews {
     Progress(Progress),
     /// The result of an attempt is on this node's disk.
     Ended(TaskEnd),
+    /// An attempt was interrupted, and its output, files and checkpoint are on this node's disk.
+    Interrupted(Attempt),
+    /// The state of its transfers.
+    Transfer(Transfer),
     /// A checkpoint of this task is on this node's disk.
     Checkpoint(u32),
     /// The connection has ended; the daemon tries again.
@@ -216,6 +249,8 @@ pub enum JobOrder {
         connection: u64,
         /// The plan.
         plan: Plan,
+        /// Whether a running task that the plan lacks is interrupted, instead of being killed.
+        interrupts: bool,
     },
     /// Disconnect from a worker.
     Leave {
@@ -232,6 +267,8 @@ pub enum JobOrder {
         node: Option<NodeId>,
         /// The output of the task.
         lines: Vec<LogLine>,
+        /// Whether the task was interrupted, so that the same attempt may run again.
+        is_interrupted: bool,
     },
     /// Remove the results of a job.
     Forget {

@@ -33,7 +33,7 @@ impl Record for Block {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 struct Trouble {
     failures: u32,
-    /// The failures before the user's latest retry.
+    /// The failures that use up no retries: those before the user's latest retry, and those of a faulty provider.
     forgiven: u32,
     losses: u8,
     /// Set once the task has failed for good.
@@ -111,15 +111,31 @@ impl TaskTable {
         troubles.filter_map(|(task, trouble)| Some((*task, trouble.cause?)))
     }
 
+    /// Returns the tasks that have ended, each failed one with the number of its last attempt, or 0 if its result was lost.
+    pub(crate) fn ended(&self) -> impl Iterator<Item = (u32, Option<u32>)> {
+        let attempt = |trouble: &Trouble| if trouble.failures > trouble.forgiven { trouble.failures } else { 0 };
+        (1..=self.count).filter(|task| self.has_ended(*task)).map(move |task| (task, self.trouble(task).map(attempt)))
+    }
+
     fn trouble(&self, task: u32) -> Option<&Trouble> {
         self.blocks.get(&(task / BLOCK))?.troubles.get(&task)
     }
 
+    fn has_succeeded(&self, task: u32) -> bool {
+        let (word, bit) = position(task);
+        self.blocks.get(&(task / BLOCK)).is_some_and(|block| block.succeeded[word] & bit != 0)
+    }
+
     /// Returns whether a task has succeeded or failed for good, or doesn't exist.
     pub(crate) fn has_ended(&self, task: u32) -> bool {
-        let (word, bit) = position(task);
-        let has_succeeded = self.blocks.get(&(task / BLOCK)).is_some_and(|block| block.succeeded[word] & bit != 0);
-        has_succeeded || self.trouble(task).is_some_and(|it| it.cause.is_some()) || !(1..=self.count).contains(&task)
+        self.has_succeeded(task)
+            || self.trouble(task).is_some_and(|it| it.cause.is_some())
+            || !(1..=self.count).contains(&task)
+    }
+
+    /// Returns whether any task waits for a slot.
+    pub(crate) fn has_open(&self) -> bool {
+        self.left() as usize > self.given.len()
     }
 
     fn is_open(&self, task: u32) -> bool {
@@ -221,6 +237,34 @@ impl TaskTable {
             self.reopen(task);
         }
         self.failed = 0;
+    }
+
+    /// Gives a task back the retries that these failures have used up.
+    pub(crate) fn forgive(&mut self, task: u32, failures: u32) {
+        let block = self.blocks.get_mut(&(task / BLOCK));
+        let Some(trouble) = block.and_then(|block| block.troubles.get_mut(&task)) else { return };
+        trouble.forgiven = (trouble.forgiven + failures).min(trouble.failures);
+        self.unsaved.insert(task / BLOCK);
+        if trouble.cause.take_if(|cause| *cause != Cause::Lost).is_some() {
+            self.failed -= 1;
+            self.reopen(task);
+        }
+    }
+
+    /// Takes back the success of a task, and returns whether it had one. It has then failed, unless it `runs_again`.
+    pub(crate) fn lose_result(&mut self, task: u32, runs_again: bool) -> bool {
+        if !self.has_succeeded(task) {
+            return false;
+        }
+        let ((word, bit), block) = (position(task), self.change(task));
+        block.succeeded[word] &= !bit;
+        // A worker would skip an attempt that it has just run.
+        let cause = (!runs_again).then_some(Cause::Lost);
+        block.troubles.insert(task, Trouble { failures: 1, forgiven: 1, losses: 0, cause });
+        self.succeeded -= 1;
+        self.failed += u32::from(!runs_again);
+        self.reopen(task);
+        true
     }
 
     /// Returns the tasks of one of `lanes` slots among those that have never been given.

@@ -149,6 +149,10 @@ pub struct TasksView {
     pub has_ended: bool,
     /// The parts of the working folder that come back.
     pub out: Vec<Out>,
+    /// The library reference of its input.
+    pub input: Option<String>,
+    /// Whether its tasks share a container whose folders should be reset between them.
+    pub resets_folder: bool,
 }
 
 /// A task that runs.

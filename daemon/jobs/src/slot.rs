@@ -4,14 +4,16 @@ use std::{
     collections::BTreeSet,
     convert::Infallible,
     io,
+    path::Path,
+    pin::pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
 use kernel::{Digest, NodeId, RequestId};
-use orchestrator::messages::SlotNews;
+use orchestrator::messages::{SlotNews, Transfer};
 use rear_proto::{
-    tasks::{Attempt, Brief, Plan},
+    tasks::{Attempt, Brief},
     workload::Cause,
 };
 use tokio::{
@@ -19,7 +21,12 @@ use tokio::{
     sync::{Semaphore, mpsc, watch},
     time::{sleep, timeout},
 };
-use worker::messages::{Call, MAX_INLINE, Order, Outcome, Packed, Report, WINDOW, encode, heartbeat, new_id};
+use worker::{
+    archive::MAX_FILES,
+    messages::{
+        Assignment, Call, Hello, MAX_INLINE, Order, Outcome, Packed, Report, VERSION, WINDOW, encode, heartbeat, new_id,
+    },
+};
 
 use crate::{
     calls::{Worker, read, read_bytes},
@@ -34,10 +41,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const INLINE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most characters of a task's values that are stored.
 const MAX_VALUE: usize = 4096;
+/// The most notes of a result that are stored, and the most bytes of each: a screenful.
+const MAX_NOTES: (usize, usize) = (16, 1024);
+/// The bytes that an archive may have for the headers of each file, including a long name.
+const FILE_OVERHEAD: u64 = 2 << 10;
+/// The time between two reports on a long transfer; well below the agent's deadlines.
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(5);
 
 /// An archive that needs a request of its own.
 enum Wanted {
-    Result(Outcome, Packed),
+    Result(Box<Outcome>, Packed),
     Checkpoint { task: u32, id: u64, archive: Packed },
 }
 
@@ -61,11 +74,15 @@ pub(crate) struct Slot {
     node: NodeId,
     worker: Worker,
     brief: Brief,
-    plans: watch::Receiver<Option<(u64, Plan)>>,
+    plans: watch::Receiver<Option<(u64, Assignment)>>,
     /// Limits the news that waits for the disk.
     permits: Arc<Semaphore>,
     /// The attempt that the worker has reported last as running.
     running: Mutex<Option<Attempt>>,
+    /// The state of the transfers that the agent knows.
+    transfer: Mutex<Transfer>,
+    /// Held while a checkpoint is fetched, so that an older one never replaces a task's last one.
+    saving: tokio::sync::Mutex<()>,
 }
 
 impl Slot {
@@ -75,7 +92,7 @@ impl Slot {
         node: NodeId,
         worker: Worker,
         brief: Brief,
-        plans: watch::Receiver<Option<(u64, Plan)>>,
+        plans: watch::Receiver<Option<(u64, Assignment)>>,
     ) -> Self {
         Self {
             job,
@@ -86,10 +103,12 @@ impl Slot {
             plans,
             permits: Arc::new(Semaphore::new(WINDOW / 4)),
             running: Mutex::default(),
+            transfer: Mutex::default(),
+            saving: tokio::sync::Mutex::default(),
         }
     }
 
-    /// Stays connected for ever.
+    /// Stays connected until the agent gives up the slot.
     pub(crate) async fn follow(self) {
         loop {
             let Err(error) = self.connect().await;
@@ -106,7 +125,8 @@ impl Slot {
 
     async fn connect(&self) -> io::Result<Infallible> {
         self.job.folder.create()?;
-        let (reader, mut writer) = split(self.worker.call(Call::Control(self.brief.clone())).await?);
+        let hello = Hello { brief: self.brief.clone(), version: VERSION };
+        let (reader, mut writer) = split(self.worker.call(Call::Control(hello)).await?);
         let mut reader = BufReader::new(reader);
         let Report::Progress(progress) = timeout(self.silence(), read(&mut reader)).await?? else {
             return Err(io::ErrorKind::InvalidData.into());
@@ -157,14 +177,14 @@ impl Slot {
                 }
                 Report::Checkpoint { task, id, archive } => Wanted::Checkpoint { task, id, archive },
                 Report::Ended(outcome) => match (outcome.archive, outcome.inline()) {
-                    (Some(archive), None) => Wanted::Result(outcome, archive),
+                    (Some(archive), None) => Wanted::Result(Box::new(outcome), archive),
                     (archive, size) => {
                         let inline =
                             timeout(INLINE_TIMEOUT, read_bytes(reader, size.unwrap_or(0), MAX_INLINE)).await??;
                         if archive.is_some_and(|archive| archive.digest != Digest::of(&inline)) {
                             return Err(End::Damaged(outcome.run));
                         }
-                        self.job.wait_for_room(0).await;
+                        self.wait_for_room(0).await;
                         self.store(outcome, inline, confirm).await?;
                         continue;
                     }
@@ -179,32 +199,105 @@ impl Slot {
             return Err(io::ErrorKind::InvalidData.into());
         }
         outcome.value.truncate(outcome.value.floor_char_boundary(MAX_VALUE));
-        let news = SlotNews::Ended(outcome.end);
+        outcome.details.notes.truncate(MAX_NOTES.0);
+        outcome.details.notes.iter_mut().for_each(|note| note.truncate(note.floor_char_boundary(MAX_NOTES.1)));
+        let attempt = outcome.end.attempt;
+        if let Some((id, archive)) = outcome.details.checkpoint.take().filter(|(_, archive)| self.fits(*archive)) {
+            lock(&self.running).take_if(|running| *running == attempt);
+            let _saving = self.saving.lock().await;
+            // If it is damaged, the task goes on from the checkpoint before.
+            self.download(id, archive, &self.job.folder.checkpoint(attempt.task)).await;
+        }
+        let news = if outcome.details.is_interrupted {
+            outcome.end.failure = Some(Cause::Lost);
+            SlotNews::Interrupted(attempt)
+        } else {
+            SlotNews::Ended(outcome.end)
+        };
         self.report(news, Some((Entry { outcome, node: Some(self.node), inline }, confirm.clone()))).await;
         Ok(())
     }
 
-    /// Fetches large archives, one after the other. None may be larger than the contract's storage.
+    /// Returns whether the files of an archive can be within the contract's storage.
+    const fn fits(&self, archive: Packed) -> bool {
+        archive.size <= self.brief.storage.saturating_add(FILE_OVERHEAD * MAX_FILES as u64)
+    }
+
+    async fn report_transfer(&self, transfer: Transfer) {
+        if let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await {
+            *lock(&self.transfer) = transfer;
+            self.job.report(News { request: self.request, news: SlotNews::Transfer(transfer), result: None, permit });
+        }
+    }
+
+    /// Tells the agent that a reported wait is over.
+    async fn end_wait(&self) {
+        if *lock(&self.transfer) != Transfer::Advances {
+            self.report_transfer(Transfer::Advances).await;
+        }
+    }
+
+    /// Awaits a step of a transfer, and reports its state at intervals.
+    async fn watch<T>(&self, step: impl Future<Output = T>, mut state: impl FnMut() -> Transfer) -> T {
+        let mut step = pin!(step);
+        loop {
+            match timeout(TRANSFER_INTERVAL, &mut step).await {
+                Ok(value) => return value,
+                Err(_) => self.report_transfer(state()).await,
+            }
+        }
+    }
+
+    async fn wait_for_room(&self, bytes: u64) {
+        self.watch(self.job.wait_for_room(bytes), || Transfer::LacksSpace).await;
+        if *lock(&self.transfer) == Transfer::LacksSpace {
+            self.end_wait().await;
+        }
+    }
+
+    /// Copies an archive to `whole`. Returns `false` if the worker no longer has it, or has sent other bytes.
+    async fn download(&self, id: u64, archive: Packed, whole: &Path) -> bool {
+        let part = self.job.folder.part(id, archive.digest);
+        let copied = || part.metadata().map_or(0, |file| file.len());
+        loop {
+            let mut size = copied();
+            self.wait_for_room(archive.size.saturating_sub(size)).await;
+            let state = || {
+                let before = std::mem::replace(&mut size, copied());
+                // A complete copy is being verified.
+                if size > before || size == archive.size { Transfer::Advances } else { Transfer::Stalls }
+            };
+            match self.watch(self.worker.fetch(id, archive, &part, whole), state).await {
+                Ok(is_whole) => {
+                    self.end_wait().await;
+                    return is_whole;
+                }
+                Err(error) => tracing::warn!(%error, "cannot store {}, and will try again", whole.display()),
+            }
+            self.report_transfer(Transfer::Stalls).await;
+            sleep(TRANSFER_INTERVAL).await;
+            // Somebody may have removed the folder to free space. The next try reports any failure.
+            let _ = self.job.folder.create();
+        }
+    }
+
+    /// Fetches large archives, one after the other.
     async fn fetch(&self, mut wanted: mpsc::Receiver<Wanted>, confirm: &mpsc::Sender<u64>) -> Result<Infallible, End> {
         let folder = &self.job.folder;
-        let fetch = async |id, archive: Packed, whole: std::path::PathBuf| {
-            self.job.wait_for_room(archive.size).await;
-            self.worker.fetch(id, archive, &folder.part(id, archive.digest), &whole).await
-        };
         loop {
             match wanted.recv().await.ok_or(io::ErrorKind::BrokenPipe)? {
                 Wanted::Result(mut outcome, archive) => {
-                    if archive.size > self.brief.storage {
+                    if !self.fits(archive) {
                         (outcome.archive, outcome.end.failure) = (None, Some(Cause::DiskLimit));
-                    } else if !fetch(outcome.run, archive, folder.archive(archive.digest)).await? {
+                    } else if !self.download(outcome.run, archive, &folder.archive(archive.digest)).await {
                         return Err(End::Damaged(outcome.run));
                     }
-                    self.store(outcome, Vec::new(), confirm).await?;
+                    self.store(*outcome, Vec::new(), confirm).await?;
                 }
                 Wanted::Checkpoint { task, id, archive } => {
+                    let _saving = self.saving.lock().await;
                     let runs = lock(&self.running).is_some_and(|running| running.task == task);
-                    if runs && archive.size <= self.brief.storage && fetch(id, archive, folder.checkpoint(task)).await?
-                    {
+                    if runs && self.fits(archive) && self.download(id, archive, &folder.checkpoint(task)).await {
                         self.report(SlotNews::Checkpoint(task), None).await;
                     }
                     let _ = confirm.try_send(id);
@@ -214,21 +307,31 @@ impl Slot {
     }
 
     /// Passes on each plan for this connection, once the worker has the checkpoints of its tasks.
-    async fn prepare(&self, connection: u64, planned: mpsc::Sender<Plan>) -> Result<Infallible, End> {
-        let (mut plans, mut restored) = (self.plans.clone(), BTreeSet::new());
+    async fn prepare(&self, connection: u64, planned: mpsc::Sender<Assignment>) -> Result<Infallible, End> {
+        let (mut plans, mut restored, mut is_first) = (self.plans.clone(), BTreeSet::new(), true);
         loop {
             plans.changed().await.map_err(io::Error::other)?;
-            let Some((_, plan)) = plans.borrow_and_update().clone().filter(|(of, _)| *of == connection) else {
+            let Some((_, assignment)) = plans.borrow_and_update().clone().filter(|(of, _)| *of == connection) else {
                 continue;
             };
             let checkpoints = self.job.folder.checkpoints();
+            // An attempt that returns to this worker needs its checkpoint again.
+            restored.retain(|attempt| assignment.plan.tasks.contains(attempt));
             restored.extend(lock(&self.running).filter(|running| checkpoints.contains(&running.task)));
-            for attempt in plan.tasks.iter().filter(|attempt| checkpoints.contains(&attempt.task)) {
-                if restored.insert(*attempt) {
-                    self.worker.restore(attempt.task, &self.job.folder.checkpoint(attempt.task)).await?;
+            for attempt in assignment.plan.tasks.iter().filter(|attempt| checkpoints.contains(&attempt.task)) {
+                if restored.insert(*attempt)
+                    && let Err(error) =
+                        self.worker.restore(attempt.task, &self.job.folder.checkpoint(attempt.task)).await
+                {
+                    self.report_transfer(Transfer::Stalls).await;
+                    return Err(error.into());
                 }
             }
-            planned.send(plan).await.map_err(io::Error::other)?;
+            planned.send(assignment).await.map_err(io::Error::other)?;
+            // Waits of the previous connection are over, or will be reported again.
+            if std::mem::take(&mut is_first) {
+                self.end_wait().await;
+            }
         }
     }
 
@@ -236,7 +339,7 @@ impl Slot {
         &self,
         writer: &mut (impl AsyncWrite + Unpin),
         mut confirmed: mpsc::Receiver<u64>,
-        mut planned: mpsc::Receiver<Plan>,
+        mut planned: mpsc::Receiver<Assignment>,
     ) -> Result<Infallible, End> {
         loop {
             let mut ids = Vec::new();

@@ -57,7 +57,7 @@ impl Intent {
         let has_all = self.has_names() && workloads().any(|workload| workload.all_ports);
         let mut ports = workloads().flat_map(|workload| &workload.ports);
         let has_udp = ports.any(|port| port.protocol == Protocol::Udp && !port.optional);
-        has_all.then_some(ALL_PORTS).into_iter().chain(has_udp.then_some(UDP)).collect()
+        has_all.then_some(ALL_PORTS).into_iter().chain(has_udp.then_some(UDP)).chain(self.worker_word()).collect()
     }
 
     /// Returns the protocol of a workload's port.

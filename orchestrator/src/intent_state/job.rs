@@ -6,10 +6,15 @@
 //!   └──── its slot is lost ───────────┘
 //! ```
 //! `job/slots.rs` opens and closes slots. `job/workers.rs` and `job/instances.rs` give them tasks, and `job/rows.rs` stores all that.
+//! `job/stopping.rs` ends a job early, and `job/retry.rs` resumes it. `job/waits.rs` and `job/providers.rs` deal with slots that get nowhere.
 
 mod instances;
+mod providers;
+mod retry;
 mod rows;
 mod slots;
+mod stopping;
+mod waits;
 mod workers;
 
 use std::collections::BTreeMap;
@@ -21,8 +26,9 @@ use rear_proto::{
     workload::{Cause, LogLine, Reason, Restart, Status},
 };
 
+use self::providers::Providers;
 pub(crate) use self::rows::task_row_of;
-use super::{IntentState, TargetState, exit::ReplicaExit, waiting::Search};
+use super::{IntentState, TargetState, exit::ReplicaExit};
 use crate::{
     context::{Context, TimerKind},
     intent::{Intent, Tasks},
@@ -55,6 +61,11 @@ pub(super) struct Job {
     mean: Option<Span>,
     /// When its first slot ran.
     began: Option<Time>,
+    providers: Providers,
+    /// The reason for its early end, while it collects its last results.
+    stopping: Option<Reason>,
+    /// What its slots are waiting for, as a sentence.
+    wait: Option<String>,
     /// When and how it has ended.
     end: Option<(Time, Status)>,
     /// The slots in a row that could not start.
@@ -85,6 +96,9 @@ impl Job {
             failed_at: BTreeMap::new(),
             mean: None,
             began: None,
+            providers: Providers::default(),
+            stopping: None,
+            wait: None,
             end: None,
             unstarted: 0,
             waits_for_reports: Time::default(),
@@ -115,6 +129,8 @@ impl Job {
             return Some(Status::Failed {
                 reason: Reason::new(Cause::TimeLimit, format!("exceeded its time limit of {limit}")),
             });
+        } else if self.providers.is_undecided() {
+            return None;
         } else if let Some(limit) = limits.max_failures.filter(|limit| failed > *limit) {
             format!("{failed} tasks failed, and its limit is {limit}")
         } else if let Some(limit) = limits.backoff_limit.filter(|limit| self.failed_attempts > *limit) {
@@ -141,14 +157,22 @@ impl IntentState {
         }
         self.free_lost_slots(context);
         let is_live = self.target == TargetState::Live;
+        self.judge_providers();
         let running = self.job.as_ref().filter(|job| job.end.is_none());
+        let has_tasks_left = running.is_some_and(|job| job.table.left() > 0);
         match running.map(|job| job.verdict(context.now)) {
             Some(_) if self.target == TargetState::Failed => self.note_job_end(context.now, Status::Stopped),
+            Some(_) if has_tasks_left && self.is_stopping() => {}
+            Some(Some(Status::Failed { reason })) if is_live && has_tasks_left => self.begin_stop(reason),
             Some(Some(status)) if is_live => self.end_job(context, status),
             Some(None) if is_live && self.was_placed => self.run_slots(context),
             Some(_) | None => {}
         }
+        if is_live && self.is_stopping() {
+            self.collect_results(context);
+        }
         self.free_lost_slots(context);
+        self.watch_slots(context);
         let Some(job) = &self.job else { return };
         let due = match &job.end {
             Some((at, _)) => (job.has_workers() && !self.is_deleting()).then(|| *at + RESULTS_KEPT),
@@ -188,6 +212,7 @@ impl IntentState {
             job.is_unsaved |= job.limits.backoff_limit.is_some();
         }
         if end.failure != Some(Cause::Lost) {
+            node.into_iter().for_each(|node| job.providers.note(node, &end));
             let part = |mean: Span| Span((mean.0 * (SMOOTHING - 1)).saturating_add(end.duration.0) / SMOOTHING);
             job.mean = Some(job.mean.map_or(end.duration, part).min(crate::intent::MAX_TERM));
         }
@@ -201,13 +226,13 @@ impl IntentState {
 
     /// Counts an end that no worker has reported, and has it stored with the output of its task.
     fn record_end(&mut self, context: &mut Context<'_>, end: TaskEnd, node: Option<NodeId>, lines: Vec<LogLine>) {
-        context.emit(Effect::Job(JobOrder::Record { intent: self.id, end, node, lines }));
+        context.emit(Effect::Job(JobOrder::Record { intent: self.id, end, node, lines, is_interrupted: false }));
         self.count_end(end, node);
     }
 
     fn note_job_end(&mut self, now: Time, status: Status) {
         let Some(job) = &mut self.job else { return };
-        (job.end, job.is_unsaved) = (Some((now, status)), true);
+        (job.end, job.stopping, job.is_unsaved) = (Some((now, status)), None, true);
         self.show_job_end();
         self.changed = true;
     }
@@ -225,7 +250,11 @@ impl IntentState {
     fn end_job(&mut self, context: &mut Context<'_>, status: Status) {
         self.note_job_end(context.now, status);
         let slots: Vec<_> = self.slots().collect();
-        slots.iter().for_each(|index| self.close_slot(context, *index));
+        let has_tasks_left = self.job.as_ref().is_some_and(|job| job.table.left() > 0);
+        for index in &slots {
+            // A retry returns to the results that could not be collected.
+            if has_tasks_left { self.release_slot(context, *index) } else { self.close_slot(context, *index) }
+        }
         self.is_dirty = true;
         let failure = slots.first().and_then(|index| Some((self.replicas[*index].failure()?, *index)));
         match failure {
@@ -261,54 +290,13 @@ impl IntentState {
         self.job.as_mut().filter(|_| !is_deleted).ok_or_else(|| Refusal::new(Code::NotFound, text()))
     }
 
-    /// Stops the job at its user's command. Its results stay.
-    ///
-    /// # Errors
-    /// If the intent has no tasks.
-    pub(crate) fn stop_tasks(&mut self, context: &mut Context<'_>) -> Result<(), Refusal> {
-        if self.job_mut()?.end.is_none() {
-            self.end_job(context, Status::Failed { reason: "its user stopped it".to_owned().into() });
-        }
-        Ok(())
-    }
-
-    /// Runs the failed tasks again, and those that a stopped job has left.
-    ///
-    /// # Errors
-    /// If the intent has no tasks, or all have succeeded.
-    pub(crate) fn retry_tasks(&mut self, context: &mut Context<'_>) -> Result<(), Refusal> {
-        let job = self.job_mut()?;
-        if job.table.succeeded() == job.table.count() {
-            return Err(Refusal::new(Code::Closed, format!("all tasks of '{}' have succeeded", self.intent.name)));
-        }
-        job.table.retry();
-        (job.end, job.began, job.failed_attempts, job.unstarted, job.is_unsaved) = (None, None, 0, 0, true);
-        self.show_job_end();
-        if self.target == TargetState::Failed {
-            if !self.has_run {
-                // It has as much time to find capacity as a new one.
-                (self.arrived, self.search) = (context.now, Search::default());
-            }
-            self.target = TargetState::Live;
-            for index in 0..self.replicas.len() {
-                if self.replicas[index].slot.is_none() && !self.replicas[index].has_succeeded() {
-                    self.run_again(context, index);
-                }
-            }
-            self.advance(context);
-        }
-        (self.reason, self.is_dirty, self.changed) = (None, true, true);
-        Ok(())
-    }
-
     /// Returns whether the job has begun, and has a slot.
     pub(super) fn has_working_job(&self) -> bool {
         self.job.as_ref().is_some_and(|job| job.began.is_some()) && self.placed_slots() > 0
     }
 
-    /// Returns whether a job has succeeded, so that nothing needs its input any more.
-    pub(crate) fn has_used_input(&self) -> bool {
-        self.job.as_ref().is_some_and(|job| job.table.succeeded() == job.table.count())
+    pub(crate) fn ended_tasks(&self) -> Vec<(u32, Option<u32>)> {
+        self.job.iter().flat_map(|job| job.table.ended()).collect()
     }
 
     /// Returns the counts of the job.
@@ -326,6 +314,8 @@ impl IntentState {
             failures: failures.map(|(task, cause)| FailedTask { task, cause }).collect(),
             has_ended: job.end.is_some() || self.is_deleting(),
             out: job.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),
+            input: job.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
+            resets_folder: job.limits.worker.as_ref().is_some_and(|worker| !worker.shared_folder),
         })
     }
 }

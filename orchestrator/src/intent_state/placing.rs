@@ -266,9 +266,7 @@ impl IntentState {
         let since = first_run.filter(|_| !fresh && is_job(&replica.workload));
         // It may have run before that restart.
         let preparations = (fresh || replica.slot.is_some()).then_some(0);
-        let start_checks = (!replica.workload.image.keeps_data()).then_some(0);
-        let run =
-            Run { is_first: replica.needed_data().is_none(), since, preparations, start_checks, ..Run::starting() };
+        let run = Run { is_first: replica.needed_data().is_none(), since, preparations, ..Run::starting() };
         replica.state = State::Deployed { request, place, run };
     }
 

@@ -225,7 +225,7 @@ pub(crate) struct Run {
     pub(crate) failures: u32,
     /// How often its provider has failed to prepare it; `None` once it has run.
     pub(crate) preparations: Option<u32>,
-    /// How many checks have found it unstarted; `None` once it has run, and if it has volumes.
+    /// How many checks have found it unstarted; `None` once it has run.
     pub(crate) start_checks: Option<u64>,
     /// Whether its provider doesn't start it because a volume is missing.
     pub(crate) lacks_data: bool,

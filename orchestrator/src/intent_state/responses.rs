@@ -116,6 +116,7 @@ impl IntentState {
     pub(crate) fn ended(&mut self, context: &mut Context<'_>, index: usize, reason: EndReason, text: String) {
         // A provider that has ended the contract on purpose won't sell another one soon.
         let replica = &mut self.replicas[index];
+        replica.slot.iter_mut().for_each(|slot| slot.is_evicted = reason == EndReason::Released);
         let least = if replica.slot.is_some() { SLOT_RETRIES } else { 0 };
         replica.result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
         let has_results = matches!(reason, EndReason::Released | EndReason::Forgotten)

@@ -2,8 +2,27 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use kernel::{RequestId, Time};
+use kernel::{RequestId, Span, Time};
 use rear_proto::tasks::{Attempt, Share};
+
+use crate::messages::Transfer;
+
+/// Something that holds up a slot, in the order of importance to the user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Wait {
+    /// Its worker has interrupted a task, and is about to exit.
+    Exit,
+    /// Its provider has not started it yet.
+    Start,
+    /// Its job is stopping, and needs its last results.
+    Results,
+    /// Its worker can't be reached.
+    Worker,
+    /// A transfer has stalled.
+    Transfer,
+    /// This node's disk is too full.
+    Space,
+}
 
 /// The tasks of a slot, and the contact to its worker.
 #[derive(Debug, Default)]
@@ -38,6 +57,19 @@ pub(crate) struct Slot {
     pub(super) only_collects: bool,
     /// Whether it has looked for a place before.
     pub(super) has_searched: bool,
+    /// The attempts that its worker has interrupted. Such a worker begins no further task.
+    pub(super) interrupted: BTreeSet<Attempt>,
+    /// Whether its pod or component was told to end, because the job is stopping.
+    pub(super) is_ending: bool,
+    /// Whether its provider has ended the contract on purpose.
+    pub(super) is_evicted: bool,
+    /// Whether it gets no tasks because its provider has failed all so far.
+    pub(super) is_suspended: bool,
+    pub(super) transfer: Transfer,
+    /// What held it up at the latest check.
+    pub(super) wait: Option<Wait>,
+    /// For how long it has made no progress.
+    pub(super) waited: Span,
 }
 
 kernel::rebase!(Slot: since);
@@ -61,8 +93,8 @@ impl Slot {
         self.load() == 0 && self.finished.is_empty()
     }
 
-    pub(super) const fn takes_tasks(&self) -> bool {
-        !self.is_retiring && !self.only_collects
+    pub(super) fn takes_tasks(&self) -> bool {
+        !self.is_retiring && !self.only_collects && !self.is_suspended && self.interrupted.is_empty()
     }
 
     /// Removes a task. Its worker gets a new plan if it `may_run` the task still.

@@ -1,15 +1,19 @@
 //! Replicas that their provider has accepted and doesn't start: they move after `start-within`.
 //!
-//! Nobody can tell such a provider from a slow one, so each further provider gets twice the time, and replicas that would lose
-//! something by a move stay: those with volumes or `restart: never`, the slots of jobs, and those on a given contract. The time is
-//! counted in checks, so that a night in which this node sleeps counts as one.
+//! Nobody can tell such a provider from a slow one, so each further provider gets twice the time. A replica with `restart: never` may
+//! have begun, so it fails instead. One with data or on a given contract can't move, so its owner is told. The time is counted in
+//! checks, so that a night in which this node sleeps counts as one.
 
-use manager_messages::ToRear;
-use rear_proto::{local::Placement, workload::Image};
+use manager_messages::{ToRear, ToVfabric};
+use rear_proto::{
+    local::Placement,
+    workload::{Cause, Image, Reason},
+};
 
 use super::{
     IntentState, TargetState,
     replica::{Replica, Run, State},
+    standing::Trouble,
 };
 use crate::{
     context::{Context, TimerKind},
@@ -43,8 +47,7 @@ impl IntentState {
             let replica = &mut self.replicas[index];
             let is_component = matches!(replica.workload.image, Image::Wasm { .. } | Image::Component { .. });
             let most = if is_component { COMPONENT_CHECKS } else { CHECKS } << replica.unprepared.min(MAX_DOUBLINGS);
-            let State::Deployed { request, run: Run { start_checks: Some(checks), .. }, .. } = &mut replica.state
-            else {
+            let State::Deployed { run: Run { start_checks: Some(checks), .. }, .. } = &mut replica.state else {
                 continue;
             };
             *checks += 1;
@@ -52,13 +55,34 @@ impl IntentState {
             if *checks <= most {
                 continue;
             }
-            let request = *request;
+            let time = context.config.start_within.divided(CHECKS).times(most);
+            self.start_overdue(context, index, format!("its provider has not started it within {time}"));
+        }
+    }
+
+    fn start_overdue(&mut self, context: &mut Context<'_>, index: usize, why: String) {
+        let replica = &mut self.replicas[index];
+        let State::Deployed { request, run, .. } = &mut replica.state else { return };
+        run.start_checks = None;
+        let request = *request;
+        if replica.slot.is_some() {
+            replica.unprepared += 1;
+            self.slot_overdue(context, index, &Reason::new(Cause::NotStarted, why));
+        } else if self.contract.is_some() || replica.has_volumes() || replica.needed_data().is_some() {
+            let tie = if self.contract.is_some() { "contract" } else { "data" };
+            let text = format!("is overdue: {why}. It stays with its {tie}: check 'tombolo logs', or ask the provider");
+            self.reason = Some(format!("workload '{}' {text}", replica.workload.name).into());
+            self.note_trouble(context.now, index, Trouble::Data(text));
+            self.changed = true;
+        } else if replica.runs_once() {
+            let reason = Reason::new(Cause::Lost, format!("{why}, and 'restart: never' allows no second try"));
+            context.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
+        } else {
             // The intent doesn't fail for it.
             (replica.unprepared, replica.losses) = (replica.unprepared + 1, 0);
             context.emit(Effect::Rear(ToRear::Avoid { request }));
             context.emit(Effect::Rear(ToRear::GiveUp { request }));
-            let time = context.config.start_within.divided(CHECKS).times(most);
-            self.replace(context, index, format!("its provider has not started it within {time}"));
+            self.replace(context, index, why);
         }
     }
 
@@ -66,13 +90,12 @@ impl IntentState {
         let State::Deployed { place, run: Run { start_checks: Some(_), .. }, .. } = &replica.state else {
             return false;
         };
-        let is_bound = self.intent.within.is_some() || self.contract.is_some() || self.buys_capacity();
+        // A cluster watches the pods of its virtual node itself.
+        let is_of_cluster = self.intent.within.is_some() || self.buys_capacity();
         self.target == TargetState::Live
-            && matches!(place.on, Placement::Remote(_))
-            && !is_bound
+            && (matches!(place.on, Placement::Remote(_)) || replica.slot.is_some())
+            && !is_of_cluster
             && replica.silence.is_none()
-            && replica.slot.is_none()
-            && !replica.runs_once()
-            && replica.needed_data().is_none()
+            && !replica.lacks_data()
     }
 }

@@ -82,6 +82,11 @@ impl Manager {
         self.intents.get(id)?.tasks()
     }
 
+    /// Returns the tasks that have ended, each failed one with the number of its last attempt, or 0 if its result was lost.
+    pub fn ended_tasks(&self, id: &IntentId) -> Vec<(u32, Option<u32>)> {
+        self.intents.get(id).map(IntentState::ended_tasks).unwrap_or_default()
+    }
+
     /// Returns the intents that have tasks.
     pub fn jobs(&self) -> impl Iterator<Item = IntentId> {
         self.intents.iter().filter(|(_, state)| state.intent().job().is_some()).map(|(id, _)| *id)
@@ -216,8 +221,8 @@ impl Manager {
 
     /// Returns the references of all intents to the library.
     pub fn library_references(&self) -> impl Iterator<Item = Reference> {
-        let inputs =
-            self.intents.values().filter(|state| !state.has_used_input()).filter_map(|state| state.intent().input());
+        // Even a job that has succeeded needs its input again if a stored result is lost.
+        let inputs = self.intents.values().filter_map(|state| state.intent().input());
         self.intents.values().flat_map(|state| state.intent().library_references()).chain(inputs)
     }
 

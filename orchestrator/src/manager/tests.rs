@@ -13,6 +13,7 @@ mod jobs;
 mod networks;
 mod order;
 mod ports;
+mod queue;
 mod restart;
 mod running;
 mod scaling;

@@ -30,6 +30,7 @@ impl IntentState {
                 (None, None) if slot.takes_tasks() && self.take_instance(context, index, node) => {
                     self.deploy(context, index)
                 }
+                (None, None) if self.is_on_hold(index) => {}
                 (None, None) => self.close_slot(context, index),
             }
         }
@@ -71,6 +72,9 @@ impl IntentState {
     fn count_instance(&mut self, context: &mut Context<'_>, index: usize, status: &Status, lines: Vec<LogLine>) {
         let failure = (*status != Status::Succeeded).then(|| status.cause().unwrap_or(Cause::Crashed));
         match (self.slot(index).and_then(|slot| slot.running), failure) {
+            (Some(task), Some(Cause::Lost)) if self.is_stopping() => {
+                self.instance_interrupted(context, index, task, lines)
+            }
             (Some(task), Some(Cause::Lost | Cause::NotStarted | Cause::TooLarge)) => {
                 self.lose_task(context, index, task)
             }
@@ -100,7 +104,9 @@ impl IntentState {
         self.count_instance(context, index, status, lines);
         self.slot_started(index);
         self.job.iter_mut().for_each(|job| job.is_unsaved = true);
-        self.redeploy(context, index);
+        if !self.is_stopping() {
+            self.redeploy(context, index);
+        }
     }
 
     /// Lets a slot go on after its workload has been removed. Without the provider's confirmation, that may still take the capacity.

@@ -8,6 +8,7 @@ use rear_proto::{
     Record, RecordError, Row, Table,
     record::{self, stored},
     tasks::Attempt,
+    wire::codec,
     workload::{Cause, Status},
 };
 use serde::{Deserialize, Serialize};
@@ -29,10 +30,19 @@ struct JobRecord {
     end: Option<(Time, stored::Status, Option<Cause>)>,
     /// The slots that have something to remember.
     slots: Vec<SlotRecord>,
+    /// Its final status, while it collects its last results.
+    stopping: Option<(stored::Status, Option<Cause>)>,
 }
 
 impl Record for JobRecord {
-    const VERSION: u16 = 1;
+    const VERSION: u16 = 2;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        if version != 1 {
+            return Err(format!("unknown version {version}"));
+        }
+        codec::decode(&[bytes, &codec::encode(&None::<()>)].concat()).map_err(|error| error.to_string())
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +74,7 @@ impl IntentState {
         let record = JobRecord {
             failed_attempts: job.failed_attempts,
             began: job.began,
+            stopping: job.stopping.as_ref().map(|it| (Status::Failed { reason: it.clone() }.into(), it.cause)),
             end: job.end.clone().map(|(at, status)| (at, status.clone().into(), status.cause())),
             slots: slots.filter(|it| it.task.is_some() || it.instance.is_some() || it.only_collects).collect(),
         };
@@ -77,6 +88,7 @@ impl IntentState {
             context.emit(Effect::Keep(Row::drop(Table::Tasks, key(self.id, number))));
         }
         context.timers.cancel(&self.timer(TimerKind::Job));
+        context.timers.cancel(&self.timer(TimerKind::Slots));
         context.emit(Effect::Job(JobOrder::Forget { intent: self.id }));
     }
 
@@ -90,9 +102,13 @@ impl IntentState {
             job.table.restore(number, record::decode(Table::Tasks, bytes)?);
             return Ok(());
         }
-        let JobRecord { failed_attempts, began, end, slots } = record::decode(Table::Tasks, bytes)?;
+        let JobRecord { failed_attempts, began, end, slots, stopping } = record::decode(Table::Tasks, bytes)?;
         (job.failed_attempts, job.began) = (failed_attempts, began);
         job.end = end.map(|(at, status, cause)| (at, Status::from(status).with_cause(cause)));
+        if let Some(Status::Failed { reason }) = stopping.map(|(status, cause)| Status::from(status).with_cause(cause))
+        {
+            job.stopping = Some(reason);
+        }
         self.show_job_end();
         slots.into_iter().for_each(|slot| self.restore_slot(&slot));
         Ok(())
@@ -139,4 +155,18 @@ pub(crate) fn task_row_of(key: &[u8]) -> Result<(IntentId, u32), RecordError> {
     let why = || format!("a key of {} bytes does not name a row of a job", key.len());
     let (id, number) = parts.ok_or_else(|| RecordError { table: Table::Tasks.name(), why: why() })?;
     Ok((IntentId(id), u32::from_be_bytes(number)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn row_of_version_1_is_not_stopping() {
+        let read = record::decode(Table::Tasks, &[1, 0, 7, 0, 0, 0]).ok();
+        assert_eq!(
+            read,
+            Some(JobRecord { failed_attempts: 7, began: None, end: None, slots: Vec::new(), stopping: None })
+        );
+    }
 }

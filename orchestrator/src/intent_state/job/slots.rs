@@ -20,9 +20,9 @@ use crate::{
         IntentState, TargetState,
         backoff::backoff,
         replica::{Replica, State},
-        slot::Slot,
+        slot::{Slot, Wait},
     },
-    messages::{Effect, JobOrder},
+    messages::{Effect, JobOrder, Transfer},
     view::RunningTask,
 };
 
@@ -71,9 +71,12 @@ impl IntentState {
     /// Gives tasks to the slots that have a place, and opens or closes others.
     pub(super) fn run_slots(&mut self, context: &mut Context<'_>) {
         let has_workers = self.job.as_ref().is_some_and(super::Job::has_workers);
+        self.leave_faulty(context);
         if self.accounts().is_some() {
             if has_workers { self.run_workers(context) } else { self.run_instances(context) }
         }
+        // A slot that has just closed must be free of its worker before it opens again.
+        self.free_lost_slots(context);
         self.open_slots(context);
         if self.slots().any(|index| self.replicas[index].is_running()) {
             if let Some(job) = self.job.as_mut().filter(|job| job.began.is_none()) {
@@ -120,12 +123,16 @@ impl IntentState {
     }
 
     /// Gives a slot without a place the workload of a new one.
-    fn reset_slot(&mut self, index: usize) {
+    pub(super) fn reset_slot(&mut self, index: usize) {
         let (Some((component, _)), replica) = (self.intent.job(), &mut self.replicas[index]) else { return };
         let Some(slot) = &mut replica.slot else { return };
         (slot.is_retiring, slot.only_collects, slot.is_unreported, slot.instance) = (false, false, false, None);
-        slot.has_reported = false;
-        (replica.workload, replica.data, replica.silence) = (component.slot(self.id, slot.number), None, None);
+        (slot.has_reported, slot.is_ending, slot.is_evicted, slot.is_suspended) = (false, false, false, false);
+        (slot.wait, slot.waited) = (None, Span::ZERO);
+        slot.interrupted.clear();
+        (replica.workload, replica.silence) = (component.slot(self.id, slot.number), None);
+        // An ended job remembers where results are left.
+        replica.data = replica.data.filter(|_| replica.exit.is_some());
     }
 
     /// Stops a slot, and releases its place.
@@ -133,6 +140,11 @@ impl IntentState {
         self.is_dirty |= self.replicas[index].on().is_some() || self.replicas[index].data.is_some();
         // Nothing of it stays at the provider.
         self.replicas[index].data = None;
+        self.release_slot(context, index);
+    }
+
+    /// Stops a slot, and releases its capacity. Its provider keeps any results.
+    pub(super) fn release_slot(&mut self, context: &mut Context<'_>, index: usize) {
         self.stop_and_release(context, index);
         self.stop_replaced(context, |replaced| replaced.by == index);
     }
@@ -145,7 +157,7 @@ impl IntentState {
             let is_lost = replica.on().is_none() && !replica.awaits_data();
             let Some(slot) = &mut replica.slot else { continue };
             if let Some(request) = slot.served.take_if(|served| Some(*served) != deployed) {
-                (slot.connection, slot.is_unreported) = (None, true);
+                (slot.connection, slot.is_unreported, slot.transfer) = (None, true, Transfer::Advances);
                 context.emit(Effect::Job(JobOrder::Leave { request }));
             }
             slot.has_reported &= !is_lost;
@@ -180,9 +192,19 @@ impl IntentState {
         self.changed = true;
     }
 
+    /// Takes the tasks from a slot that it has not begun.
+    pub(super) fn take_back_queue(&mut self, index: usize) {
+        let queued = self.slot(index).map(|slot| slot.queue.clone());
+        queued.into_iter().flatten().for_each(|task| self.take_back(index, task));
+    }
+
     /// Handles the loss of a task that had begun: it runs again, unless it must not.
     pub(super) fn lose_task(&mut self, context: &mut Context<'_>, index: usize, task: u32) {
         let (Some(job), Some(slot)) = (&mut self.job, &mut self.replicas[index].slot) else { return };
+        // The task can't be the cause of these.
+        if job.stopping.is_some() || slot.is_evicted && !job.runs_once {
+            return self.take_back(index, task);
+        }
         slot.remove(task, true);
         self.changed = true;
         if !planted::is(Bug::DropTasks) && (job.table.lose(task) || job.runs_once) {
@@ -226,7 +248,9 @@ impl IntentState {
 
     /// Leaves a provider that can't start a slot. The job fails if none can.
     pub(in crate::intent_state) fn slot_unstarted(&mut self, context: &mut Context<'_>, index: usize, reason: &Reason) {
-        let is_any_running = self.slots().any(|other| self.replicas[other].is_running());
+        let is_reachable = |slot: &Slot| slot.has_reported || slot.wait != Some(Wait::Worker);
+        let works = |replica: &Replica| replica.is_running() && replica.slot.as_ref().is_some_and(is_reachable);
+        let is_any_running = self.slots().any(|other| works(&self.replicas[other]));
         // A worker that comes back for its results may have begun its tasks.
         for task in self
             .slot(index)
@@ -239,13 +263,29 @@ impl IntentState {
         let Some(job) = &mut self.job else { return };
         job.unstarted = if is_any_running { 0 } else { job.unstarted + 1 };
         if job.unstarted >= MAX_UNSTARTED {
-            return self.end_job(context, Status::Failed { reason: reason.clone() });
+            self.begin_stop(reason.clone());
         }
+        if !self.is_stopping() {
+            self.move_slot(context, index, reason.to_string());
+        }
+    }
+
+    /// Handles a slot that its provider has not started in time.
+    pub(in crate::intent_state) fn slot_overdue(&mut self, context: &mut Context<'_>, index: usize, reason: &Reason) {
+        // A pod may have begun without becoming ready.
+        if let Some(task) = self.slot(index).filter(|slot| slot.instance.is_some()).and_then(|slot| slot.running) {
+            self.lose_task(context, index, task);
+        }
+        self.slot_unstarted(context, index, reason);
+    }
+
+    /// Looks for another provider for a slot. The present one keeps any results for its usual time.
+    pub(super) fn move_slot(&mut self, context: &mut Context<'_>, index: usize, why: String) {
         if let Some(request) = self.replicas[index].request() {
             context.emit(Effect::Rear(ToRear::Avoid { request }));
         }
         self.replicas[index].data = None;
-        self.replace(context, index, reason.to_string());
+        self.replace(context, index, why);
     }
 
     /// Handles a refusal for a further slot, which is no reason to report; returns whether it was one.
@@ -258,13 +298,17 @@ impl IntentState {
         if self.replicas[index].slot.is_none() || self.placed_slots() == 0 {
             return false;
         }
+        self.pause_slot(context, index, refusal.retry_after.unwrap_or(Span::ZERO));
+        true
+    }
+
+    /// Delays the next search of a slot, for longer each time.
+    pub(super) fn pause_slot(&mut self, context: &mut Context<'_>, index: usize, requested: Span) {
         let replica = &mut self.replicas[index];
         replica.losses = replica.losses.saturating_add(1);
         let pause = backoff(context.config, replica.losses, replica.origin.0[0]);
         self.search.note_pause(context.now, pause);
-        let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(context.config.longest_retry);
-        self.wait(context, index, pause.max(requested));
-        true
+        self.wait(context, index, pause.max(requested.min(context.config.longest_retry)));
     }
 
     /// Lets a slot ask for just enough capacity to hand over its results: others may have bought the rest.
@@ -309,8 +353,9 @@ impl IntentState {
             let keeps_task = self.job.as_ref().is_some_and(|job| job.runs_once);
             let Some(slot) = self.slot(*index) else { continue };
             (slot.is_retiring, slot.needs_plan) = (true, true);
-            let queued = if keeps_task { Default::default() } else { slot.queue.clone() };
-            queued.into_iter().for_each(|task| self.take_back(*index, task));
+            if !keeps_task {
+                self.take_back_queue(*index);
+            }
         }
         self.job.iter_mut().for_each(|job| job.has_lent = true);
     }
@@ -337,6 +382,7 @@ impl IntentState {
     /// Notes that a slot has started, so that its provider can run the job.
     pub(super) fn slot_started(&mut self, index: usize) {
         self.replicas[index].losses = 0;
+        self.slot(index).into_iter().for_each(|slot| slot.is_evicted = false);
         self.job.iter_mut().for_each(|job| job.unstarted = 0);
     }
 }

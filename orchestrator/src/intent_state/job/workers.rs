@@ -17,7 +17,7 @@ use crate::{
         replica::{Replica, State},
         slot::Slot,
     },
-    messages::{Effect, JobOrder, SlotNews, WorkerPlace},
+    messages::{Effect, JobOrder, SlotNews, Transfer, WorkerPlace},
 };
 
 /// The work that a worker has in advance. A longer task waits for this node, which costs it a few hundredths of its time.
@@ -40,6 +40,7 @@ impl Job {
 impl IntentState {
     /// Starts the workers, gives them tasks, and closes the idle ones.
     pub(super) fn run_workers(&mut self, context: &mut Context<'_>) {
+        self.close_interrupted(context);
         self.slots().for_each(|index| self.start_worker(context, index));
         let connected: Vec<_> = self.slots_with(|slot| slot.connection.is_some());
         let is_unreported = !self.slots_with(|slot| slot.is_unreported).is_empty();
@@ -54,7 +55,9 @@ impl IntentState {
             connected.iter().for_each(|index| self.relieve(context, *index));
             connected.iter().for_each(|index| self.fill(context, *index, depth));
             for index in &connected {
-                if self.slot(*index).is_some_and(|slot| slot.is_idle()) {
+                if self.slot(*index).is_some_and(|slot| slot.is_idle() && slot.interrupted.is_empty())
+                    && !self.is_on_hold(*index)
+                {
                     self.close_slot(context, *index);
                 }
             }
@@ -62,13 +65,13 @@ impl IntentState {
         self.send_plans(context);
     }
 
-    fn slots_with(&self, is_meant: impl Fn(&Slot) -> bool) -> Vec<usize> {
+    pub(super) fn slots_with(&self, is_meant: impl Fn(&Slot) -> bool) -> Vec<usize> {
         let is_open = |replica: &Replica| !replica.is_closed_slot() && replica.slot.as_ref().is_some_and(&is_meant);
         self.slots().filter(|index| is_open(&self.replicas[*index])).collect()
     }
 
     /// Deploys the worker of a slot that has a place, and has the daemon connect to one that runs.
-    fn start_worker(&mut self, context: &mut Context<'_>, index: usize) {
+    pub(super) fn start_worker(&mut self, context: &mut Context<'_>, index: usize) {
         let replica = &mut self.replicas[index];
         match (&replica.state, &mut replica.slot) {
             (State::Placed { .. }, Some(_)) => self.deploy(context, index),
@@ -93,6 +96,8 @@ impl IntentState {
         let (timer, replica) = (self.timer(TimerKind::Job), &mut self.replicas[index]);
         let node = replica.place().map(|place| place.node);
         let (Some(job), Some(slot)) = (&mut self.job, &mut replica.slot) else { return };
+        // A faulty provider would fail a whole queue within moments.
+        let depth = if node.is_some_and(|node| job.providers.has_only_failed(node)) { depth.min(1) } else { depth };
         // A task that must not run twice keeps its slot until its result is stored.
         if !slot.takes_tasks() || slot.load() > depth / 2 || job.runs_once && !slot.is_idle() {
             return;
@@ -145,7 +150,7 @@ impl IntentState {
         }
     }
 
-    fn send_plans(&mut self, context: &mut Context<'_>) {
+    pub(super) fn send_plans(&mut self, context: &mut Context<'_>) {
         let lanes = self.lanes();
         for index in self.slots_with(|slot| slot.needs_plan) {
             let share = self.share(index, &lanes);
@@ -153,7 +158,9 @@ impl IntentState {
             let (Some(request), Some(connection)) = (slot.served, slot.connection) else { continue };
             (slot.needs_plan, slot.share) = (false, share.clone());
             let tasks = slot.running.iter().chain(&slot.queue).map(|task| job.table.attempt(*task)).collect();
-            context.emit(Effect::Job(JobOrder::Give { request, connection, plan: Plan { tasks, share } }));
+            let interrupts = job.stopping.is_some();
+            let plan = if interrupts { Plan::default() } else { Plan { tasks, share } };
+            context.emit(Effect::Job(JobOrder::Give { request, connection, plan, interrupts }));
         }
     }
 
@@ -163,7 +170,14 @@ impl IntentState {
             return;
         }
         let index = self.slots_with(|slot| slot.served == Some(request)).first().copied();
+        if matches!(news, SlotNews::Ended(_) | SlotNews::Interrupted(_) | SlotNews::Transfer(Transfer::Advances)) {
+            index.and_then(|index| self.slot(index)).into_iter().for_each(|slot| slot.waited = Span::ZERO);
+        }
         match (news, index) {
+            (SlotNews::Interrupted(attempt), Some(index)) => self.worker_interrupted(index, attempt),
+            (SlotNews::Transfer(transfer), Some(index)) => {
+                self.slot(index).into_iter().for_each(|slot| slot.transfer = transfer);
+            }
             (SlotNews::Ended(end), _) => {
                 self.count_end(end, index.and_then(|index| Some(self.replicas[index].place()?.node)));
                 self.job.iter_mut().for_each(|job| job.is_unsaved |= job.runs_once);
@@ -193,8 +207,9 @@ impl IntentState {
             self.lose_task(context, index, task);
         }
         self.follow(context, index, progress);
-        let queued = self.slot(index).filter(|slot| slot.only_collects).map(|slot| slot.queue.clone());
-        queued.into_iter().flatten().for_each(|task| self.take_back(index, task));
+        if self.slot(index).is_some_and(|slot| slot.only_collects) {
+            self.take_back_queue(index);
+        }
         self.slot_started(index);
         if was_away {
             self.await_reports(context);
@@ -215,6 +230,10 @@ impl IntentState {
         }
         let finished = progress.finished.iter().map(|attempt| (*attempt, true));
         for (attempt, is_finished) in finished.chain(progress.running.map(|attempt| (attempt, false))) {
+            // The worker lists an interrupted attempt until the confirmation reaches it.
+            if self.slot(index).is_some_and(|slot| slot.interrupted.contains(&attempt)) {
+                continue;
+            }
             let (Some(job), task) = (&mut self.job, attempt.task) else { return };
             let holder = job.table.holder(task);
             let other = holder.filter(|holder| *holder != index).and_then(|holder| self.replicas[holder].slot.as_ref());

@@ -1,12 +1,18 @@
 //! Jobs with workers: the plans that answer their reports, also when the two cross on the way.
 
+mod providers;
+mod retry;
+mod stopping;
+mod waits;
+
+use manager_messages::{DataPlace, DataTerms, Keep, RemoteData};
 use rear_proto::{
     tasks::{Attempt, Progress, TaskEnd},
     workload::Cause,
 };
 
-use super::{waiting::looked_up, *};
-use crate::messages::{Control, JobOrder, SlotNews};
+use super::*;
+use crate::messages::{Control, JobOrder, Repair, SlotNews};
 
 /// A job whose slots all find a place, and the latest plan of each.
 struct Batch {
@@ -14,23 +20,46 @@ struct Batch {
     slots: Vec<RequestId>,
     plans: BTreeMap<RequestId, Vec<u32>>,
     closed: Vec<RequestId>,
+    /// The providers of the slots, in turn.
+    providers: Vec<u8>,
+    /// The status that new slots reach.
+    status: Status,
+    effects: Vec<Effect>,
 }
 
 impl Batch {
     fn new(tasks: &str) -> Self {
+        Self::with(tasks, |_, _| {})
+    }
+
+    fn with(tasks: &str, prepare: impl FnOnce(&mut Self, &mut Intent)) -> Self {
         let workload = format!("{{name: a, image: box, resources: {{cpu: 1, memory: 1Gi}}, tasks: {{{tasks}}}}}");
         let text = format!(
             "{{apiVersion: tombolo/v1, kind: Intent, metadata: {{name: test}}, spec: {{workloads: [{workload}]}}}}"
         );
-        let intent = parse(&text).unwrap().resolve(|_| Err(())).unwrap();
-        let mut batch = Self { harness: Harness::new(), slots: Vec::new(), plans: BTreeMap::new(), closed: Vec::new() };
+        let mut intent = parse(&text).unwrap().resolve(|_| Err(())).unwrap();
+        let mut batch = Self {
+            harness: Harness::new(),
+            slots: Vec::new(),
+            plans: BTreeMap::new(),
+            closed: Vec::new(),
+            providers: vec![2],
+            status: Status::Running,
+            effects: Vec::new(),
+        };
+        prepare(&mut batch, &mut intent);
         batch.handle(Input::Submit { ticket: Ticket(1), id: ID, intent, contract: None });
         batch
     }
 
     fn handle(&mut self, input: Input) {
         let out = self.harness.handle(input);
-        for effect in &out {
+        self.follow(&out);
+    }
+
+    fn follow(&mut self, out: &[Effect]) {
+        self.effects.extend_from_slice(out);
+        for effect in out {
             match effect {
                 Effect::Job(JobOrder::Give { request, plan, .. }) => {
                     self.plans.insert(*request, plan.tasks.iter().map(|attempt| attempt.task).collect());
@@ -39,12 +68,59 @@ impl Batch {
                 _ => {}
             }
         }
-        for request in looked_up(&out) {
-            self.slots.push(request);
-            self.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
-            self.handle(ready(request, u8::try_from(request.0).unwrap()));
-            self.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+        for effect in out {
+            match *effect {
+                Effect::Rear(ToRear::LookUp { request, .. }) => {
+                    self.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }))
+                }
+                Effect::Rear(ToRear::Acquire { request, .. } | ToRear::Adopt { request, .. }) => self.sell(request),
+                _ => {}
+            }
         }
+    }
+
+    fn sell(&mut self, request: RequestId) {
+        let (provider, number) = (self.providers[self.slots.len() % self.providers.len()], request.0.to_le_bytes()[0]);
+        self.slots.push(request);
+        let data = RemoteData { origin: kernel::FlavourId([provider; 16]), channel: kernel::Key([number; 16]) };
+        self.handle(Input::Manager(ToOrchestrator::Ready {
+            request,
+            contract: contract(number),
+            provider: NodeId([provider; 32]),
+            price: rate(),
+            place: Some(DataPlace::Remote(data)),
+            data: Some(DataTerms { kept_for: Span::secs(86_400), is_there: true, becomes_overdue: false }),
+        }));
+        self.handle(Input::Manager(ToOrchestrator::Status { request, status: self.status.clone() }));
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        let until = self.harness.now + Span::secs(seconds);
+        while self.harness.manager.next_wake().is_some_and(|wake| wake.0 <= until) {
+            let out = self.harness.wake();
+            self.follow(&out);
+        }
+        self.harness.now = until;
+    }
+
+    fn reason(&self) -> String {
+        self.harness.view().reason.unwrap_or_default()
+    }
+
+    fn has_ended(&self) -> bool {
+        self.harness.view().tasks.unwrap().has_ended
+    }
+
+    /// Returns what stays of each closed slot.
+    fn kept(&self) -> Vec<Keep> {
+        let keep =
+            |it: &Effect| if let Effect::Vfabric(ToVfabric::Undeploy { keep, .. }) = it { Some(*keep) } else { None };
+        self.effects.iter().filter_map(keep).collect()
+    }
+
+    /// Reports that the result of a task waits at its worker.
+    fn finish(&mut self, slot: usize, task: u32) {
+        self.report(slot, SlotNews::Progress(Progress { running: None, finished: vec![Attempt::first(task)] }));
     }
 
     fn control(&mut self, control: Control) {
@@ -144,7 +220,7 @@ fn retry_after_a_restart_runs_only_the_failed_tasks() {
     (1..=3).for_each(|task| batch.end(0, (task, 1), i32::from(task == 2)));
     batch.harness.restart();
     assert_eq!((batch.harness.view().phase, batch.counts()), (Phase::Failed, (2, 1)));
-    batch.control(Control::RetryTasks);
+    batch.control(Control::RetryTasks(Repair::default()));
     batch.connect(1);
     assert_eq!(batch.plan(1), [2]);
     // The old failure is no failure of the new attempt.

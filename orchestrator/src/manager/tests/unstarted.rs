@@ -1,8 +1,13 @@
 //! Providers that accept a workload and don't start it.
 
-use rear_proto::workload::Restart;
+use kernel::Quantity;
+use rear_proto::{
+    pod::{Volume, VolumeSource},
+    workload::Restart,
+};
 
 use super::*;
+use crate::intent::Image;
 
 /// Gives the request a place on a contract.
 fn place(harness: &mut Harness, request: RequestId, number: u8) {
@@ -41,16 +46,33 @@ fn the_sleep_of_this_node_does_not_count_against_a_provider() {
 }
 
 #[test]
-fn replicas_stay_that_have_run_or_must_not_run_twice() {
+fn a_replica_that_has_run_stays() {
     let is_watched = |harness: &Harness| harness.manager.timers.has(&Timer { intent: ID, due: TimerKind::Starts });
     let mut harness = Harness::new();
     let request = harness.run(1);
     harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Starting }));
     assert!(!is_watched(&harness));
+}
 
+#[test]
+fn a_replica_that_must_not_run_twice_fails_instead_of_moving() {
     let (mut harness, mut once) = (Harness::new(), intent(&[("web", 1)]));
     once.workloads[0].workload.restart = Restart::Never;
     let request = harness.submit_intent(once)[0];
     place(&mut harness, request, 1);
-    assert!(!is_watched(&harness));
+    let why = "its provider has not started it within 6m, and 'restart: never' allows no second try";
+    assert_eq!(wait(&mut harness).1, [format!("give up 1: {why}")]);
+}
+
+#[test]
+fn a_replica_with_volumes_stays_and_is_reported() {
+    let (mut harness, mut database) = (Harness::new(), intent(&[("db", 1)]));
+    let workload = &mut database.workloads[0].workload;
+    (workload.image, workload.resources.storage) = (Image::Oci("db".to_owned()), Quantity::bytes(1 << 20));
+    let volume = Volume { name: "data".to_owned(), source: VolumeSource::Kept { size: 1 << 20 } };
+    workload.make_pod().unwrap().volumes.push(volume);
+    let request = harness.submit_intent(database)[0];
+    place(&mut harness, request, 1);
+    (0..61).for_each(|_| assert_eq!(requests_in(&harness.wake()), [""; 0]));
+    assert!(harness.view().standing.problem.unwrap().contains("within 1h. It stays with its data"));
 }
