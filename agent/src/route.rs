@@ -110,6 +110,7 @@ pub(crate) fn rear(effect: rear::Effect, out: &mut Vec<Destination>) {
         E::Contract(message) => message.into(),
         E::Vfabric(message) => message.into(),
         E::Orchestrator(message) => message.into(),
+        E::Vacate { allocation } => Destination::Manager(ManagerInput::Vfabric(vfabric::Input::Vacate { allocation })),
         E::Respond { ticket, result } => {
             Destination::Output(Output::Respond { ticket, result: result.map(CommandResponse::Rear) })
         }
@@ -236,6 +237,7 @@ pub(crate) fn vfabric(effect: vfabric::Effect, out: &mut Vec<Destination>) {
             out.push(ToContract::Activated { contract }.into());
             ToRear::Peered { allocation, data, trace }.into()
         }
+        E::Vacated { allocation } => Destination::Manager(ManagerInput::Rear(rear::Input::Vacated { allocation })),
         E::Runtime(command) => Destination::Output(Output::Runtime(command)),
         E::Expose { request, target, name, port } => Destination::Expose { request, target, name, port },
         E::Unexpose { request } => Destination::Output(Output::Unexpose { request }),

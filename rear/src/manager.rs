@@ -332,6 +332,7 @@ impl kernel::Manager for Manager {
             Input::NotUnused(allocation) => self.capacity.unmark_unused(cx, &allocation),
             Input::Offer { ticket, offer } => self.offer_for_operator(cx, ticket, *offer),
             Input::Withdraw { ticket, flavour } => self.withdraw_for_operator(cx, ticket, flavour),
+            Input::Vacated { allocation } => self.vacated(cx, allocation),
             Input::Drain { ticket, on } => self.drain(cx, ticket, on),
             Input::OperatorReserve { ticket, flavour, provider, need, exactly, mode, term, activate_within, key } => {
                 let order = OperatorOrder::new(ticket, flavour, need, exactly, mode, term, activate_within, key);

@@ -16,6 +16,11 @@ pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 pub enum Input {
     /// A message from another manager of this node.
     Manager(ToRear),
+    /// The response to [`Effect::Vacate`].
+    Vacated {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     /// From Contract: a sale is still unused after its firm time.
     Unused(UnusedSale),
     /// From Contract: the sale of this allocation is no longer unused, or has ended.
@@ -108,6 +113,11 @@ pub enum Effect {
     Contract(ToContract),
     /// A message to the Virtual Fabric.
     Vfabric(ToVfabric),
+    /// Has the Virtual Fabric stop the workers of an allocation that is about to end.
+    Vacate {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     /// A message to the orchestrator.
     Orchestrator(ToOrchestrator),
     // -- to the operator and to the disk ----------------------------------------------------------------

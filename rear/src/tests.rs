@@ -271,6 +271,7 @@ pub(super) fn describe(out: &[Effect]) -> String {
             Effect::Contract(ToContract::Freed { .. }) => "Freed".to_owned(),
             Effect::Vfabric(ToVfabric::Peer { .. } | ToVfabric::PeerAgain { .. }) => "Peer".to_owned(),
             Effect::Vfabric(ToVfabric::Activated { .. }) => "Activated".to_owned(),
+            Effect::Vacate { .. } => "Vacate".to_owned(),
             Effect::Vfabric(ToVfabric::Clear { .. }) => "Clear".to_owned(),
             Effect::Orchestrator(ToOrchestrator::LookedUp { local, .. }) => {
                 format!("LookedUp({})", if local.is_some() { "here" } else { "no" })

@@ -3,7 +3,7 @@
 //! At the consumer, `peering` opens peerings, `replica` deploys replicas, and `stopping` stops them. At the provider,
 //! `serve` handles the customers' requests, `hosting` runs workloads (this node's own too), `status_reports` reports
 //! their status to the customers, and `restart_notice` reports a restart. `data` follows the data of running workloads, and
-//! `dormant` has that of the others.
+//! `dormant` has that of the others. `vacating` stops workers before their contracts end.
 //! At both, `ended` stores ended workloads, and `logs` reads logs.
 
 mod data;
@@ -17,6 +17,7 @@ mod restart_notice;
 mod serve;
 mod status_reports;
 mod stopping;
+mod vacating;
 
 use std::collections::BTreeMap;
 
@@ -150,6 +151,7 @@ impl Manager {
             Timer::RestartNotice(contract) => self.notice_due(cx, contract),
             Timer::Logs(id) => self.handle_response(cx, id, Err(Code::Timeout.into())),
             Timer::EmptyLog { inquiry, next } => self.logs_read(cx, inquiry, Vec::new(), next),
+            Timer::Vacate(allocation) => self.report_vacated(cx, allocation),
             Timer::Stuck(allocation) => self.stuck_due(cx, allocation),
         }
     }
@@ -192,6 +194,7 @@ impl kernel::Manager for Manager {
         let cx = &mut Context::new(now, out);
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
+            Input::Vacate { allocation } => self.vacate(cx, allocation),
             Input::Logs { ticket, request, from, wait } => self.logs(cx, ticket, request, from, wait),
             Input::Runtime(RuntimeEvent::Status { instance, status }) => self.instance_status(cx, &instance, status),
             Input::Runtime(RuntimeEvent::Missing { instance, digest }) => self.instance_missing(cx, &instance, digest),

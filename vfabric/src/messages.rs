@@ -20,6 +20,11 @@ pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
 pub enum Input {
     /// A message from another manager of this node.
     Manager(ToVfabric),
+    /// REAR is about to end an allocation, whose workers should hand over their results first.
+    Vacate {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     // -- from the operator ------------------------------------------------------------------------------
     /// The operator requests lines of a replica's log.
     Logs {
@@ -55,6 +60,11 @@ pub enum Effect {
     Contract(ToContract),
     /// Sends a message to REAR.
     Rear(ToRear),
+    /// Tells REAR that the workers of an allocation have stopped, or that their time is over.
+    Vacated {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     /// Sends a message to the orchestrator.
     Orchestrator(ToOrchestrator),
     // -- to the remote party, through Network -----------------------------------------------------------

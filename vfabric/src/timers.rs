@@ -28,6 +28,8 @@ pub(crate) enum Timer {
     },
     /// Report that an allocation can't be cleared.
     Stuck(AllocationId),
+    /// Stop waiting for the workers of an allocation that is about to end.
+    Vacate(AllocationId),
 }
 
 impl kernel::TimerKey for Timer {
@@ -40,6 +42,7 @@ impl kernel::TimerKey for Timer {
             Self::RestartNotice(_) => "returned",
             Self::Logs(_) | Self::EmptyLog { .. } => "logs",
             Self::Stuck(_) => "stuck",
+            Self::Vacate(_) => "vacate",
         }
     }
 }

@@ -23,9 +23,42 @@ impl Manager {
         let ending = |allocation: &&Allocation| on && allocation.status != Status::Released;
         let ending: Vec<_> = here.into_iter().filter(ending).map(|allocation| allocation.id).collect();
         for id in ending {
-            self.end_here(cx, id, REASON);
+            if !self.evicting.contains_key(&id) {
+                self.vacate(cx, id);
+            }
         }
         cx.emit(Effect::Respond { ticket, result: Ok(CommandResponse::Draining { on, left }) });
+    }
+
+    fn is_local(&self, id: AllocationId) -> bool {
+        self.capacity.allocation(&id).is_some_and(|allocation| matches!(allocation.role, Role::Local { .. }))
+    }
+
+    /// Ends an allocation in an orderly way. Its workers go first, because their results travel under its contract.
+    pub(super) fn vacate(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+        if !self.is_local(id) {
+            self.evicting.entry(id).or_default();
+        }
+        if self.is_in_use(id) {
+            cx.emit(Effect::Vacate { allocation: id });
+        } else {
+            self.vacated(cx, id);
+        }
+    }
+
+    /// Ends an allocation whose workers have stopped, unless its user has done so meanwhile.
+    pub(super) fn vacated(&mut self, cx: &mut Context<'_>, id: AllocationId) {
+        if self.is_local(id) && self.is_in_use(id) {
+            self.end_here(cx, id, REASON);
+        } else if !self.is_local(id) && self.evicting.contains_key(&id) {
+            cx.emit(Effect::Contract(ToContract::Evict { allocation: id }));
+        }
+    }
+
+    /// Returns whether workloads may be running on an allocation of this node's capacity.
+    fn is_in_use(&self, id: AllocationId) -> bool {
+        let status = self.capacity.allocation(&id).filter(|it| is_here(it)).map(|it| it.status);
+        status.is_some_and(|status| status == Status::Active || self.is_local(id) && status != Status::Released)
     }
 
     /// Returns whether this node is being drained.

@@ -202,7 +202,7 @@ impl Manager {
     /// Ends another node's hold or contract here; responds to the operator once the capacity is free.
     fn evict(&mut self, cx: &mut Context<'_>, ticket: Ticket, allocation: AllocationId) {
         self.evicting.entry(allocation).or_default().push(ticket);
-        cx.emit(Effect::Contract(ToContract::Evict { allocation }));
+        self.vacate(cx, allocation);
     }
 
     /// Ends the reservation, contract or allocation with this id.

@@ -232,11 +232,12 @@ fn drained_node_offers_nothing_and_ends_what_runs_here() {
     n.handle(bind(1));
     check(&n.handle(look_up(2, "cpu>=1, memory>=1Gi")), "LookedUp(here)");
     let drain = |on| Input::Drain { ticket: Ticket(1), on };
-    check(&n.handle(drain(true)), "OwnGone Evict Ended(Released) Clear Ok(Draining(true,2))");
+    check(&n.handle(drain(true)), "OwnGone Evict Vacate Ok(Draining(true,2))");
     assert_eq!(n.manager.flavours().count(), 0);
     check(&n.handle(reserve(3, resources("1", "1Gi"), "0.2EUR/h")), "Denied(NotFound)");
     check(&n.handle(look_up(4, "cpu>=1, memory>=1Gi")), "LookedUp(no)");
     let local = n.manager.living().find(|part| matches!(part.role, crate::Role::Local { .. })).unwrap().id;
+    check(&n.handle(Input::Vacated { allocation: local }), "Ended(Released) Clear");
     n.handle(Input::Manager(ToRear::Cleared { allocation: local, left: None }));
     check(&n.handle(drain(true)), "Ok(Draining(true,1))");
     n.handle(close(1));

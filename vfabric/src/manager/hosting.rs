@@ -193,6 +193,9 @@ impl Manager {
         }
         self.remove_hosted(cx, instance, |hosted| Dormant::stopped(hosted, data));
         self.handle_instance_end(cx, instance);
+        if self.timers.has(&Timer::Vacate(instance.allocation)) {
+            self.vacate(cx, instance.allocation);
+        }
     }
 
     /// Removes an instance; `remains` returns what stays of it.
@@ -296,7 +299,11 @@ impl Manager {
 
 impl HostedWorkload {
     /// Returns the time that it gets to stop.
-    fn grace(&self, config: &Config) -> Span {
+    pub(super) fn grace(&self, config: &Config) -> Span {
+        // Whatever its task saved would be deleted.
+        if self.keep.deletion().is_some() && self.workload.image.has_worker() {
+            return Span::ZERO;
+        }
         config.grace_of(&self.workload, self.data.options.lifetimes).min(config.grace)
     }
 

@@ -324,6 +324,7 @@ impl ManagerTest {
             Effect::Peered { trace, .. } => format!("peered in {trace:?}"),
             Effect::Rear(ToRear::Unpeered { refusal, .. }) => format!("unpeered {}", refusal.code()),
             Effect::Rear(ToRear::Cleared { .. }) => "cleared".to_owned(),
+            Effect::Vacated { .. } => "vacated".to_owned(),
             Effect::Orchestrator(ToOrchestrator::Status { request, status }) => {
                 format!("status {} {}", request.0, status_text(status))
             }
