@@ -80,6 +80,8 @@ enum Step {
     Idle { process: u64 },
     /// The time of a task is over.
     Exit { process: u64, run: u64 },
+    /// The grace period of a worker is over.
+    Kill { process: u64 },
     /// An executor has stored the results of a batch.
     Stored { job: (NodeNo, IntentId), batch: u64 },
 }
@@ -94,6 +96,7 @@ impl World {
             Step::Alone { process, connection } => self.worker_alone(process, connection),
             Step::Idle { process } => self.worker_idle(process),
             Step::Exit { process, run } => self.task_exits(process, run),
+            Step::Kill { process } => self.end_leaving(process),
             Step::Stored { job, batch } => self.report_batch(job, batch),
         }
     }

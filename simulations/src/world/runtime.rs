@@ -38,10 +38,10 @@ impl World {
                     self.start_instance(node, instance, workload, options);
                 }
             }
-            RuntimeCommand::Stop { instance, keep, .. } => {
-                self.jobs.end_processes(node, |it| *it == instance);
-                let (run, delay) = (self.node(node).starts, Span::millis(1 + self.rng.below(STOP_TIME.0)));
-                self.schedule_after(delay, ScheduledEvent::Stopped { node, run, instance: Box::new(instance), keep });
+            RuntimeCommand::Stop { instance, grace, keep } => {
+                if grace == Span::ZERO || keep != Keep::All || !self.terminate_worker(node, &instance, grace) {
+                    self.stop_instance(node, instance, keep);
+                }
             }
             RuntimeCommand::ReadLogs { inquiry, from, .. } => {
                 let read = RuntimeEvent::LogsRead { inquiry, lines: Vec::new(), next: from };
@@ -55,6 +55,12 @@ impl World {
                 self.send_event_after(Span::millis(delay), node, Event::Runtime(RuntimeEvent::Stored { instances }));
             }
         }
+    }
+
+    pub(super) fn stop_instance(&mut self, node: NodeNo, instance: Instance, keep: Keep) {
+        self.jobs.end_processes(node, |it| *it == instance);
+        let (run, delay) = (self.node(node).starts, Span::millis(1 + self.rng.below(STOP_TIME.0)));
+        self.schedule_after(delay, ScheduledEvent::Stopped { node, run, instance: Box::new(instance), keep });
     }
 
     fn accept_instance(&mut self, node: NodeNo, instance: Instance, workload: Workload, options: PodOptions) {

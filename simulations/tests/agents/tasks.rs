@@ -2,8 +2,13 @@
 
 use std::{cell::RefCell, collections::BTreeSet, rc::Rc};
 
+use agent::Command;
 use kernel::{Rng, Span};
-use orchestrator::{Phase, view::TasksView};
+use orchestrator::{
+    Phase,
+    messages::{Control, Repair},
+    view::TasksView,
+};
 use rear_proto::Table;
 use simulations::{
     audit::Auditor,
@@ -145,6 +150,51 @@ fn tasks_of_a_provider_that_has_left_run_elsewhere() {
         world.kill(1);
         assert_eq!((ended_within(&mut world, Span::secs(60)).succeeded, results(&world)), (60, 60));
     }
+}
+
+/// Returns a world in which each of six slots is in the middle of its first task.
+fn with_long_tasks(seed: u64, worker: bool) -> World {
+    let duration = Range { least: Span::secs(60), most: Span::secs(60) };
+    let mut world = submitted(seed, &TaskLoad { at_once: 6, duration, retries: 0, ..load(8, worker) });
+    world.run(Span::secs(10));
+    world
+}
+
+fn tasks_with_output(world: &World) -> usize {
+    world.task_ends(CUSTOMER, id(1)).iter().map(|end| end.attempt.task).collect::<BTreeSet<_>>().len()
+}
+
+#[test]
+fn stopped_job_collects_its_running_tasks_although_its_node_crashes() {
+    for seed in seeds::seeds(0..8) {
+        let _repeat = PrintsRepeat { seed };
+        for worker in [true, false] {
+            let mut world = with_long_tasks(seed, worker);
+            let ticket = world.command(CUSTOMER, Command::Control(id(1), Control::StopTasks));
+            while world.response(CUSTOMER, ticket).is_none() {
+                world.run(Span::millis(1));
+            }
+            world.run(Span::millis(seed % 8 * 70));
+            world.crash(CUSTOMER, CrashKind::Seen);
+            let tasks = ended_within(&mut world, Span::secs(30));
+            assert_eq!((tasks.succeeded, tasks.failed, tasks_with_output(&world)), (0, 0, 6));
+            world.command(CUSTOMER, Command::Control(id(1), Control::RetryTasks(Repair::default())));
+            world.run(Span::secs(1));
+            assert_eq!(ended_within(&mut world, Span::secs(200)).succeeded, 8);
+            check_quiet(&mut world);
+        }
+    }
+}
+
+#[test]
+fn drained_provider_hands_over_its_interrupted_tasks() {
+    let mut world = with_long_tasks(1, true);
+    world.command(1, Command::Drain(true));
+    world.run(Span::secs(3));
+    assert_eq!((tasks_with_output(&world), world.instances(1).count()), (2, 0));
+    assert_eq!((ended_within(&mut world, Span::secs(200)).succeeded, world.task_runs()), (8, 10));
+    world.command(1, Command::Drain(false));
+    check_quiet(&mut world);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use vfabric::messages::Instance;
 
 use super::{
     Step,
-    worker::{TaskResult, heartbeat},
+    worker::{TaskResult, heartbeat, is_interrupted},
 };
 use crate::{
     plan::NodeNo,
@@ -33,7 +33,10 @@ pub(super) struct Connection {
 /// The data in a connection.
 #[derive(Debug)]
 pub(super) enum Payload {
-    Plan(Plan),
+    Plan {
+        plan: Plan,
+        interrupts: bool,
+    },
     /// The runs whose results the worker may remove.
     Confirm(BTreeSet<u64>),
     /// News for the executor, each result with its run.
@@ -95,7 +98,8 @@ impl World {
 
     /// Sends the news of a worker.
     pub(super) fn send_news(&mut self, connection: u64, results: Vec<TaskResult>, progress: Option<Progress>) {
-        let ends = results.into_iter().map(|(run, end)| (SlotNews::Ended(end), Some(run)));
+        let news = |end| if is_interrupted(&end) { SlotNews::Interrupted(end.attempt) } else { SlotNews::Ended(end) };
+        let ends = results.into_iter().map(|(run, end)| (news(end), Some(run)));
         let news: Vec<_> = ends.chain(progress.map(|progress| (SlotNews::Progress(progress), None))).collect();
         if !news.is_empty() {
             self.send_payload(connection, Payload::News(news));
@@ -107,7 +111,11 @@ impl World {
         self.note(|world| format!("  {} ⇄ worker of request {}: {payload:?}", world.name(slot.0), slot.1.0));
         let Some(worker) = self.jobs.worker(process) else { return };
         match payload {
-            Payload::Plan(plan) => worker.follow(plan),
+            Payload::Plan { plan, interrupts } => {
+                let run = interrupts.then(|| worker.interrupt(&plan.tasks)).flatten();
+                worker.follow(plan);
+                run.into_iter().for_each(|run| self.end_interrupted(process, run));
+            }
             Payload::Confirm(runs) => worker.remove(&runs),
             Payload::News(news) => return self.take_news(slot, connection, news),
         }

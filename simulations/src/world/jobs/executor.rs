@@ -7,7 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use agent::{Command, CommandResponse};
 use kernel::{IntentId, RequestId, Span};
 use orchestrator::messages::{Control, JobOrder, SlotNews, WorkerPlace};
-use rear_proto::{Code, Refusal, tasks::Brief};
+use rear_proto::{
+    Code, Refusal,
+    tasks::{Brief, TaskEnd},
+    workload::Cause,
+};
 
 use super::{Step, connections::Payload};
 use crate::{
@@ -59,9 +63,9 @@ impl World {
                 self.jobs.slots.insert(slot, Served { number, intent, place: worker, brief, connection: None });
                 self.schedule_step(Span::millis(1), Step::Connect { slot, number });
             }
-            JobOrder::Give { request, connection, plan } => {
+            JobOrder::Give { request, connection, plan, interrupts } => {
                 if self.jobs.slots.get(&(node, request)).is_some_and(|served| served.connection == Some(connection)) {
-                    self.send_payload(connection, Payload::Plan(plan));
+                    self.send_payload(connection, Payload::Plan { plan, interrupts });
                 }
             }
             JobOrder::Leave { request } => drop(self.jobs.slots.remove(&(node, request))),
@@ -119,8 +123,13 @@ impl World {
     pub(super) fn report_batch(&mut self, job: (NodeNo, IntentId), batch: u64) {
         let Some(reports) = self.jobs.reports.get_mut(&job).filter(|reports| reports.number == batch) else { return };
         if !std::mem::replace(&mut reports.is_stored, true) {
-            let ends =
-                reports.batch.iter().filter_map(|it| if let SlotNews::Ended(end) = it.news { Some(end) } else { None });
+            let ends = reports.batch.iter().filter_map(|it| match it.news {
+                SlotNews::Ended(end) => Some(end),
+                SlotNews::Interrupted(attempt) => {
+                    Some(TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO })
+                }
+                _ => None,
+            });
             self.jobs.journals.entry(job).or_default().extend(ends);
         }
         let news = reports.batch.iter().map(|it| (it.request, it.news.clone())).collect();

@@ -6,7 +6,7 @@ use rear_proto::{
     tasks::{TaskEnd, describe},
     workload::{Cause, Reason, Restart, Status, Workload},
 };
-use vfabric::messages::{Instance, RuntimeEvent};
+use vfabric::messages::{Instance, Keep, RuntimeEvent};
 
 use super::{Jobs, Step, worker::Worker};
 use crate::{
@@ -16,6 +16,8 @@ use crate::{
 
 /// The pause after which the process of a suspended node looks whether it may go on.
 const SLEEP_PAUSE: Span = Span::secs(1);
+/// The longest time that an interrupted task takes to save its work.
+const SAVE_TIME: Span = Span::millis(500);
 
 /// An instance that runs tasks.
 #[derive(Debug)]
@@ -124,7 +126,8 @@ impl World {
     pub(super) fn move_worker(&mut self, process: u64) {
         let Some(&Process { node, program, .. }) = self.jobs.processes.get(&process) else { return };
         let (now, is_awake) = (self.now, !self.is_asleep(node));
-        let idle = self.jobs.worker(process).filter(|worker| worker.running.is_none() && is_awake);
+        let idle =
+            self.jobs.worker(process).filter(|worker| worker.running.is_none() && is_awake && !worker.is_leaving);
         if let Some(attempt) = idle.and_then(|worker| worker.next(now)) {
             let (run, (duration, failure)) = (self.jobs.number(), program.draw(&mut self.rng));
             let end = TaskEnd { attempt, failure, duration };
@@ -133,7 +136,9 @@ impl World {
             self.count_run(node, self.jobs.processes.get(&process).and_then(|it| it.once.clone()), attempt.task);
         }
         let Some(worker) = self.jobs.worker(process) else { return };
-        if let Some(connection) = worker.connection {
+        if worker.has_left() {
+            self.end_leaving(process);
+        } else if let Some(connection) = worker.connection {
             let (results, progress) = worker.take_news();
             self.send_news(connection, results, progress);
         } else if worker.running.is_none() && worker.is_abandoned(now) && is_awake {
@@ -141,6 +146,29 @@ impl World {
         } else if worker.running.is_none() && !std::mem::replace(&mut worker.has_timer, true) {
             let pause = worker.heartbeat().divided(2);
             self.schedule_step(pause, Step::Idle { process });
+        }
+    }
+
+    /// Lets an interrupted task end soon.
+    pub(super) fn end_interrupted(&mut self, process: u64, run: u64) {
+        let delay = Span(self.rng.below(SAVE_TIME.0));
+        self.schedule_step(delay, Step::Exit { process, run });
+    }
+
+    /// Tells the worker of an instance to stop within `grace`; returns whether there is one.
+    pub(in crate::world) fn terminate_worker(&mut self, node: NodeNo, instance: &Instance, grace: Span) -> bool {
+        let found = self.jobs.processes.iter_mut().find(|(_, it)| it.node == node && it.instance == *instance);
+        let Some((&process, Process { kind: Kind::Worker(worker, _), .. })) = found else { return false };
+        worker.is_leaving = true;
+        worker.interrupt(&[]).into_iter().for_each(|run| self.end_interrupted(process, run));
+        self.schedule_step(grace, Step::Kill { process });
+        self.move_worker(process);
+        true
+    }
+
+    pub(super) fn end_leaving(&mut self, process: u64) {
+        if let Some(Process { node, instance, .. }) = self.jobs.processes.get(&process) {
+            self.stop_instance(*node, instance.clone(), Keep::All);
         }
     }
 

@@ -3,14 +3,17 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use kernel::{Span, Time};
-use rear_proto::tasks::{Attempt, Plan, Progress, Share, TaskEnd};
+use rear_proto::{
+    tasks::{Attempt, Plan, Progress, Share, TaskEnd},
+    workload::Cause,
+};
 
 /// The lease before the customer has named its own.
 const DEFAULT_LEASE: Span = Span::secs(60);
 /// The most results that a worker reports before its customer has confirmed one.
 const WINDOW: usize = 1024;
 
-/// The end of a task, with the number of its run.
+/// The end of a task, with the number of its run. An interrupted one has the failure `Lost`.
 pub(super) type TaskResult = (u64, TaskEnd);
 
 /// Returns the longest pause between two messages of a connection. Three missing ones end it.
@@ -38,6 +41,8 @@ pub(super) struct Worker {
     alone_since: Time,
     /// Whether it will look at the time again.
     pub(super) has_timer: bool,
+    /// Whether its provider has told it to stop.
+    pub(super) is_leaving: bool,
 }
 
 impl Worker {
@@ -48,13 +53,14 @@ impl Worker {
             queue: VecDeque::new(),
             share: Share::default(),
             running: None,
-            done: attempts(&results).collect(),
+            done: ended(&results).collect(),
             results,
             reported: 0,
             told: Progress::default(),
             connection: None,
             alone_since: now,
             has_timer: false,
+            is_leaving: false,
         }
     }
 
@@ -64,7 +70,7 @@ impl Worker {
 
     /// Begins a connection, and returns its first report. The customer may ask again for tasks that it has confirmed.
     pub(super) fn connect(&mut self, connection: u64, lease: Span) -> Progress {
-        self.done = attempts(&self.results).collect();
+        self.done = ended(&self.results).collect();
         (self.lease, self.reported, self.connection) = (lease, 0, Some(connection));
         self.told = self.progress();
         self.told.clone()
@@ -85,14 +91,27 @@ impl Worker {
         self.alone_for(now) >= self.lease.max(self.heartbeat().times(2))
     }
 
-    /// Replaces its plan, and kills a task that the new one lacks.
+    /// Replaces its plan, and kills a task that the new one lacks, unless that is being interrupted.
     pub(super) fn follow(&mut self, Plan { tasks, share }: Plan) {
-        self.running.take_if(|(_, end)| !tasks.contains(&end.attempt));
-        let named: BTreeSet<_> = tasks.iter().copied().chain(attempts(&self.results)).collect();
+        self.running.take_if(|(_, end)| !tasks.contains(&end.attempt) && !is_interrupted(end));
+        let named: BTreeSet<_> = tasks.iter().copied().chain(ended(&self.results)).collect();
         self.done.retain(|done| named.contains(done));
         let running = self.running.map(|(_, end)| end.attempt);
         self.queue = tasks.into_iter().filter(|task| Some(*task) != running).collect();
         self.share = share;
+    }
+
+    /// Interrupts the running task unless it is one of `spared`, and returns its run.
+    pub(super) fn interrupt(&mut self, spared: &[Attempt]) -> Option<u64> {
+        let (run, end) =
+            self.running.as_mut().filter(|(_, end)| !spared.contains(&end.attempt) && !is_interrupted(end))?;
+        end.failure = Some(Cause::Lost);
+        Some(*run)
+    }
+
+    /// Returns whether it was told to stop, and has nothing more to deliver.
+    pub(super) fn has_left(&self) -> bool {
+        self.is_leaving && self.running.is_none() && (self.results.is_empty() || self.connection.is_none())
     }
 
     /// Removes and returns the next task: one of its plan, or of its share while the customer is away.
@@ -110,7 +129,7 @@ impl Worker {
     /// Keeps the result of a run, unless a plan has killed it.
     pub(super) fn finish(&mut self, run: u64) {
         if let Some((run, end)) = self.running.take_if(|(running, _)| *running == run) {
-            self.done.insert(end.attempt);
+            self.done.extend((!is_interrupted(&end)).then_some(end.attempt));
             self.results.push_back((run, end));
         }
     }
@@ -132,11 +151,18 @@ impl Worker {
     }
 
     fn progress(&self) -> Progress {
-        let finished = attempts(&self.results).take(4 * WINDOW).skip(self.reported).collect();
+        let ends = self.results.iter().map(|(_, end)| end).take(4 * WINDOW).enumerate();
+        let finished =
+            ends.filter(|(at, end)| *at >= self.reported || is_interrupted(end)).map(|(_, end)| end.attempt).collect();
         Progress { running: self.running.map(|(_, end)| end.attempt), finished }
     }
 }
 
-fn attempts(results: &VecDeque<TaskResult>) -> impl Iterator<Item = Attempt> {
-    results.iter().map(|(_, end)| end.attempt)
+pub(super) fn is_interrupted(end: &TaskEnd) -> bool {
+    end.failure == Some(Cause::Lost)
+}
+
+/// Returns the attempts that can't run again.
+fn ended(results: &VecDeque<TaskResult>) -> impl Iterator<Item = Attempt> {
+    results.iter().filter(|(_, end)| !is_interrupted(end)).map(|(_, end)| end.attempt)
 }
