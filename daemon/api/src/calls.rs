@@ -114,6 +114,8 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")
         .get(Operate, "/v1/intents/{id}/results", jobs::results, "The ended attempts of a job's tasks")
         .get(Operate, "/v1/intents/{id}/results/{digest}", jobs::archive, "The bytes of a large result")
+        .get(Operate, "/v1/intents/{id}/stored", jobs::stored, "Checks a job's results, and lists its checkpoints")
+        .get(Operate, "/v1/intents/{id}/checkpoints/{task}", jobs::checkpoint, "A task's latest checkpoint, as tar")
         .get(
             Operate,
             "/v1/intents/{id}/output",

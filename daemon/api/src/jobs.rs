@@ -1,29 +1,46 @@
 //! Jobs with tasks: their input, their results, the output of a running task, and commands for them.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use agent::Command;
-use axum::{body::Body, extract::State as Extract};
+use axum::{
+    body::Body,
+    extract::{FromRequest, Request, State as Extract},
+};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use daemon_http::{
-    body::{Json, Path, UrlQuery, parsed},
+    body::{Json, Path, Raw, UrlQuery, parsed},
     problem::Problem,
 };
 use daemon_jobs::{Entry, Jobs};
 use daemon_library::PublishedFile;
-use kernel::{Digest, IntentId};
-use orchestrator::{messages::Control, view::TasksView};
+use kernel::{Digest, IntentId, Time};
+use orchestrator::{
+    messages::{Control, Repair},
+    view::TasksView,
+};
 use rear_proto::{Code, Refusal};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use tokio::time::timeout;
 
 use super::{
     State,
     answer::Answer,
+    operation::{Input, Operation},
     resolve,
     routes::MAX_WAIT,
-    schema::{InputBody, JobInput, LibraryFile, ResultArchive, Results, Submitted, TaskOutput, TaskResult},
+    schema::{
+        Checkpoint, Failure, InputBody, JobInput, LibraryFile, ResultArchive, Results, RetryBody, StoredResults,
+        Submitted, TaskOutput, TaskResult,
+    },
 };
+
+/// How long a request waits for a check of the results, which a full disk or many modified archives can delay.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
+/// The note for results of workers that don't undo the changes of a task.
+const OLD_WORKER: &str = "warning: a provider runs Tombolo 0.3, so its tasks may have seen each other's files; ask its \
+                          owner to upgrade, or choose another provider with --where";
 
 fn jobs(state: &State) -> Result<&Jobs, Problem> {
     state.0.surroundings.as_ref().map(|it| &it.jobs).ok_or_else(|| Problem::not_found("this node stores no results"))
@@ -50,8 +67,98 @@ pub(crate) async fn stop(Extract(state): Extract<State>, Path(id): Path<String>)
     control(&state, &id, Control::StopTasks).await
 }
 
-pub(crate) async fn retry(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Submitted> {
-    control(&state, &id, Control::RetryTasks).await
+/// The changes of a retry; none if the request has no body.
+pub(crate) struct Changes(RetryBody);
+
+impl<S: Send + Sync> FromRequest<S> for Changes {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+        let Raw(body) = Raw::from_request(request, state).await?;
+        if body.trim_ascii().is_empty() {
+            return Ok(Self(RetryBody::default()));
+        }
+        let Json(body) = Json::<Option<RetryBody>>::from_request(Request::new(body.into()), state).await?;
+        Ok(Self(body.unwrap_or_default()))
+    }
+}
+
+impl Input for Changes {
+    fn describe(operation: &mut Operation<'_>) {
+        Json::<RetryBody>::describe(operation);
+        operation.is_body_optional = true;
+    }
+}
+
+pub(crate) async fn retry(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    Changes(RetryBody { input, memory, time, storage }): Changes,
+) -> Answer<Submitted> {
+    let id = resolve::intent(&state, &id).await?;
+    if let Ok(jobs) = jobs(&state) {
+        check(jobs, id, None).await?;
+    }
+    let input = retry_input(&state, id, input).await?;
+    state.0.agent.command(Command::Control(id, Control::RetryTasks(Repair { input, memory, time, storage }))).await?;
+    Ok(axum::Json(Submitted { id }))
+}
+
+/// Checks that the tasks still have their input, and completes a `new` one with their values.
+async fn retry_input(state: &State, id: IntentId, new: Option<String>) -> Result<Option<String>, Problem> {
+    let tasks = state.0.agent.read(move |managers, _| managers.orchestrator.tasks(&id)).await?;
+    let old = tasks.filter(|tasks| tasks.succeeded < tasks.count).and_then(|tasks| tasks.input);
+    if let Some(old) = &old {
+        let gone = "this node no longer has the job's input: start a new job with `tombolo job run`";
+        state.library()?.check_input(old).map_err(|_| Problem::not_found(gone))?;
+    }
+    let Some(new) = new else { return Ok(None) };
+    state.library()?.check_input(&new)?;
+    let Some(old) = old else { return Ok(Some(new)) };
+    Ok(Some(state.library()?.merge_inputs(&new.parse()?, &old.parse()?, &daemon_jobs::TASK_FILES).await?.to_string()))
+}
+
+/// Returns the tasks whose results are missing, unless the check takes too long.
+async fn check(jobs: &Jobs, id: IntentId, suspect: Option<Digest>) -> Result<Option<Vec<u32>>, Refusal> {
+    let checked = timeout(CHECK_TIMEOUT, jobs.check(id, suspect)).await.unwrap_or(Ok(None));
+    checked.map_err(|error| Refusal::new(Code::Storage, format!("cannot check the results: {error}")))
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct StoredQuery {
+    /// The digest of an archive to read in full, even if its file seems unchanged.
+    verify: Option<Digest>,
+}
+
+pub(crate) async fn stored(
+    Extract(state): Extract<State>,
+    Path(id): Path<String>,
+    UrlQuery(StoredQuery { verify }): UrlQuery<StoredQuery>,
+) -> Answer<StoredResults> {
+    let (id, jobs) = (resolve::intent(&state, &id).await?, jobs(&state)?);
+    tasks(&state, id).await?;
+    let missing = check(jobs, id, verify).await?;
+    let checkpoints = jobs.checkpoints(id).into_iter().filter_map(|(task, path)| {
+        let file = path.metadata().ok()?;
+        let millis = file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?.as_millis();
+        Some(Checkpoint { task, size: file.len(), saved_at: Time(millis.try_into().ok()?) })
+    });
+    Ok(axum::Json(StoredResults { missing, checkpoints: checkpoints.collect() }))
+}
+
+pub(crate) async fn checkpoint(
+    Extract(state): Extract<State>,
+    Path((id, task)): Path<(String, String)>,
+) -> Result<Body, Problem> {
+    let (id, task) = (resolve::intent(&state, &id).await?, parsed::<u32>(&task)?);
+    let absent = || Problem::not_found(format!("task {task} of intent {id} has no checkpoint"));
+    let path = jobs(&state)?.checkpoints(id).remove(&task).ok_or_else(absent)?;
+    tokio::fs::File::open(path).await.map(contents).map_err(|_| absent())
+}
+
+fn contents(file: tokio::fs::File) -> Body {
+    Body::from_stream(tokio_util::io::ReaderStream::with_capacity(file, 256 << 10))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -74,7 +181,7 @@ pub(crate) async fn results(
 ) -> Answer<Results> {
     let (id, jobs) = (resolve::intent(&state, &id).await?, jobs(&state)?);
     let (version, wait) = (state.0.seen.of(&id), Duration::from_millis(wait_ms).min(MAX_WAIT));
-    let has_ended = tasks(&state, id).await?.has_ended;
+    let TasksView { has_ended, resets_folder, count, .. } = tasks(&state, id).await?;
     let page = if has_ended {
         // The response follows all orders to store ends that the agent has counted.
         state.0.agent.command(Command::Control(id, Control::Report(Vec::new()))).await?;
@@ -88,22 +195,30 @@ pub(crate) async fn results(
         }
     };
     let page = page.map_err(|error| Refusal::new(Code::Storage, format!("cannot read the results: {error}")))?;
-    let results = page.entries.into_iter().map(result).collect();
+    let results = page.entries.into_iter().map(|entry| result(entry, resets_folder && count > 1)).collect();
     Ok(axum::Json(Results { results, next: page.next, more: page.has_more, ended: has_ended && !page.has_more }))
 }
 
-fn result(Entry { outcome, node, inline }: Entry) -> TaskResult {
+fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResult {
     let data = (!inline.is_empty()).then(|| BASE64_STANDARD.encode(inline));
+    let (mut details, failure) = (outcome.details, outcome.end.failure.map(daemon_views::jobs::failure));
+    if needs_reset && details.version.is_none() && failure.is_none() {
+        details.notes.push(OLD_WORKER.to_owned());
+    }
+    let interruption = |failure| Failure { reason: "was interrupted".to_owned(), ..failure };
     TaskResult {
         task: outcome.end.attempt.task,
         attempt: outcome.end.attempt.number,
         run: outcome.run,
         value: outcome.value,
-        failure: outcome.end.failure.map(daemon_views::jobs::failure),
+        failure: if details.is_interrupted { failure.map(interruption) } else { failure },
         node,
         started_at: outcome.started,
         duration_ms: outcome.end.duration.0,
         archive: outcome.archive.map(|archive| ResultArchive { digest: archive.digest, size: archive.size, data }),
+        interrupted: details.is_interrupted,
+        peak_memory: details.peak_memory,
+        notes: details.notes,
     }
 }
 
@@ -113,8 +228,7 @@ pub(crate) async fn archive(
 ) -> Result<Body, Problem> {
     let (id, digest) = (resolve::intent(&state, &id).await?, parsed::<Digest>(&digest)?);
     let file = tokio::fs::File::open(jobs(&state)?.archive(id, digest)).await;
-    let file = file.map_err(|_| Problem::not_found(format!("intent {id} has no result {digest}")))?;
-    Ok(Body::from_stream(tokio_util::io::ReaderStream::with_capacity(file, 256 << 10)))
+    file.map(contents).map_err(|_| Problem::not_found(format!("intent {id} has no result {digest}")))
 }
 
 #[derive(Deserialize, JsonSchema)]

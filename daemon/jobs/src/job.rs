@@ -3,20 +3,23 @@
 //! All news that has arrived meanwhile forms one batch: one sync of the journal, and one of the ledger. A worker learns that it may
 //! remove a result only after both.
 
-use std::{fs, io, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fs, io, sync::Arc, time::Duration};
 
 use agent::Command;
 use daemon_host::host::AgentHandle;
-use kernel::{IntentId, RequestId};
+use kernel::{Digest, IntentId, RequestId};
 use orchestrator::messages::{Control, SlotNews};
 use rear_proto::Code;
 use tokio::{
-    sync::{OwnedSemaphorePermit, mpsc, watch},
+    sync::{OwnedSemaphorePermit, mpsc, oneshot, watch},
     task::spawn_blocking,
     time::{sleep, timeout},
 };
 
-use crate::store::{Entry, Folder, Journal};
+use crate::{
+    check::{self, Ended},
+    store::{Entry, Folder, Journal},
+};
 
 /// The most items of a batch.
 const BATCH: usize = 512;
@@ -41,7 +44,15 @@ enum Item {
     News(News),
     /// An end that the agent has counted already. Each slot has one at a time.
     Record(Entry),
+    Check(Check),
     Forget,
+}
+
+/// A request to find the ended tasks whose results are missing.
+struct Check {
+    ended: Vec<Ended>,
+    suspect: Option<Digest>,
+    missing: oneshot::Sender<io::Result<BTreeSet<u32>>>,
 }
 
 /// The state of a journal, for its readers.
@@ -95,6 +106,13 @@ impl Job {
 
     pub(crate) fn record(&self, entry: Entry) {
         self.send(Item::Record(entry));
+    }
+
+    /// Returns those of these tasks whose results are missing, once the agent no longer counts them as succeeded.
+    pub(crate) async fn check(&self, ended: Vec<Ended>, suspect: Option<Digest>) -> io::Result<BTreeSet<u32>> {
+        let (missing, found) = oneshot::channel();
+        self.send(Item::Check(Check { ended, suspect, missing }));
+        found.await.map_err(io::Error::other)?
     }
 
     pub(crate) fn forget(&self) {
@@ -158,6 +176,7 @@ impl Writer {
     async fn carry_out(&mut self, batch: Vec<Item>) {
         let (mut entries, mut all_news, mut confirmations, mut permits) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut checks = Vec::new();
         for item in batch {
             match item {
                 Item::Record(entry) => entries.push(entry),
@@ -169,6 +188,7 @@ impl Writer {
                         entries.push(entry);
                     }
                 }
+                Item::Check(check) => checks.push(check),
                 Item::Forget => {
                     // A changed intent may have a new job, for which the news before doesn't count.
                     (entries, all_news) = (Vec::new(), Vec::new());
@@ -179,12 +199,33 @@ impl Writer {
         if !entries.is_empty() {
             self.store(entries).await;
         }
-        if !all_news.is_empty() && self.report(all_news).await {
+        if !all_news.is_empty() && self.report(Control::Report(all_news)).await {
             // The connection may have ended; the worker then reports the result again.
             for (run, confirm) in confirmations {
                 let _ = confirm.try_send(run);
             }
         }
+        for Check { ended, suspect, missing } in checks {
+            if !missing.is_closed() {
+                let _ = missing.send(self.check(ended, suspect).await);
+            }
+        }
+    }
+
+    async fn check(&mut self, ended: Vec<Ended>, suspect: Option<Digest>) -> io::Result<BTreeSet<u32>> {
+        // What the open journal remembers may no longer be on the disk.
+        self.journal = None;
+        let folder = self.folder.clone();
+        let (missing, ended) =
+            spawn_blocking(move || check::missing(&folder, &ended, suspect).map(|it| (it, ended))).await??;
+        self.stored.send_modify(|stored| stored.length = self.folder.length());
+        let succeeded = ended.into_iter().filter(|(_, failed)| failed.is_none()).map(|(task, _)| task);
+        let lost: Vec<_> = succeeded.filter(|task| missing.contains(task)).collect();
+        if !lost.is_empty() {
+            tracing::warn!(tasks = lost.len(), "results in {} are missing or damaged", self.folder.0.display());
+            self.report(Control::LoseResults(lost)).await;
+        }
+        Ok(missing)
     }
 
     async fn store(&mut self, entries: Vec<Entry>) {
@@ -207,9 +248,9 @@ impl Writer {
     }
 
     /// Returns whether the agent has stored the news.
-    async fn report(&self, news: Vec<(RequestId, SlotNews)>) -> bool {
+    async fn report(&self, news: Control) -> bool {
         loop {
-            match self.agent.command(Command::Control(self.intent, Control::Report(news.clone()))).await {
+            match self.agent.command(Command::Control(self.intent, news.clone())).await {
                 Err(refusal) if matches!(refusal.code(), Code::Overloaded | Code::Storage) => sleep(RETRY_PAUSE).await,
                 response => return response.is_ok(),
             }

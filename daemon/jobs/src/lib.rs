@@ -10,8 +10,10 @@
 //! | `slot.rs`, `calls.rs` | the connection to one worker; single requests to it |
 //! | `job.rs` | stores the results of all slots in batches, and reports them |
 //! | `store.rs` | the folder of a job, with its journal |
+//! | `check.rs` | finds results that are missing or damaged |
 
 mod calls;
+mod check;
 mod job;
 mod slot;
 mod store;
@@ -24,26 +26,30 @@ use std::{
     time::Duration,
 };
 
+use agent::Command;
 use daemon_channels::expose::Opener;
 use daemon_host::{clock::Clock, host::AgentHandle};
 use futures::future::BoxFuture;
 use kernel::{Digest, IntentId, NodeId, RequestId, Time};
-use orchestrator::messages::{JobOrder, WorkerPlace};
+use orchestrator::messages::{Control, JobOrder, WorkerPlace};
 use rear_proto::{
     local::Placement,
-    tasks::{Brief, Plan, TaskEnd},
+    tasks::{Brief, TaskEnd},
     workload::LogLine,
 };
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use vfabric::messages::{Instance, Target};
-use worker::messages::{Outcome, Packed, new_id};
+use worker::messages::{Assignment, Details, Outcome, Packed, new_id};
 
 pub use self::{
     calls::LiveOutput,
     store::{Entry, Page},
 };
 use self::{calls::Worker, job::Job, slot::Slot, store::Folder};
+
+/// The files of an input that define its tasks, as opposed to their working folder.
+pub const TASK_FILES: [&str; 2] = [worker::values::VALUES_FILE, worker::values::STDIN_FILE];
 
 /// The parts of a node that the executor uses.
 pub struct Parts {
@@ -74,7 +80,7 @@ struct Served {
     workload: String,
     worker: Worker,
     /// The latest plan, with the number of its connection.
-    plans: watch::Sender<Option<(u64, Plan)>>,
+    plans: watch::Sender<Option<(u64, Assignment)>>,
     _task: tokio_util::sync::DropGuard,
 }
 
@@ -91,11 +97,14 @@ impl Jobs {
     pub fn perform(&self, order: JobOrder) {
         match order {
             JobOrder::Serve { intent, request, worker, brief } => self.serve(intent, request, worker, brief),
-            JobOrder::Give { request, connection, plan } => {
+            JobOrder::Give { request, connection, plan, interrupts } => {
+                let plan = Assignment { plan, interrupts };
                 lock(&self.0.slots).get(&request).map(|slot| slot.plans.send_replace(Some((connection, plan))));
             }
             JobOrder::Leave { request } => drop(lock(&self.0.slots).remove(&request)),
-            JobOrder::Record { intent, end, node, lines } => self.record(intent, end, node, &lines),
+            JobOrder::Record { intent, end, node, lines, is_interrupted } => {
+                self.record(intent, end, node, &lines, is_interrupted)
+            }
             JobOrder::Forget { intent } => self.job(intent).forget(),
         }
     }
@@ -134,7 +143,7 @@ impl Jobs {
         lock(&self.0.slots).insert(request, Served { intent, workload, worker, plans, _task: stop.drop_guard() });
     }
 
-    fn record(&self, intent: IntentId, end: TaskEnd, node: Option<NodeId>, lines: &[LogLine]) {
+    fn record(&self, intent: IntentId, end: TaskEnd, node: Option<NodeId>, lines: &[LogLine], is_interrupted: bool) {
         let stream =
             |stderr| lines.iter().filter(|line| line.stderr == stderr).map(|line| line.text.clone() + "\n").collect();
         let streams: [String; 2] = [false, true].map(stream);
@@ -142,11 +151,12 @@ impl Jobs {
             worker::archive::of_output(streams.each_ref().map(String::as_bytes)).ok().filter(|_| !lines.is_empty());
         let archive = bytes.as_ref().map(|bytes| Packed { size: bytes.len() as u64, digest: Digest::of(bytes) });
         let started: Time = self.0.parts.clock.read() - end.duration;
-        let outcome = Outcome { run: new_id(), end, started, value: String::new(), archive };
+        let details = Details { is_interrupted, ..Details::default() };
+        let outcome = Outcome { run: new_id(), end, started, value: String::new(), archive, details };
         self.job(intent).record(Entry { outcome, node, inline: bytes.unwrap_or_default() });
     }
 
-    /// Removes the results of jobs that a crash has left.
+    /// Removes the results of jobs that a crash has left, and checks those of all other jobs.
     pub fn clean(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             // Listed first, so that a new job's folder is not among them.
@@ -156,14 +166,49 @@ impl Jobs {
                 self.0.parts.agent.read(|managers, _| managers.orchestrator.jobs().collect::<BTreeSet<_>>()).await;
             let Ok(known) = known else { return };
             found.into_iter().filter(|intent| !known.contains(intent)).for_each(|intent| self.job(intent).forget());
+            for intent in known {
+                if let Err(error) = self.check(intent, None).await {
+                    tracing::warn!(%intent, %error, "cannot check the results of a job");
+                }
+            }
         })
+    }
+
+    /// Returns the ended tasks whose results are missing or damaged; they no longer count as succeeded. The archive `suspect` is
+    /// read even if it seems unchanged. Returns `None` while the agent takes no commands, as with a full disk.
+    ///
+    /// # Errors
+    /// If the results can't be read, or the agent doesn't respond.
+    pub fn check(&self, intent: IntentId, suspect: Option<Digest>) -> BoxFuture<'_, io::Result<Option<Vec<u32>>>> {
+        Box::pin(async move {
+            let agent = &self.0.parts.agent;
+            let read_ended = || agent.read(move |managers, _| managers.orchestrator.ended_tasks(&intent));
+            let ended = read_ended().await.map_err(io::Error::other)?;
+            if ended.is_empty() && self.folder(intent).length() == 0 {
+                return Ok(Some(Vec::new()));
+            }
+            // The response follows all orders to store these ends.
+            if agent.command(Command::Control(intent, Control::Report(Vec::new()))).await.is_err() {
+                return Ok(None);
+            }
+            let missing = self.job(intent).check(ended, suspect).await?;
+            // A running job repeats its lost tasks by itself.
+            let ended = read_ended().await.map_err(io::Error::other)?;
+            Ok(Some(ended.into_iter().map(|(task, _)| task).filter(|task| missing.contains(task)).collect()))
+        })
+    }
+
+    /// Returns the path of each task's latest checkpoint.
+    pub fn checkpoints(&self, intent: IntentId) -> BTreeMap<u32, PathBuf> {
+        let folder = self.folder(intent);
+        folder.checkpoints().into_iter().map(|task| (task, folder.checkpoint(task))).collect()
     }
 
     /// Returns stored results in the order of their arrival, from a cursor on; only those of `task`, if it names one. Waits up to
     /// `wait` for the first one.
     ///
     /// # Errors
-    /// If the journal can't be read, or has no result at the cursor.
+    /// If the journal can't be read.
     pub fn results(
         &self,
         intent: IntentId,

@@ -7,6 +7,8 @@
 //! | `parts/` | archives that are on their way |
 //! | `checkpoints/TASK` | the latest checkpoint of each task that has not succeeded |
 //!
+//! An entry with an inverted CRC is withdrawn. Readers skip it, as they skip damaged entries.
+//!
 //! All functions block while the disk works.
 
 use std::{
@@ -26,6 +28,8 @@ use worker::messages::Outcome;
 
 /// The bytes before the JSON of an entry.
 const HEADER: u64 = 12;
+/// The start of every entry's JSON, by which readers find the entry after a damaged one.
+const OPENING: &[u8] = br#"{"outcome":"#;
 /// The most bytes of an entry: the log of a pod is the largest archive in the journal.
 const MAX_ENTRY: u64 = 16 << 20;
 /// A page ends after this many results, or after it has read so many bytes.
@@ -41,6 +45,16 @@ pub struct Entry {
     #[serde(skip)]
     pub inline: Vec<u8>,
 }
+
+impl Entry {
+    /// Returns the digest of its archive, if that has a file of its own.
+    pub(crate) fn archive_file(&self) -> Option<Digest> {
+        self.outcome.archive.filter(|archive| archive.size > self.inline.len() as u64).map(|archive| archive.digest)
+    }
+}
+
+/// The position of an entry in the journal, and the entry unless it is withdrawn.
+type Found = (Range<u64>, Option<Entry>);
 
 /// A part of the journal.
 #[derive(Debug, Default)]
@@ -93,40 +107,80 @@ impl Folder {
         fs::metadata(self.0.join("journal")).map_or(0, |file| file.len())
     }
 
-    /// Reads entries of a part of the journal. A crash may have left an incomplete one at its end.
-    pub(crate) fn read(&self, Range { start, end }: Range<u64>, task: Option<u32>) -> io::Result<Page> {
-        let mut page = Page { next: start, ..Page::default() };
-        if start >= end {
-            return Ok(page);
+    /// Reads the intact entries that start in a part of the journal.
+    pub(crate) fn entries(&self, mut part: Range<u64>) -> io::Result<impl Iterator<Item = io::Result<Found>> + use<>> {
+        let (path, mut file) = (self.0.join("journal"), None);
+        if !part.is_empty() && path.try_exists()? && !path.is_dir() {
+            file.insert(BufReader::new(File::open(path)?)).seek(SeekFrom::Start(part.start))?;
         }
-        let mut file = BufReader::new(File::open(self.0.join("journal"))?);
-        file.seek(SeekFrom::Start(start))?;
-        while page.next < end {
+        Ok(std::iter::from_fn(move || next_entry(file.as_mut()?, &mut part).transpose()))
+    }
+
+    /// Reads the first page of a part of the journal.
+    pub(crate) fn read(&self, part: Range<u64>, task: Option<u32>) -> io::Result<Page> {
+        let (start, mut page) = (part.start, Page { next: part.start, ..Page::default() });
+        for found in self.entries(part)? {
             if page.entries.len() >= PAGE.0 || page.next - start >= PAGE.1 {
                 return Ok(Page { has_more: true, ..page });
             }
-            let Some((entry, length)) = read_entry(&mut file)? else { break };
-            page.next += length;
-            page.entries
-                .extend(Some(entry).filter(|entry| task.is_none_or(|task| entry.outcome.end.attempt.task == task)));
+            let (position, entry) = found?;
+            page.next = position.end;
+            page.entries.extend(entry.filter(|entry| task.is_none_or(|task| entry.outcome.end.attempt.task == task)));
         }
         Ok(page)
     }
+
+    /// Withdraws the entry at an offset. It keeps its length, so the cursors of readers stay valid.
+    pub(crate) fn withdraw(&self, offset: u64) -> io::Result<()> {
+        let (file, mut sum) = (OpenOptions::new().read(true).write(true).open(self.0.join("journal"))?, [0; 4]);
+        let offset = offset + HEADER - sum.len() as u64;
+        file.read_exact_at(&mut sum, offset)?;
+        file.write_all_at(&sum.map(|byte| !byte), offset)?;
+        file.sync_data()
+    }
 }
 
-/// Reads an entry and returns its length; `None` if there is no complete one.
-fn read_entry(file: &mut BufReader<File>) -> io::Result<Option<(Entry, u64)>> {
+/// Takes the first intact entry from `part`. The file's position must be at the start of that.
+fn next_entry(file: &mut BufReader<File>, part: &mut Range<u64>) -> io::Result<Option<Found>> {
+    while !part.is_empty() {
+        let start = part.start;
+        if let Some((entry, length)) = read_entry(file)? {
+            part.start += length;
+            return Ok(Some((start..part.start, entry)));
+        }
+        let Some(opening) = find_opening(file, start + HEADER + 1)? else { break };
+        part.start = file.seek(SeekFrom::Start(opening - HEADER))?;
+    }
+    Ok(None)
+}
+
+/// Returns the offset of the next [`OPENING`].
+fn find_opening(file: &mut BufReader<File>, from: u64) -> io::Result<Option<u64>> {
+    file.seek(SeekFrom::Start(from))?;
+    let mut matched = 0;
+    for (byte, end) in file.bytes().zip(from + 1..) {
+        let byte = byte?;
+        matched = if byte == OPENING[matched] { matched + 1 } else { usize::from(byte == OPENING[0]) };
+        if matched == OPENING.len() {
+            return Ok(Some(end - matched as u64));
+        }
+    }
+    Ok(None)
+}
+
+/// Reads an entry and returns its length; `None` if it is incomplete or damaged.
+fn read_entry(file: &mut BufReader<File>) -> io::Result<Option<(Option<Entry>, u64)>> {
     let mut header = Vec::new();
     file.take(HEADER).read_to_end(&mut header)?;
     let ([text, inline, sum], []) = header.as_chunks() else { return Ok(None) };
     let [text, inline, sum] = [text, inline, sum].map(|bytes| u32::from_be_bytes(*bytes));
     let (length, mut body) = (u64::from(text) + u64::from(inline), Vec::new());
-    file.take(length.min(MAX_ENTRY)).read_to_end(&mut body)?;
-    if body.len() as u64 != length || crc32fast::hash(&body) != sum {
+    if length > MAX_ENTRY || file.take(length).read_to_end(&mut body)? as u64 != length {
         return Ok(None);
     }
-    let inline = body.split_off(text as usize);
-    Ok(serde_json::from_slice(&body).ok().map(|entry| (Entry { inline, ..entry }, HEADER + length)))
+    let (found, inline) = (crc32fast::hash(&body), body.split_off(text as usize));
+    let entry = serde_json::from_slice(&body).ok().filter(|_| found == sum || found == !sum);
+    Ok(entry.map(|entry| ((found == sum).then_some(Entry { inline, ..entry }), HEADER + length)))
 }
 
 /// The open journal of a job.
@@ -136,7 +190,8 @@ pub(crate) struct Journal {
     length: u64,
     /// A bit for each task that has succeeded.
     succeeded: Vec<u64>,
-    failed: BTreeSet<Attempt>,
+    /// The runs that have failed. An attempt has several if it was interrupted, or its result was lost.
+    failed: BTreeSet<(Attempt, u64)>,
 }
 
 impl Journal {
@@ -177,7 +232,7 @@ impl Journal {
         if end.failure.is_none() {
             self.succeeded[word] |= bit;
         }
-        end.failure.is_none() || self.failed.insert(end.attempt)
+        end.failure.is_none() || self.failed.insert((end.attempt, entry.outcome.run))
     }
 
     /// Appends the new ones of these entries, and returns the length once they are on the disk. After a failure, the journal must be
@@ -190,6 +245,10 @@ impl Journal {
                 let lengths = [body.len() - entry.inline.len(), entry.inline.len()].map(|length| length as u32);
                 bytes.extend([lengths[0], lengths[1], crc32fast::hash(&body)].into_iter().flat_map(u32::to_be_bytes));
                 bytes.extend(body);
+            }
+            if let Some(digest) = entry.archive_file() {
+                // It was verified on arrival. Without a seal, the next check reads it again.
+                let _ = File::open(self.folder.archive(digest)).and_then(|file| durable::seal::seal(&file, digest));
             }
         }
         self.file.write_all_at(&bytes, self.length)?;
@@ -204,7 +263,7 @@ impl Journal {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     #![allow(clippy::unwrap_used)]
 
     use kernel::{Span, Time};
@@ -212,13 +271,20 @@ mod tests {
 
     use super::*;
 
-    fn entry(task: u32, failure: Option<Cause>) -> Entry {
+    pub(crate) fn entry(task: u32, failure: Option<Cause>) -> Entry {
         let end = TaskEnd { attempt: Attempt::first(task), failure, duration: Span(5) };
-        let outcome = Outcome { run: 7, end, started: Time(1), value: "a".to_owned(), archive: None };
+        let outcome = Outcome {
+            run: 7,
+            end,
+            started: Time(1),
+            value: "a".to_owned(),
+            archive: None,
+            details: Default::default(),
+        };
         Entry { outcome, node: None, inline: vec![1, 2, 3] }
     }
 
-    fn stored(folder: &Folder) -> Vec<Entry> {
+    pub(crate) fn stored(folder: &Folder) -> Vec<Entry> {
         folder.read(0..u64::MAX, None).unwrap().entries
     }
 
@@ -244,6 +310,33 @@ mod tests {
             assert_eq!(stored(&folder), [entry(1, None)]);
             assert_eq!(Journal::open(folder.clone()).unwrap().append(&[entry(2, None)]).unwrap(), whole);
         }
+    }
+
+    #[test]
+    fn damage_in_the_middle_loses_only_that_entry() {
+        let directory = tempfile::tempdir().unwrap();
+        let folder = Folder(directory.path().join("jobs/a"));
+        let mut journal = Journal::open(folder.clone()).unwrap();
+        let [first, second, _] = [1, 2, 3].map(|task| journal.append(&[entry(task, None)]).unwrap() as usize);
+        let whole = fs::read(folder.0.join("journal")).unwrap();
+        for offset in first..second {
+            let mut damaged = whole.clone();
+            damaged[offset] ^= 1;
+            journal.file.write_all_at(&damaged, 0).unwrap();
+            assert_eq!(stored(&folder), [1, 3].map(|task| entry(task, None)), "{offset}");
+        }
+        Journal::open(folder.clone()).unwrap().append(&[entry(2, None)]).unwrap();
+        assert_eq!(stored(&folder), [1, 3, 2].map(|task| entry(task, None)));
+    }
+
+    #[test]
+    fn each_run_of_an_interrupted_attempt_is_stored() {
+        let directory = tempfile::tempdir().unwrap();
+        let folder = Folder(directory.path().join("jobs/a"));
+        let mut runs = [entry(1, Some(Cause::Lost)), entry(1, Some(Cause::Exited(1)))];
+        (runs[0].outcome.run, runs[0].outcome.details.is_interrupted) = (6, true);
+        Journal::open(folder.clone()).unwrap().append(&runs).unwrap();
+        assert_eq!(stored(&folder), runs);
     }
 
     #[test]

@@ -41,7 +41,7 @@ impl Library {
     }
 
     /// Checks that a reference leads to the input of a job.
-    fn check_input(&self, reference: &str) -> Result<(), Refusal> {
+    pub fn check_input(&self, reference: &str) -> Result<(), Refusal> {
         let parsed: Reference = reference.parse()?;
         if parsed.item.as_ref() == JOB_INPUT && parsed.manifest().and_then(|manifest| self.touch(manifest)).is_some() {
             return Ok(());

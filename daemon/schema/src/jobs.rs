@@ -1,6 +1,6 @@
 //! The tasks of jobs: their counts, results and output, and the input that they need.
 
-use kernel::{Digest, NodeId, Time};
+use kernel::{Digest, NodeId, Quantity, Span, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +26,12 @@ pub struct Tasks {
     pub ended: bool,
     /// The parts of the working folder that come back, each as `PATH` or `PATH:DIR`.
     pub out: Vec<String>,
+    /// The literal names of further files that come back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub out_files: Vec<String>,
+    /// The reference of its input; left out if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<String>,
 }
 
 /// A task that runs.
@@ -84,7 +90,7 @@ pub struct Results {
 }
 
 /// An ended attempt of a task.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TaskResult {
     /// The number of the task.
@@ -105,6 +111,49 @@ pub struct TaskResult {
     pub duration_ms: u64,
     /// Its output and its files; `null` if it has neither.
     pub archive: Option<ResultArchive>,
+    /// Whether the user or the provider stopped it. Its `failure` is then `Lost`, and the same attempt may run again.
+    #[serde(default)]
+    pub interrupted: bool,
+    /// The peak memory use of its container in bytes; `null` if it wasn't measured.
+    pub peak_memory: Option<u64>,
+    /// Sentences on how it differed from a local run. They may come from the provider, so escape them.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
+/// The state of a job's results and checkpoints on this node's disk.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+pub struct StoredResults {
+    /// The ended tasks whose results are missing or damaged; `null` if the node can't tell yet. A retry runs them again.
+    pub missing: Option<Vec<u32>>,
+    /// The latest checkpoint of each task that hasn't succeeded.
+    pub checkpoints: Vec<Checkpoint>,
+}
+
+/// The files that a task has saved in order to resume from them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Checkpoint {
+    /// The number of the task.
+    pub task: u32,
+    /// The size of the archive in bytes.
+    pub size: u64,
+    /// When this node stored it, in milliseconds since 1970.
+    pub saved_at: Time,
+}
+
+/// The optional body of `POST /v1/intents/{id}/retry`: changes for the tasks that run again.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RetryBody {
+    /// The reference of a new working folder, from `POST /v1/inputs`. The values and the standard input stay the same.
+    pub input: Option<String>,
+    /// The memory of each task.
+    pub memory: Option<Quantity>,
+    /// The time limit of each task.
+    pub time: Option<Span>,
+    /// The disk space of each slot, including its input.
+    pub storage: Option<Quantity>,
 }
 
 /// A tar archive with `stdout`, `stderr` and the folder `files`. A provider has written it: check each path.

@@ -1,6 +1,9 @@
 //! The tasks of jobs, and positions in the line, as JSON.
 
-use orchestrator::view::{FailedTask, Position, RunningTask, TasksView};
+use orchestrator::{
+    intent::OutKind,
+    view::{FailedTask, Position, RunningTask, TasksView},
+};
 use rear_proto::{tasks::describe, workload::Cause};
 
 use daemon_schema as schema;
@@ -18,11 +21,12 @@ pub const fn position(Position { number, starts }: Position) -> schema::Position
 }
 
 pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
-    let TasksView { count, succeeded, failed, running, failures, remaining, has_ended, out } = view.clone();
+    let TasksView { count, succeeded, failed, running, failures, remaining, has_ended, out, input, .. } = view.clone();
     let running =
         running.into_iter().map(|RunningTask { task, workload, node }| schema::RunningTask { task, workload, node });
     let failures =
         failures.into_iter().map(|FailedTask { task, cause }| schema::FailedTask { task, failure: failure(cause) });
+    let (files, out): (Vec<_>, Vec<_>) = out.into_iter().partition(|out| out.kind == OutKind::File);
     schema::Tasks {
         count,
         succeeded,
@@ -31,6 +35,8 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         failures: failures.collect(),
         remaining_ms: remaining.map(|span| span.0),
         ended: has_ended,
-        out: out.into_iter().map(Into::into).collect(),
+        input,
+        out: out.iter().map(ToString::to_string).collect(),
+        out_files: files.into_iter().map(|file| file.path).collect(),
     }
 }
