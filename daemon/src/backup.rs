@@ -34,6 +34,15 @@ const UNFINISHED: &str = "part";
 /// Name of the ledger while it is copied; opening the ledger removes a leftover file of this name.
 const LEDGER_NEW: &str = "ledger.new";
 
+/// The large parts of a node, which a backup only has on request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
+pub struct Extras {
+    /// The files of the library, including the input of jobs.
+    pub library: bool,
+    /// The results and checkpoints of jobs.
+    pub results: bool,
+}
+
 /// The result of a backup or a restore.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -48,6 +57,10 @@ pub struct CopyReport {
     pub components: usize,
     /// Number of files of the library copied.
     pub library: usize,
+    /// Number of jobs whose results were copied.
+    pub results: usize,
+    /// The parts that the original has, but the copy lacks.
+    pub left_out: Extras,
     /// Size of the copy, in bytes.
     pub bytes: u64,
     /// Archives that the ledger names, but that are not in its data directory, and so not in the copy.
@@ -55,14 +68,13 @@ pub struct CopyReport {
     pub absent_archives: Vec<ArchiveFile>,
 }
 
-/// Copies a node into another directory, also the files of its library if `with_library`. The node's daemon may be running.
+/// Copies a node into another directory. The node's daemon may be running.
 ///
 /// # Errors
 /// When there is no node, the directory holds other files, or the system refuses.
-pub fn backup(data: &DataDir, to: &Path, with_library: bool) -> anyhow::Result<CopyReport> {
+pub fn backup(data: &DataDir, to: &Path, extras: Extras) -> anyhow::Result<CopyReport> {
     let (secret, target) = (data.node_secret()?, DataDir::new(to));
-    let is_used = fs::read_dir(to).is_ok_and(|mut entries| entries.next().is_some());
-    if is_used && !target.has_staged_key()? {
+    if has_entries(to) && !target.has_staged_key()? {
         bail!("{} is not empty: choose a directory that does not exist yet; nothing was changed", to.display());
     }
     target.create()?;
@@ -71,14 +83,22 @@ pub fn backup(data: &DataDir, to: &Path, with_library: bool) -> anyhow::Result<C
     // Copied twice: a component is stored before its intent enters the ledger, so one may have been added since the
     // first round.
     copied.components(data, &target)?;
-    if with_library {
+    if extras.library {
         copied.library(data, &target)?;
     }
     let report = copied.ledger(&data.path().join(LEDGER), &to.join(LEDGER))?;
     copied.components(data, &target)?;
-    if with_library {
+    if extras.library {
         copied.library(data, &target)?;
     }
+    // After the ledger, because a result is stored before the ledger counts it.
+    if extras.results {
+        copied.results(data, &target)?;
+    }
+    copied.left_out = Extras {
+        library: !extras.library && has_entries(&data.library().join(BLOBS)),
+        results: !extras.results && has_entries(&data.results()),
+    };
     copied.settings(data, &target)?;
     copied.file(&data.domain_key(), &target.domain_key())?;
     copied.absent_archives = archive::elsewhere(to)?;
@@ -110,6 +130,7 @@ pub fn restore(from: &Path, data: &DataDir) -> anyhow::Result<CopyReport> {
     let mut copied = CopyReport::of(id, data.path());
     copied.components(&source, data)?;
     copied.library(&source, data)?;
+    copied.results(&source, data)?;
     copied.settings(&source, data)?;
     // Tables of an earlier node would contradict the ledger; `run` rebuilds them.
     remove_directory(&data.path().join(TABLES))?;
@@ -123,6 +144,10 @@ pub fn restore(from: &Path, data: &DataDir) -> anyhow::Result<CopyReport> {
     data.commit_key()?;
     copied.last_batch = report.last_seq.0;
     Ok(copied)
+}
+
+fn has_entries(folder: &Path) -> bool {
+    fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some())
 }
 
 /// Verifies a ledger; fails if it is damaged.
@@ -144,7 +169,17 @@ fn remove_directory(path: &Path) -> anyhow::Result<()> {
 impl CopyReport {
     fn of(node: NodeId, dir: &Path) -> Self {
         let (node, dir) = (node.to_string(), dir.to_owned());
-        Self { node, dir, last_batch: 0, components: 0, library: 0, bytes: 0, absent_archives: Vec::new() }
+        Self {
+            node,
+            dir,
+            last_batch: 0,
+            components: 0,
+            library: 0,
+            results: 0,
+            left_out: Extras::default(),
+            bytes: 0,
+            absent_archives: Vec::new(),
+        }
     }
 
     /// Copies the files that a node can start without. After the ledger, that includes all archives that it names.
@@ -173,6 +208,26 @@ impl CopyReport {
         self.library += new.len();
         // Programs of workloads read them as other users.
         new.iter().try_for_each(|file| fs::set_permissions(file, Permissions::from_mode(0o444)))?;
+        Ok(())
+    }
+
+    /// Copies the results and checkpoints of all jobs.
+    fn results(&mut self, from: &DataDir, to: &DataDir) -> anyhow::Result<()> {
+        if !exists(&from.results())? {
+            return Ok(());
+        }
+        let jobs = fs::read_dir(from.results()).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        let jobs = jobs.with_context(|| format!("cannot read {}", from.results().display()))?;
+        for job in jobs.iter().filter(|job| job.path().is_dir()) {
+            let (from, to) = (job.path(), to.results().join(job.file_name()));
+            fs::create_dir_all(&to).with_context(|| format!("cannot create {}", to.display()))?;
+            // The journal comes first, so that all the archives that it names are there.
+            self.file(&from.join("journal"), &to.join("journal"))?;
+            for name in ["archives", "checkpoints"] {
+                self.folder(&from.join(name), &to.join(name))?;
+            }
+            self.results += 1;
+        }
         Ok(())
     }
 

@@ -313,6 +313,9 @@ enum Command {
         /// Also copy the files of the library
         #[arg(long)]
         library: bool,
+        /// Also copy the results and checkpoints of jobs
+        #[arg(long)]
+        results: bool,
     },
     /// Create a data directory from a backup
     Restore {
@@ -466,7 +469,9 @@ async fn dispatch(cli: Cli) -> anyhow::Result<()> {
         Command::Audit(args) => maintenance::audit(&global, &args),
         Command::Archive(args) => archive::archive(&global, args).await,
         Command::Repair => maintenance::repair(&global),
-        Command::Backup { dir, library } => maintenance::backup(&global, &dir, library),
+        Command::Backup { dir, library, results } => {
+            maintenance::backup(&global, &dir, daemon::backup::Extras { library, results })
+        }
         Command::Restore { dir, system } => maintenance::restore(&global, &dir, system),
         Command::Sim(_) => sim::start(),
         Command::Man { folder } => {

@@ -7,7 +7,7 @@ use clap::Args;
 use daemon::{
     archive::ArchiveFile,
     audit::{self, IncompleteWrite},
-    backup::{self, CopyReport},
+    backup::{self, CopyReport, Extras},
     data_dir::DataDir,
     ledger_options,
     system::DATA,
@@ -73,8 +73,8 @@ fn described(archive: &ArchiveFile) -> String {
 }
 
 /// Copies the node to a new directory.
-pub(crate) fn backup(global: &Global, to: &Path, with_library: bool) -> anyhow::Result<()> {
-    let copied = backup::backup(&global.files("backup")?, to, with_library)?;
+pub(crate) fn backup(global: &Global, to: &Path, extras: Extras) -> anyhow::Result<()> {
+    let copied = backup::backup(&global.files("backup")?, to, extras)?;
     print_copied(global, &copied)?;
     if global.json() {
         return Ok(());
@@ -109,12 +109,20 @@ fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
     if global.json() {
         return Ok(terminal::print_line(&serde_json::to_string_pretty(copied)?)?);
     }
-    let CopyReport { node, dir, last_batch, components, library, bytes, absent_archives } = copied;
+    let CopyReport { node, dir, last_batch, components, library, results, left_out, bytes, absent_archives } = copied;
     terminal::print_line(&format!("node    {node}"))?;
     let library = if *library > 0 { format!("{library} files of the library, ") } else { String::new() };
-    let content =
-        format!("{bytes} bytes: the ledger up to batch {last_batch}, {components} components, {library}keys, settings");
+    let results = if *results > 0 { format!("the results of {}, ", count(*results, "job")) } else { String::new() };
+    let content = format!(
+        "{bytes} bytes: the ledger up to batch {last_batch}, {components} components, {library}{results}keys, settings"
+    );
     terminal::print_line(&format!("copied  {} ({content})", dir.display()))?;
+    if left_out.library {
+        terminal::print_line("lacks   the files of the library and the input of jobs; pass --library to include them")?;
+    }
+    if left_out.results {
+        terminal::print_line("lacks   the results and checkpoints of jobs; pass --results to include them")?;
+    }
     for archive in absent_archives {
         terminal::print_line(&format!("lacks   {}, which is not in the node's folder `archives`", described(archive)))?;
     }
