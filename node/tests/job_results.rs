@@ -1,1 +1,62 @@
-//! Jobs.
+//! The results of jobs that are stopped, restored or damaged, with real daemons and a real engine.
+
+use std::{fs, process::Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+use crate::{
+    containers::SETTINGS,
+    jobs::{Lab, finish},
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_result_is_an_error_until_a_retry_computes_it_again() {
+    let Some(mut lab) = Lab::new(SETTINGS).await else { return };
+    let script = "echo {}; [ {} != b ] || busybox seq 30000 >results/large";
+    finish(lab.run("--detach --each x=a,b,c --at-once 1 --out results", script)).await;
+    assert_eq!(finish(lab.program(&["job", "wait", "batch"])).await.code, Some(0));
+    assert!(finish(lab.program(&["backup", "../small"])).await.stdout.contains("pass --results"));
+    finish(lab.program(&["backup", "--results", "--library", "../copy"])).await;
+
+    // Task 1 loses its entry in the journal, and task 2 its archive.
+    let (copy, only) =
+        (lab.folder.join("../copy"), |folder| fs::read_dir(folder).unwrap().next().unwrap().unwrap().path());
+    let job = only(copy.join("results"));
+    for file in [job.join("journal"), only(job.join("archives"))] {
+        let mut bytes = fs::read(&file).unwrap();
+        bytes[600] ^= 1;
+        fs::write(file, bytes).unwrap();
+    }
+    lab.pair.consumer.kill().await.unwrap();
+    fs::remove_dir_all(lab.pair.consumer.dir()).unwrap();
+    assert_eq!(finish(lab.program(&["restore", "../copy"])).await.code, Some(0));
+    lab.pair.consumer.start().await.unwrap();
+    for (command, code) in [("show", 1), ("wait", 125), ("logs", 1), ("attach", 125), ("fetch", 1)] {
+        let output = finish(lab.program(&["job", command, "batch"])).await;
+        assert!(output.code == Some(code) && output.stderr.contains("(1, 2) are missing or damaged"), "{output:?}");
+    }
+    assert_eq!(lab.read("results/3/stdout"), "c\n");
+    let output = finish(lab.program(&["job", "retry", "batch"])).await;
+    assert_eq!((output.code, &*output.stdout), (Some(0), "a\nb\n"), "{output:?}");
+    assert!(lab.read("results/2/large").ends_with("\n30000\n"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn interrupted_training_delivers_its_files_and_a_retry_replaces_them() {
+    let Some(lab) = Lab::new(SETTINGS).await else { return };
+    let script = "cd $TOMBOLO_CHECKPOINT; [ -e epoch ] && echo final >$OLDPWD/results/model && exit; \
+                  trap 'echo 7 >epoch; echo early >$OLDPWD/results/model; echo saved; exit' TERM; \
+                  busybox sleep 600 & echo begun; wait";
+    let mut child = lab.run("--rm --out results", script).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next_line().await.unwrap().as_deref(), Some("begun"));
+    kill_process(Pid::from_raw(child.id().unwrap().cast_signed()).unwrap(), Signal::INT).unwrap();
+    assert_eq!(lines.next_line().await.unwrap().as_deref(), Some("saved"));
+    assert_eq!((child.wait().await.unwrap().code(), &*lab.read("results/model")), (Some(130), "early\n"));
+    assert!(finish(lab.program(&["job", "show", "batch"])).await.stdout.contains("batch/1 has a checkpoint"));
+    finish(lab.program(&["job", "fetch", "batch", "--checkpoint"])).await;
+    assert_eq!(lab.read("checkpoints/batch/1/epoch"), "7\n");
+    let output = finish(lab.program(&["job", "retry", "batch"])).await;
+    assert_eq!((output.code, &*lab.read("results/model")), (Some(0), "final\n"), "{output:?}");
+}

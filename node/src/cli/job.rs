@@ -4,10 +4,19 @@
 //! |---|---|
 //! | `run.rs`, `defaults.rs` | makes an intent of the arguments; its name and image, unless the user names them |
 //! | `input.rs`, `packing.rs`, `values.rs` | finds the files that travel; uploads them; reads the values of the tasks |
+//! | `retry.rs`, `preview.rs` | runs tasks again; shows what a job would run |
+//! | `amounts.rs`, `columns.rs`, `stdin.rs` | reads sizes and durations; tables of values; standard input |
 //! | `follow.rs`, `progress.rs`, `interrupts.rs` | follows a job to its end; tells the user about it; Ctrl-C |
 //! | `unpacking.rs`, `output.rs`, `results.rs`, `destinations.rs` | reads results; prints their output; writes their files; decides where these go |
+//! | `staging.rs`, `attributes.rs`, `claim.rs` | temporary files; permissions and times; keeps the results of different jobs apart |
+//! | `remarks.rs`, `table.rs`, `screen.rs` | notes on the written files; `tasks.tsv`; filters output for terminals |
+//! | `stored.rs`, `checkpoints.rs`, `stop.rs` | finds lost results; fetches checkpoints; stops a job |
 
+mod amounts;
+mod attributes;
+mod checkpoints;
 mod claim;
+mod columns;
 mod defaults;
 mod destinations;
 mod follow;
@@ -15,10 +24,17 @@ mod input;
 mod interrupts;
 mod output;
 mod packing;
+mod preview;
 mod progress;
+mod remarks;
 mod results;
+mod retry;
 mod run;
 mod screen;
+mod staging;
+mod stdin;
+mod stop;
+mod stored;
 mod table;
 mod unpacking;
 mod values;
@@ -30,7 +46,10 @@ use daemon::api::schema::Intent;
 
 use self::{follow::Follow, interrupts::Interrupt};
 pub(super) use self::{packing::upload_for_document, progress::state};
-use super::{Global, TableArgs, client::Client, complete, exit::OwnError, intents, response::read, tables, terminal};
+use super::{
+    Global, TableArgs, cells::Cell as _, client::Client, complete, exit::OwnError, intents, response::read, tables,
+    terminal,
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
@@ -77,24 +96,20 @@ pub(crate) enum JobCommand {
         /// The job, or some of its tasks: render-1/17,230-240
         #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
         selection: Selection,
+        /// Write the latest checkpoint of each task instead, to checkpoints/NAME/TASK
+        #[arg(long)]
+        checkpoint: bool,
     },
     /// Run the failed tasks again, and those that a stopped job has left, and follow the job
-    Retry {
-        /// The job
-        #[arg(add = complete::intents())]
-        name: String,
-        /// Only tasks that have not succeeded; this is the default
-        #[arg(long)]
-        failed: bool,
-        /// Don't follow the job
-        #[arg(short, long)]
-        detach: bool,
-    },
-    /// Stop a job; its results stay
+    Retry(Box<retry::RetryArgs>),
+    /// Stop a job, keeping the output and files of its running tasks
     Stop {
         /// The job
         #[arg(add = complete::intents())]
         name: String,
+        /// Don't wait for the tasks to exit
+        #[arg(short, long)]
+        detach: bool,
     },
 }
 
@@ -151,20 +166,12 @@ pub(crate) async fn job(global: &Global, command: JobCommand) -> anyhow::Result<
         JobCommand::Wait { name } => {
             Follow { prints: false, writes: false, ..attached(name) }.run(global).await.map_err(OwnError::wrap)
         }
-        JobCommand::Fetch { selection } => Follow { writes: true, ..Follow::of(selection) }.run(global).await,
-        JobCommand::Retry { name, failed: _, detach } => {
-            let follow = Follow { interrupt: Interrupt::Stops, ..attached(name.clone()) };
-            retry(global, &name, Some(follow).filter(|_| !detach)).await.map_err(OwnError::wrap)
+        JobCommand::Fetch { selection, checkpoint: true } => checkpoints::fetch(global, selection).await,
+        JobCommand::Fetch { selection, checkpoint: false } => {
+            Follow { writes: true, ..Follow::of(selection) }.run(global).await
         }
-        JobCommand::Stop { name } => {
-            let response = Client::find(global)?.post_empty(intents::path(&name)?.push("stop")).await?;
-            let text = format!("stopped {name}: `tombolo job retry {name}` goes on");
-            Ok(terminal::print_line(&if global.json() {
-                response.to_string()
-            } else {
-                terminal::escape_controls(&text)
-            })?)
-        }
+        JobCommand::Retry(args) => Box::pin(retry::retry(global, *args)).await.map_err(OwnError::wrap),
+        JobCommand::Stop { name, detach } => stop::stop(global, &name, detach).await,
     }
 }
 
@@ -173,27 +180,20 @@ pub(super) async fn logs(global: &Global, selection: Selection, waits: bool) -> 
     Follow { prints: true, waits, has_summary: false, ..Follow::of(selection) }.run(global).await
 }
 
-async fn retry(global: &Global, name: &str, follow: Option<Follow>) -> anyhow::Result<()> {
-    let client = Client::find(global)?;
-    let printed = follow::count_results(&client, name).await?;
-    let response = client.post_empty(intents::path(name)?.push("retry")).await?;
-    match follow {
-        Some(follow) => Follow { printed, ..follow }.run(global).await,
-        None => Ok(terminal::print_line(&if global.json() { response.to_string() } else { name.to_owned() })?),
-    }
-}
-
 async fn list(global: &Global, watch: bool) -> anyhow::Result<()> {
-    let keeps = |row: &serde_json::Value| row.get("tasks").is_some();
+    let keeps = |row: &serde_json::Value| row.get("tasks").is_some() && row["phase"] != "Deleted";
     tables::show_some(global, &tables::JOBS, &TableArgs { watch, state: None, limit: None }, keeps).await
 }
 
 async fn show(global: &Global, name: &str) -> anyhow::Result<()> {
+    let stored = stored::parse(Client::find(global)?.get(stored::path(name, None)?).await)?;
     let print = async |value: &serde_json::Value| {
         let intent: Intent = read(value)?;
-        progress::details(&intent)?.iter().try_for_each(|line| Ok(terminal::print_line(line)?))
+        let checkpoints = checkpoints::details(&intent.name.cell(), &stored.checkpoints);
+        progress::details(&intent)?.iter().chain(&checkpoints).try_for_each(|line| Ok(terminal::print_line(line)?))
     };
-    tables::follow(global, intents::path(name)?, false, print).await
+    tables::follow(global, intents::path(name)?, false, print).await?;
+    stored::ensure_complete(&name.cell(), &stored.missing.unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
 //! Follows a job: reads its results in the order of their arrival, prints their output, and has their files written.
 
+mod summary;
+
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -13,6 +15,7 @@ use daemon::{
     clock::Stopwatch,
 };
 use futures::future::LocalBoxFuture;
+use orchestrator::intent::Out;
 use tokio::task::block_in_place;
 
 use super::{
@@ -20,14 +23,15 @@ use super::{
     destinations::Destinations,
     interrupts::{Interrupt, Signals, ask},
     output::Printer,
-    progress::{self, Progress},
+    progress::Progress,
     results::Writer,
+    stop, stored,
     unpacking::{Unpacker, Uses},
 };
 use crate::cli::{
     Global,
     api_path::ApiPath,
-    cells::{Cell, count, size},
+    cells::Cell,
     client::Client,
     exit::{JobFailed, is_closed},
     intents,
@@ -42,8 +46,8 @@ const REFRESH: Duration = Duration::from_millis(250);
 const LONG_POLL: Duration = Duration::from_secs(1);
 /// The exit code after Ctrl-C, as in shells.
 const INTERRUPTED: u8 = 130;
-/// The most failed attempts that get a line each.
-const NOTED_FAILURES: u32 = 20;
+/// The most failed attempts that get a line each, and the most notes of tasks.
+const MAX_NOTES: usize = 20;
 
 /// The work of a command that follows a job.
 pub(super) struct Follow {
@@ -58,10 +62,14 @@ pub(super) struct Follow {
     /// Whether it tells the state of the job, and ends with its exit code if it `waits`.
     pub(super) has_summary: bool,
     pub(super) interrupt: Interrupt,
+    /// Whether it deletes the job once all tasks have ended and their files are written.
+    pub(super) removes: bool,
 }
 
 /// Returns the number of results that a job has now.
 pub(super) async fn count_results(client: &Client, name: &str) -> anyhow::Result<usize> {
+    // The check withdraws damaged results, so it comes first.
+    stored::parse(client.get(stored::path(name, None)?).await)?;
     let (mut after, mut count) = (0, 0);
     loop {
         let Results { results, next, more, .. } = client.read(results_path(name, after)?).await?;
@@ -89,6 +97,7 @@ impl Follow {
             waits: false,
             has_summary: true,
             interrupt,
+            removes: false,
         }
     }
 
@@ -101,21 +110,30 @@ impl Follow {
                 (job.name.cell(), intents::path(&job.id.to_string())?.push("stop"), self.interrupt);
             let mut signals = Signals::watch(interrupt, Client::find(global)?, stop.clone())?;
             let mut follower = Follower::new(self, global.json(), client, job, &signals)?;
+            let mut has_reader = true;
             let stops = tokio::select! {
-                followed = follower.follow() => match followed {
-                    _ if signals.has_come.load(Ordering::Relaxed) => signals.next().await,
-                    // A program here would die of that, too.
-                    Err(error) if interrupt == Interrupt::Stops && is_closed(&error) => Some(true),
-                    followed => return followed.and_then(|()| follower.sum_up()),
-                },
-                stops = signals.next() => stops,
-            };
+                            followed = follower.follow() => match followed {
+                                _ if signals.has_come.load(Ordering::Relaxed) => signals.next().await,
+                                // A program here would die of that, too.
+                                Err(error) if interrupt == Interrupt::Stops && is_closed(&error) => {
+            has_reader = false;
+            Some(true)
+            }
+                                Err(error) => return Err(error),
+            Ok(()) => return follower.conclude().await,
+                            },
+                            stops = signals.next() => stops,
+                        };
             follower.progress.clear();
             follower.write_table()?;
             let stops = if let Some(stops) = stops { stops } else { ask(&name).await };
             if stops {
-                Client::find(global)?.post_empty(stop).await?;
-                terminal::eprint_line(&format!("{name}: stopped; `tombolo job retry {name}` goes on"));
+                Client::find(global)?.post_empty(stop.clone()).await?;
+                if has_reader && follower.follow_stop(Signals::watch(interrupt, Client::find(global)?, stop)?).await? {
+                    terminal::eprint_line(&format!("{name}: stopped; `tombolo job retry {name}` resumes it"));
+                } else {
+                    terminal::eprint_line(&format!("{name}: stopped; {}", stop::next_steps(&name)));
+                }
             } else {
                 terminal::eprint_line(&format!("{name}: it runs on; `tombolo job attach {name}` follows it"));
             }
@@ -137,9 +155,21 @@ struct Follower<'a> {
     held: BTreeMap<u32, (TaskResult, Uses)>,
     /// With `keep_order`: the next task to print.
     next: u32,
-    failures: u32,
-    /// The results that could not be read or written.
-    unreadable: u32,
+    failures: usize,
+    /// The cursor in the job's results, those before it that are still to be handled, and the number of the others.
+    after: u64,
+    queue: VecDeque<TaskResult>,
+    handled: usize,
+    /// The tasks whose success it has seen.
+    succeeded: BTreeSet<u32>,
+    /// The number of successes that it must have seen, once it has read all results of an ended job.
+    expected: usize,
+    /// The notes of tasks that it has printed.
+    notes: BTreeSet<String>,
+    /// The selected tasks whose results the node has lost, in ascending order.
+    missing: Vec<u32>,
+    /// The tasks whose latest result could not be read or written.
+    unreadable: BTreeSet<u32>,
 }
 
 impl<'a> Follower<'a> {
@@ -155,7 +185,8 @@ impl<'a> Follower<'a> {
             .tasks
             .as_ref()
             .with_context(|| format!("{name} has no tasks: use `tombolo logs` and `tombolo wait`"))?;
-        let outs: Vec<_> = tasks.out.iter().filter_map(|out| out.parse().ok()).collect();
+        let files = tasks.out_files.iter().map(|name| Out::file(name));
+        let outs: Vec<_> = tasks.out.iter().map(|out| out.parse()).chain(files).flatten().collect();
         // Without `out`, only `fetch` writes files.
         let writes = plan.writes && (!outs.is_empty() || !plan.waits);
         let destinations = Destinations::new(outs, tasks.count > 1);
@@ -167,9 +198,7 @@ impl<'a> Follower<'a> {
                     Writer::new(destinations, job.name.clone(), job.id, tasks.count, job.created_at.unwrap_or_default())
                 }),
                 is_interrupted: Arc::clone(&signals.has_come),
-                written: 0,
-                skipped: (0, 0),
-                skipped_names: BTreeSet::new(),
+                unfetched: (0, 0),
             },
             plan,
             is_json,
@@ -179,7 +208,14 @@ impl<'a> Follower<'a> {
             held: BTreeMap::new(),
             next: 1,
             failures: 0,
-            unreadable: 0,
+            after: 0,
+            queue: VecDeque::new(),
+            handled: 0,
+            expected: 0,
+            succeeded: BTreeSet::new(),
+            notes: BTreeSet::new(),
+            missing: Vec::new(),
+            unreadable: BTreeSet::new(),
         })
     }
 
@@ -191,23 +227,57 @@ impl<'a> Follower<'a> {
         Ok(intents::path(&self.job.id.to_string())?)
     }
 
+    /// Has the node check the stored results, which may change the state of the job.
+    async fn check(&mut self) -> anyhow::Result<()> {
+        let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
+        self.missing = stored.missing.into_iter().flatten().filter(|task| self.plan.selection.has(*task)).collect();
+        self.missing.sort_unstable();
+        self.job = read(&self.client.get(self.path()?).await?)?;
+        Ok(())
+    }
+
+    /// Follows a job that the user has just stopped. Returns whether all its results have arrived before another signal.
+    async fn follow_stop(&mut self, mut signals: Signals) -> anyhow::Result<bool> {
+        self.unpacker.is_interrupted = Arc::clone(&signals.has_come);
+        self.plan.has_summary = false;
+        let following = async {
+            self.job = read(&self.client.get(self.path()?).await?)?;
+            stop::waiting(&self.job).inspect(|waiting| self.progress.note(&self.job, waiting));
+            self.follow().await?;
+            self.note_files();
+            self.ensure_complete()
+        };
+        let followed = tokio::select! {
+            followed = following => followed,
+            _ = signals.next() => return Ok(false),
+        };
+        match followed {
+            // Ctrl-C also ends the next program of a pipeline.
+            Err(error) if is_closed(&error) || signals.has_come.load(Ordering::Relaxed) => Ok(false),
+            followed => followed.map(|()| true),
+        }
+    }
+
+    /// Handles the results. If a signal cancels it, the next call continues with the same result.
     async fn follow(&mut self) -> anyhow::Result<()> {
-        let (mut after, mut seen) = (0, 0);
+        self.check().await?;
+        let may_change = self.plan.waits && !self.tasks().ended;
         let (mut watch, mut wait) = (Stopwatch::start(), Duration::ZERO);
         loop {
-            let mut path =
-                results_path(&self.job.id.to_string(), after)?.with_query("waitMs", &wait.as_millis().to_string())?;
+            let mut path = results_path(&self.job.id.to_string(), self.after)?
+                .with_query("waitMs", &wait.as_millis().to_string())?;
             if let Some(task) = self.plan.selection.single() {
                 path = path.with_query("task", &task.to_string())?;
             }
             let Results { results, next, more, ended } = read(&self.client.get(path).await?)?;
             let is_empty = results.is_empty();
-            for result in results.into_iter().filter(|result| self.plan.selection.has(result.task)).collect::<Vec<_>>()
-            {
-                seen += 1;
-                self.take(result, seen > self.plan.printed).await?;
+            self.queue.extend(results.into_iter().filter(|result| self.plan.selection.has(result.task)));
+            self.after = next;
+            while let Some(result) = self.queue.front().cloned() {
+                self.take(result, self.handled >= self.plan.printed).await?;
+                self.queue.pop_front();
+                self.handled += 1;
             }
-            after = next;
             if ended || watch.elapsed() >= REFRESH || is_empty && self.single.is_some() {
                 (self.job, watch) = (read(&self.client.get(self.path()?).await?)?, Stopwatch::start());
             }
@@ -216,8 +286,17 @@ impl<'a> Follower<'a> {
             }
             let is_live = !more && !ended && self.print_live().await?;
             let is_over = ended || !more && !self.plan.waits;
+            if is_over && !ended {
+                self.withhold_interrupted();
+            }
             self.release(is_over).await?;
             if is_over {
+                if ended && self.plan.selection.ranges.is_empty() {
+                    self.expected = self.tasks().succeeded as usize;
+                }
+                if may_change || !self.unreadable.is_empty() {
+                    self.check().await?;
+                }
                 return self.write_table();
             }
             wait = if is_live { Duration::ZERO } else { LONG_POLL };
@@ -250,6 +329,7 @@ impl<'a> Follower<'a> {
     /// Handles a result. One that is not new has been printed by an earlier command.
     async fn take(&mut self, result: TaskResult, is_new: bool) -> anyhow::Result<()> {
         let (prints, has_failed) = (self.plan.prints && is_new, result.failure.is_some());
+        self.unreadable.remove(&result.task);
         if self.is_json && prints {
             let archive = result.archive.clone().map(|archive| ResultArchive { data: None, ..archive });
             terminal::print_line(&serde_json::to_string(&TaskResult { archive, ..result.clone() })?)?;
@@ -258,24 +338,54 @@ impl<'a> Follower<'a> {
         // Another attempt may follow a failed one. Its errors can't wait for that, but its standard output and the files of a
         // single task do: they go to the user's own folders.
         let is_held = self.single.is_none() && (has_failed || self.plan.keep_order);
+        // An interruption is no failure, so all of it waits. The files of earlier runs must not stand in for a lost result.
+        let is_failure = has_failed && !result.interrupted;
+        let writes = self.plan.writes && !(has_failed && self.missing.binary_search(&result.task).is_ok());
         let now = Uses {
-            streams: [prints && !is_held, prints && (!is_held || has_failed)],
-            files: self.plan.writes && !(is_only && has_failed),
+            streams: [prints && !is_held, prints && (!is_held || is_failure)],
+            files: writes && (!has_failed || is_failure && !is_only),
         };
-        let later = Uses { streams: now.streams.map(|now| prints && !now), files: self.plan.writes && !now.files };
+        let later = Uses { streams: now.streams.map(|now| prints && !now), files: writes && !now.files };
         self.read(&result, now).await?;
-        if let Some(failure) = result.failure.as_ref().filter(|_| prints && !is_only) {
+        if let Some(failure) = result.failure.as_ref().filter(|_| prints && !is_only && is_failure) {
             self.failures += 1;
-            if self.failures <= NOTED_FAILURES {
+            if self.failures <= MAX_NOTES {
                 self.progress.note(&self.job, &format!("task {} failed: {}", result.task, failure.reason.cell()));
             }
         }
+        if result.interrupted {
+            self.unpacker.writer.iter_mut().for_each(|writer| writer.table.count_interruption(&result));
+            if prints && self.single.is_some() && self.plan.has_summary {
+                self.progress.note(&self.job, "the task was interrupted here");
+            }
+        }
+        for note in result.notes.iter().filter(|_| is_new && (self.plan.has_summary || self.plan.writes)) {
+            if self.notes.len() < MAX_NOTES && self.notes.insert(note.clone()) {
+                self.progress.note(&self.job, &note.cell());
+            }
+        }
+        self.succeeded.extend((!has_failed).then_some(result.task));
         if has_failed || self.plan.keep_order {
             self.held.insert(result.task, (result, later));
         } else {
             self.held.remove(&result.task);
         }
         Ok(())
+    }
+
+    /// Keeps the files of interrupted runs from passing for the results of tasks that are going to run again.
+    fn withhold_interrupted(&mut self) {
+        let mut has_any = false;
+        for (_, uses) in self.held.values_mut().filter(|(result, _)| result.interrupted) {
+            has_any |= std::mem::take(&mut uses.files);
+        }
+        if has_any {
+            let name = self.job.name.cell();
+            let note = format!(
+                "interrupted tasks will run again; to fetch their partial files, run `tombolo job stop {name}` first"
+            );
+            self.progress.note(&self.job, &note);
+        }
     }
 
     /// Uses the held results that are next in order; `all` of them at the end.
@@ -286,9 +396,10 @@ impl<'a> Follower<'a> {
         while let Some(entry) = self.held.first_entry()
             && (all || self.plan.keep_order && *entry.key() <= self.next && is_final(&entry.get().0))
         {
-            let (result, uses) = entry.remove();
+            let (result, uses) = entry.get().clone();
             self.next = self.next.max(result.task + 1);
             self.read(&result, uses).await?;
+            self.held.remove(&result.task);
         }
         Ok(())
     }
@@ -302,8 +413,11 @@ impl<'a> Follower<'a> {
                 return Err(error);
             }
             if !self.client.waits_after(&error).await {
-                self.unreadable += 1;
-                if self.unreadable <= NOTED_FAILURES {
+                if let Some(ResultArchive { digest, data: None, .. }) = &result.archive {
+                    stored::parse(self.client.get(stored::path(&self.job.id.to_string(), Some(*digest))?).await)?;
+                }
+                self.unreadable.insert(result.task);
+                if self.unreadable.len() <= MAX_NOTES {
                     self.progress.note(&self.job, &format!("task {}: {}", result.task, format!("{error:#}").cell()));
                 }
                 return Ok(());
@@ -314,11 +428,8 @@ impl<'a> Follower<'a> {
     async fn read_once(&mut self, result: &TaskResult, uses: Uses) -> anyhow::Result<()> {
         if let Some(writer) = self.unpacker.writer.as_mut().filter(|_| uses.files) {
             writer.begin()?;
-            for aside in writer.aside.drain(..) {
-                let aside = aside.display().to_string().cell();
-                self.progress.note(&self.job, &format!("moved the results of an earlier job to {aside}"));
-            }
         }
+        self.note_moves();
         match result.archive.as_ref().filter(|_| uses.files || uses.streams.contains(&true)) {
             None => {}
             Some(ResultArchive { data: Some(data), .. }) => {
@@ -336,64 +447,15 @@ impl<'a> Follower<'a> {
         self.unpacker.writer.as_mut().filter(|_| uses.files).map_or(Ok(()), |writer| writer.finish(result))
     }
 
-    fn write_table(&self) -> anyhow::Result<()> {
-        self.unpacker
-            .writer
-            .as_ref()
-            .filter(|_| self.plan.selection.ranges.is_empty())
-            .map_or(Ok(()), Writer::write_table)
+    fn note_moves(&mut self) {
+        let moves = self.unpacker.writer.iter_mut().flat_map(|writer| writer.remarks.take_moves());
+        moves.for_each(|note| self.progress.note(&self.job, &note));
     }
 
-    /// Prints how the job stands, and returns its exit code.
-    fn sum_up(&mut self) -> anyhow::Result<()> {
-        self.progress.clear();
-        if !self.plan.has_summary {
-            return Ok(());
-        }
-        let (tasks, name) = (self.tasks(), self.job.name.cell());
-        let mut notes = Vec::new();
-        let Unpacker { writer, written, skipped: (skipped, bytes), skipped_names, .. } = &self.unpacker;
-        if let Some([first, rest @ ..]) = writer.as_ref().map(|writer| &*writer.beside) {
-            let more = if rest.is_empty() { String::new() } else { format!(", and {} more", rest.len()) };
-            let first = first.display().to_string().cell();
-            notes.push(format!("kept files with the same name; the new ones are beside them: {first}{more}"));
-        }
-        notes.extend(match (writer, skipped) {
-            (None, 0) => None,
-            (None, _) => Some(format!(
-                "{}, {}: `tombolo job fetch {name}` writes them here",
-                count(*skipped, "new file"),
-                size(*bytes)
-            )),
-            (Some(_), 0) => (*written == 0 && tasks.succeeded > 0).then(|| {
-                let rest = if tasks.count > 1 { ": the folders of the tasks have only their output" } else { "" };
-                format!("no task has written {}{rest}", or_any(&tasks.out).cell())
-            }),
-            (Some(_), _) => {
-                let names = skipped_names.iter().map(Cell::cell).collect::<Vec<_>>().join(", ");
-                Some(format!(
-                    "left out {} with an unsafe name or link target, including {names}",
-                    count(*skipped, "file")
-                ))
-            }
-        });
-        // A single program speaks for itself.
-        let has_exited = tasks.count == 1
-            && (tasks.succeeded == 1 || tasks.failures.iter().any(|it| it.failure.exit_code.is_some()));
-        notes.extend((!has_exited || !self.plan.prints).then(|| progress::state(&self.job)));
-        notes.iter().for_each(|note| self.progress.note(&self.job, note));
-        let unreadable = self.unreadable;
-        anyhow::ensure!(
-            unreadable == 0,
-            "{unreadable} of the results are missing here: `tombolo job fetch {name}` tries again"
-        );
-        match progress::exit_code(&tasks) {
-            code @ 1.. if self.plan.waits => Err(JobFailed(code).into()),
-            _ => Ok(()),
-        }
+    fn write_table(&mut self) -> anyhow::Result<()> {
+        let writer = self.unpacker.writer.as_mut().filter(|_| self.plan.selection.ranges.is_empty());
+        let written = writer.map_or(Ok(()), Writer::write_table);
+        self.note_moves();
+        written
     }
-}
-
-fn or_any(out: &[String]) -> String {
-    if out.is_empty() { "a file".to_owned() } else { out.join(" or ") }
 }

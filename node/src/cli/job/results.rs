@@ -1,49 +1,44 @@
 //! Writes the files of results into the user's folders: nothing half written, nothing of two attempts mixed, and none of the user's
 //! changes lost.
 
+#[cfg(test)]
+mod fidelity;
+#[cfg(test)]
+mod tests;
+
 use std::{
     collections::BTreeMap,
-    fs::{self, File, Permissions},
+    fs::{self, File},
     io::{self, BufReader, Read},
-    os::unix::fs::{PermissionsExt as _, symlink},
+    os::unix::fs::{MetadataExt as _, symlink},
     path::{Path, PathBuf},
-    time::{Duration, SystemTime},
 };
 
 use anyhow::Context as _;
 use daemon::api::schema::TaskResult;
-use kernel::{IntentId, Time};
-use tar::EntryType;
-use tempfile::{Builder, TempDir};
+use kernel::{Digest, IntentId, Time};
 
 use super::{
+    attributes::{self, Attributes, OWNER},
     claim,
-    destinations::{Destination, Destinations, TABLE, is_plain},
-    table,
+    destinations::{Destination, Destinations, FAILED, Scope, TABLE},
+    remarks::Remarks,
+    staging::{Staging, move_file},
+    table::{self, Table},
 };
-
-/// The start of the names of files that are being written.
-const TEMPORARY: &str = ".tombolo-";
 
 /// The content of an entry in an archive.
 pub(super) enum Content<'a> {
-    File { bytes: &'a mut dyn Read, is_executable: bool },
+    File(&'a mut dyn Read),
     Folder,
     Link(PathBuf),
 }
 
-impl<'a> Content<'a> {
-    /// Returns `None` for special files, and for links that may lead out.
-    pub(super) fn of<R: Read>(entry: &'a mut tar::Entry<'_, R>) -> io::Result<Option<Self>> {
-        Ok(match entry.header().entry_type() {
-            EntryType::Regular => Some(Self::File { is_executable: entry.header().mode()? & 0o100 != 0, bytes: entry }),
-            EntryType::Directory => Some(Self::Folder),
-            EntryType::Symlink => {
-                entry.link_name()?.filter(|target| is_plain(target)).map(|target| Self::Link(target.into_owned()))
-            }
-            _ => None,
-        })
-    }
+/// An entry of the result that is being read.
+enum Staged {
+    File(PathBuf),
+    Link(PathBuf),
+    Folder(Attributes),
 }
 
 /// Writes the results of one job.
@@ -51,47 +46,21 @@ pub(super) struct Writer {
     pub(super) destinations: Destinations,
     job: String,
     /// Files that have changed since then are the user's, or those of this job.
-    began: SystemTime,
+    began: Time,
     id: IntentId,
     count: u32,
     /// Whether it has claimed the job's folders.
     has_claimed: bool,
-    /// The folders to which it has moved the results of earlier jobs.
-    pub(super) aside: Vec<PathBuf>,
-    /// The folders of the present task: each with the one that will replace it, unless its files are added one by one.
-    staged: BTreeMap<PathBuf, Option<TempDir>>,
-    /// The line of each task in the table.
-    lines: BTreeMap<u32, String>,
-    /// The files that went beside others with their name.
-    pub(super) beside: Vec<PathBuf>,
+    staging: Staging,
+    staged: Vec<(Destination, Staged)>,
+    pub(super) table: Table,
+    pub(super) remarks: Remarks,
 }
 
 impl Writer {
     pub(super) fn new(destinations: Destinations, job: String, id: IntentId, count: u32, began: Time) -> Self {
-        Self {
-            destinations,
-            job,
-            began: system_time(began),
-            id,
-            count,
-            has_claimed: false,
-            aside: Vec::new(),
-            staged: BTreeMap::new(),
-            lines: BTreeMap::new(),
-            beside: Vec::new(),
-        }
-    }
-
-    /// Returns whether a file, or anything in a folder, has changed since the start of the job.
-    fn is_recent(&self, path: &Path) -> bool {
-        let Ok(metadata) = fs::symlink_metadata(path) else { return false };
-        let mut inside = metadata.is_dir().then(|| fs::read_dir(path)).into_iter().flatten().flatten().flatten();
-        metadata.modified().is_ok_and(|time| time >= self.began) || inside.any(|entry| self.is_recent(&entry.path()))
-    }
-
-    /// Returns whether a new result of a task takes the place of its folder. Otherwise its files are added to that.
-    fn replaces(&self, folder: &Path, has_failed: bool) -> bool {
-        has_failed && self.is_recent(folder) || !folder.exists()
+        let (staging, staged, table, remarks) = Default::default();
+        Self { destinations, job, began, id, count, has_claimed: false, staging, staged, table, remarks }
     }
 
     /// Makes sure that the folders for the next result hold no results of another job.
@@ -104,114 +73,193 @@ impl Writer {
                 anyhow::ensure!(!is_mixed, "another job is now writing to {shown}: fetch this one in another folder");
             } else {
                 let claimed = claim::claim(&folder, self.id, if is_numbered { self.count } else { 0 }, listed);
-                self.aside.extend(claimed.with_context(|| format!("cannot prepare {shown} for the results"))?);
+                self.remarks.aside.extend(claimed.with_context(|| format!("cannot prepare {shown} for the results"))?);
             }
         }
         self.has_claimed = true;
         Ok(())
     }
 
-    /// Writes one entry of a task's result.
-    pub(super) fn write(&mut self, result: &TaskResult, to: &Destination, content: Content<'_>) -> anyhow::Result<()> {
-        if result.attempt > 1 && self.destinations.main().is_none() {
-            // The files of the attempts before are not the user's.
-            self.began = self.began.max(system_time(result.started_at));
-        }
-        let writing = || {
-            if to.is_own && !self.staged.contains_key(&to.folder) {
-                let parent = parent(&to.folder);
-                fs::create_dir_all(parent)?;
-                let is_kept = !self.replaces(&to.folder, result.failure.is_some());
-                let staging =
-                    || Builder::new().prefix(TEMPORARY).permissions(Permissions::from_mode(0o777)).tempdir_in(parent);
-                self.staged.insert(to.folder.clone(), (!is_kept).then(staging).transpose()?);
-            }
-            let staging = self.staged.get(&to.folder).and_then(Option::as_ref);
-            let path = staging.map_or(&*to.folder, TempDir::path).join(&to.name);
-            self.put(&path, content, to.replaces, result.task)
+    /// Takes one entry of a result. It stays out of the user's folders until [`Self::finish`].
+    pub(super) fn stage(
+        &mut self,
+        to: Destination,
+        content: Content<'_>,
+        attributes: Attributes,
+    ) -> anyhow::Result<()> {
+        let mut path = || self.staging.path_near(if to.is_own { parent(&to.folder) } else { &to.folder });
+        let staged = match content {
+            Content::Folder => Ok(Staged::Folder(attributes)),
+            Content::Link(target) => path().and_then(|path| symlink(target, &path).map(|()| Staged::Link(path))),
+            Content::File(bytes) => path().and_then(|path| {
+                io::copy(&mut BufReader::with_capacity(256 << 10, bytes), &mut File::create_new(&path)?)?;
+                Ok(Staged::File(path))
+            }),
         };
-        writing().with_context(|| format!("cannot write {}", to.folder.join(&to.name).display()))
-    }
-
-    fn put(&mut self, path: &Path, content: Content<'_>, replaces: bool, task: u32) -> io::Result<()> {
-        fs::create_dir_all(parent(path))?;
-        let exists = fs::symlink_metadata(path).is_ok();
-        let (bytes, is_executable) = match content {
-            Content::Folder | Content::Link(_) if exists => return Ok(()),
-            Content::Folder => return fs::create_dir(path),
-            Content::Link(target) => return symlink(target, path),
-            Content::File { bytes, is_executable } => (bytes, is_executable),
-        };
-        let mode = Permissions::from_mode(if is_executable { 0o777 } else { 0o666 });
-        let mut file = Builder::new().prefix(TEMPORARY).permissions(mode).tempfile_in(parent(path))?;
-        io::copy(&mut BufReader::with_capacity(256 << 10, bytes), &mut file)?;
-        let mut path = path.to_owned();
-        if exists && (!replaces || self.is_recent(&path) || path.is_dir()) {
-            if is_same(file.path(), &path) {
-                return Ok(());
-            }
-            let number = if self.destinations.main().is_some() { format!("-{task}") } else { String::new() };
-            path.as_mut_os_string().push(format!(".{}{number}", self.job));
-            self.beside.push(path.clone());
+        let staged = staged.with_context(|| cannot_write(&to.path()))?;
+        if let Staged::File(path) | Staged::Link(path) = &staged {
+            self.remarks.lacks_attributes |= attributes.apply(path).is_err();
         }
-        file.persist(path).map(drop).map_err(|error| error.error)
+        self.staged.push((to, staged));
+        Ok(())
     }
 
     /// Forgets a result that could not be read to its end.
     pub(super) fn abandon(&mut self) {
         self.staged.clear();
+        self.staging.clear();
     }
 
-    /// Moves the folders of a task to their places, and removes those of its earlier attempts.
+    /// Moves the staged files to their destinations, and removes the folders of the task's earlier attempts.
     pub(super) fn finish(&mut self, result: &TaskResult) -> anyhow::Result<()> {
-        if self.destinations.main().is_none() {
-            return Ok(());
+        if self.count == 1 && (result.attempt > 1 || self.table.was_repeated(result)) {
+            // Like a local run, it replaces the files from before its own start.
+            self.began = self.began.max(result.started_at);
         }
-        let kinds = [Some(true), result.failure.is_none().then_some(false)].into_iter().flatten();
-        let folders = kinds
-            .flat_map(|has_failed| self.destinations.folders(result.task, has_failed).map(move |it| (it, has_failed)));
-        for (folder, _) in folders.filter(|(folder, has_failed)| folder.is_dir() && self.replaces(folder, *has_failed))
-        {
-            // Nobody sees a part of it.
-            let removing = || {
-                let trash = Builder::new().prefix(TEMPORARY).tempdir_in(parent(&folder))?;
-                fs::rename(&folder, trash.path().join("old")).and_then(|()| trash.close())
-            };
-            removing().with_context(|| format!("cannot remove {}", folder.display()))?;
+        // Results that only add new folders leave nothing behind, so they can share one temporary folder.
+        let mut is_all_new = true;
+        let failed = Path::new(FAILED).join(result.task.to_string());
+        for root in self.destinations.roots().keys().filter(|root| root.join(&failed).is_dir()) {
+            is_all_new = false;
+            self.discard(root, &failed).with_context(|| format!("cannot remove {}", root.join(&failed).display()))?;
         }
-        for (folder, staging) in std::mem::take(&mut self.staged) {
-            let Some(staging) = staging else { continue };
-            fs::rename(staging.path(), &folder).with_context(|| format!("cannot write {}", folder.display()))?;
+        // A task's new folder is assembled elsewhere, so that it appears whole.
+        let (mut assembled, mut folders) = (BTreeMap::new(), Vec::new());
+        for (to, staged) in std::mem::take(&mut self.staged) {
+            if to.is_own && !assembled.contains_key(&to.folder) && !to.folder.exists() {
+                let path = self.staging.path_near(parent(&to.folder)).with_context(|| cannot_write(&to.folder))?;
+                assembled.insert(to.folder.clone(), path);
+            }
+            let root = assembled.get(&to.folder).unwrap_or(&to.folder);
+            is_all_new &= *root != to.folder;
+            match staged {
+                Staged::Folder(attributes) => {
+                    create_folder(root, &to, attributes, result).map(|it| folders.push((to.path(), it)))
+                }
+                // Its target was checked for the depth that its name says.
+                Staged::Link(_) if has_link_above(root, &to.name) => {
+                    self.remarks.leave_out(&to.path());
+                    Ok(())
+                }
+                Staged::File(from) | Staged::Link(from) => self.put(&from, root, &to, result),
+            }
+            .with_context(|| cannot_write(&to.path()))?;
         }
-        self.lines.insert(result.task, table::line(result));
+        for (folder, from) in assembled {
+            let moved = fs::create_dir_all(parent(&folder)).and_then(|()| fs::rename(from, &folder));
+            moved.with_context(|| cannot_write(&folder))?;
+        }
+        if !is_all_new {
+            self.staging.clear();
+        }
+        // Last, because new contents need write access, and change a folder's time.
+        for (folder, attributes) in folders.iter().rev() {
+            self.remarks.lacks_attributes |= attributes.apply(folder).is_err();
+        }
+        self.remarks.has_success |= result.failure.is_none();
+        self.table.add(result);
         Ok(())
     }
 
+    /// Removes the folder of a failed attempt, or moves it aside if the user has worked in it.
+    fn discard(&mut self, root: &Path, name: &Path) -> io::Result<()> {
+        if attributes::is_provisional(&root.join(name), self.id) {
+            return fs::rename(root.join(name), self.staging.path_near(parent(&root.join(name)))?);
+        }
+        claim::set_aside(root, &[name.to_owned()]).map(|aside| self.remarks.aside.extend(aside))
+    }
+
+    /// Moves a file or a link below `root`. It gets another name if the file there must stay.
+    fn put(&mut self, from: &Path, root: &Path, to: &Destination, result: &TaskResult) -> io::Result<()> {
+        if result.failure.is_some() {
+            self.remarks.lacks_attributes |= attributes::mark_provisional(from, self.id).is_err();
+        }
+        let (mut name, mut conflicts) = (to.name.clone(), 0);
+        while let Ok(old) = fs::symlink_metadata(root.join(&name)) {
+            let path = root.join(&name);
+            let is_outdated = to.replaces && conflicts == 0 && !attributes::has_changed_since(&old, self.began);
+            let is_folder = old.is_dir() || path.is_dir() && !from.is_symlink();
+            if root == to.folder && !is_folder && (is_outdated || attributes::is_provisional(&path, self.id)) {
+                break;
+            }
+            if is_same(from, &path) {
+                self.remarks.beside.extend((conflicts > 0).then(|| to.folder.join(&name)));
+                return Ok(());
+            }
+            conflicts += 1;
+            let task = if self.count > 1 { format!("-{}", result.task) } else { String::new() };
+            let number = if conflicts > 1 { format!(".{conflicts}") } else { String::new() };
+            name.clone_from(&to.name);
+            name.as_mut_os_string().push(format!(".{}{task}{number}", self.job));
+        }
+        self.remarks.beside.extend((conflicts > 0).then(|| to.folder.join(&name)));
+        let path = root.join(name);
+        fs::create_dir_all(parent(&path)).and_then(|()| move_file(from, &path))
+    }
+
     /// Writes the table of a job with many tasks.
-    pub(super) fn write_table(&self) -> anyhow::Result<()> {
+    pub(super) fn write_table(&mut self) -> anyhow::Result<()> {
+        self.abandon();
         let Some(folder) =
-            self.destinations.main().filter(|it| !self.lines.is_empty() && !claim::is_taken(it, self.id))
+            self.destinations.main().filter(|it| !self.table.is_empty() && !claim::is_taken(it, self.id))
         else {
             return Ok(());
         };
-        for failed in self.destinations.folders(1, true) {
+        for root in self.destinations.roots().keys() {
             // It stays while it has a task.
-            let _ = fs::remove_dir(parent(&failed));
+            let _ = fs::remove_dir(root.join(FAILED));
         }
-        let text = self.lines.values().fold(table::HEADER.to_owned(), |text, line| text + line);
-        let writing = || {
+        let (path, mut staging) = (folder.join(TABLE), Staging::default());
+        let mut writing = || {
+            let old = fs::read_to_string(&path).ok().filter(|text| text.starts_with(table::HEADER));
+            if old.is_none() && path.exists() {
+                self.remarks.aside.extend(claim::set_aside(&folder, &[TABLE.into()])?);
+            }
             fs::create_dir_all(&folder)?;
-            let mut file =
-                Builder::new().prefix(TEMPORARY).permissions(Permissions::from_mode(0o666)).tempfile_in(&folder)?;
-            io::copy(&mut text.as_bytes(), &mut file)?;
-            file.persist(folder.join(TABLE)).map_err(|error| error.error)
+            let new = staging.path_near(&folder)?;
+            fs::write(&new, self.table.text(&old.unwrap_or_default()))?;
+            fs::rename(new, &path)
         };
-        writing().map(drop).with_context(|| format!("cannot write {}", folder.join(TABLE).display()))
+        writing().with_context(|| cannot_write(&path))
+    }
+
+    /// Returns sentences on how the user's folders differ from the results. Some only apply if it has written `all` results.
+    pub(super) fn notes(&self, all: bool) -> Vec<String> {
+        let mut notes = self.remarks.on_files();
+        if all {
+            notes.extend(self.remarks.on_outputs(&self.destinations, self.began));
+        }
+        notes
     }
 }
 
-fn system_time(time: Time) -> SystemTime {
-    SystemTime::UNIX_EPOCH + Duration::from_millis(time.0)
+/// Creates a folder below `root`, and returns the attributes that it gets once its contents are there.
+fn create_folder(root: &Path, to: &Destination, attributes: Attributes, result: &TaskResult) -> io::Result<Attributes> {
+    let (path, is_root) = (root.join(&to.name), to.name.as_os_str().is_empty());
+    if is_root && to.scope == Scope::Shared {
+        return fs::create_dir_all(path).map(|()| Attributes::default());
+    }
+    let existing = fs::metadata(&path).ok().filter(|it| it.is_dir() && root == to.folder).map(|it| it.mode() & 0o777);
+    match existing {
+        // A provider has no say in who can use a folder that the user already has.
+        Some(mode) if mode & OWNER == OWNER => return Ok(Attributes { mode: None, ..attributes }),
+        Some(mode) => {
+            Attributes { mode: Some(mode | OWNER), modified: None }.apply(&path)?;
+            return Ok(Attributes { mode: Some(mode), ..attributes });
+        }
+        None => fs::create_dir_all(&path)?,
+    }
+    // Later results must be able to move or remove these.
+    let needed = if is_root || to.is_own && result.failure.is_some() { OWNER } else { 0 };
+    Ok(Attributes { mode: attributes.mode.map(|mode| mode | needed), ..attributes })
+}
+
+fn has_link_above(root: &Path, name: &Path) -> bool {
+    name.ancestors().skip(1).any(|above| !above.as_os_str().is_empty() && root.join(above).is_symlink())
+}
+
+fn cannot_write(path: &Path) -> String {
+    format!("cannot write {}", path.display())
 }
 
 fn parent(path: &Path) -> &Path {
@@ -219,76 +267,10 @@ fn parent(path: &Path) -> &Path {
 }
 
 fn is_same(one: &Path, other: &Path) -> bool {
-    let digest = |path| {
-        let mut hashing = worker::archive::Hashing::new(io::sink());
-        io::copy(&mut File::open(path)?, &mut hashing).and_then(|_| hashing.finish())
-    };
-    let size = |path| fs::metadata(path).map(|file| file.len()).ok();
-    size(one) == size(other) && digest(one).ok().zip(digest(other).ok()).is_some_and(|(one, other)| one == other)
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-
-    use daemon::api::schema::Failure;
-
-    use super::*;
-
-    /// Writes a file as the result of task 1, of the job with this number.
-    fn write(folder: &Path, job: u8, has_failed: bool, text: &str) -> Writer {
-        let out = orchestrator::intent::Out { path: folder.display().to_string(), shared: None };
-        let mut writer =
-            Writer::new(Destinations::new(vec![out], true), "job".to_owned(), IntentId([job; 16]), 2, Time(0));
-        writer.begin().unwrap();
-        let failure = has_failed.then(|| Failure { cause: "Exited".into(), exit_code: Some(2), reason: String::new() });
-        let (value, started_at) = (String::new(), Time(0));
-        let result = TaskResult {
-            task: 1,
-            attempt: 1,
-            run: 1,
-            value,
-            failure,
-            node: None,
-            started_at,
-            duration_ms: 0,
-            archive: None,
-        };
-        let to = writer.destinations.of_file(1, has_failed, &folder.join("new")).unwrap();
-        writer.write(&result, &to, Content::File { bytes: &mut text.as_bytes(), is_executable: false }).unwrap();
-        writer.finish(&result).unwrap();
-        writer.write_table().unwrap();
-        writer
+    if let Ok(target) = fs::read_link(one) {
+        return fs::read_link(other).is_ok_and(|other| other == target);
     }
-
-    #[test]
-    fn results_of_an_earlier_job_are_moved_aside_and_the_users_folders_stay() {
-        for is_marked in [true, false] {
-            let directory = tempfile::Builder::new().prefix("results").tempdir().unwrap();
-            let folder = directory.path();
-            ["1/own", "2024"].iter().for_each(|name| fs::create_dir_all(folder.join(name)).unwrap());
-            let mut first = write(folder, 1, false, "a");
-            assert!(folder.join("1/own").exists() && folder.join("1/new").exists());
-            if !is_marked {
-                fs::remove_file(folder.join(".tombolo-job")).unwrap();
-            }
-            assert_eq!(write(folder, 2, true, "b").aside, [folder.join(".earlier/1")]);
-            assert!(!folder.join("1").exists() && first.begin().is_err());
-            assert!(write(folder, 2, false, "c").aside.is_empty() && !folder.join("failed").exists());
-            for name in ["1/new", "2024", ".earlier/1/1/own", ".earlier/1/1/new", ".earlier/1/tasks.tsv"] {
-                assert!(folder.join(name).exists(), "{name}");
-            }
-        }
-    }
-
-    #[test]
-    fn file_that_has_changed_since_the_start_stays() {
-        let directory = tempfile::Builder::new().prefix("results").tempdir().unwrap();
-        let folder = directory.path();
-        write(folder, 1, false, "a");
-        assert!(write(folder, 1, false, "a").beside.is_empty());
-        fs::write(folder.join("1/new"), "edited").unwrap();
-        assert_eq!(write(folder, 1, false, "a").beside, [folder.join("1/new.job-1")]);
-        assert_eq!(fs::read_to_string(folder.join("1/new")).unwrap(), "edited");
-    }
+    let digest = |path| File::open(path).and_then(|file| Digest::of_content(&file)).ok();
+    let size = |path| fs::metadata(path).ok().filter(fs::Metadata::is_file).map(|file| file.len());
+    size(one) == size(other) && digest(one).is_some_and(|one| Some(one) == digest(other))
 }

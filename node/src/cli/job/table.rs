@@ -1,32 +1,74 @@
 //! The lines of `tasks.tsv`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use daemon::api::schema::TaskResult;
 
 use crate::cli::cells::short_node_id;
 
-pub(super) const HEADER: &str = "task\tvalue\texit\tprovider\tstart\tseconds\n";
+pub(super) const HEADER: &str = "task\tvalue\texit\tprovider\tstart\tseconds\tpeak_memory\tinterruptions\tnotes\n";
 
-pub(super) fn line(result: &TaskResult) -> String {
+/// The latest result of each task.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    lines: BTreeMap<u32, String>,
+    /// The interrupted runs of each task.
+    interruptions: BTreeMap<u32, BTreeSet<u64>>,
+}
+
+impl Table {
+    pub(super) fn is_empty(&self) -> bool {
+        self.lines.is_empty()
+    }
+
+    pub(super) fn count_interruption(&mut self, result: &TaskResult) {
+        self.interruptions.entry(result.task).or_default().insert(result.run);
+    }
+
+    /// Returns whether an earlier run of the task was interrupted.
+    pub(super) fn was_repeated(&self, result: &TaskResult) -> bool {
+        self.interruptions.get(&result.task).is_some_and(|runs| runs.iter().any(|run| *run != result.run))
+    }
+
+    pub(super) fn add(&mut self, result: &TaskResult) {
+        self.lines.insert(result.task, line(result, self.interruptions.get(&result.task).map_or(0, BTreeSet::len)));
+    }
+
+    /// Returns the file. Other tasks keep their lines from the `old` one, since their folders are still there.
+    pub(super) fn text(&self, old: &str) -> String {
+        let old = old.lines().filter_map(|line| Some((line.split_once('\t')?.0.parse().ok()?, line)));
+        let mut lines: BTreeMap<u32, &str> = old.collect();
+        lines.extend(self.lines.iter().map(|(task, line)| (*task, &**line)));
+        lines.values().fold(HEADER.to_owned(), |text, line| text + line + "\n")
+    }
+}
+
+fn line(result: &TaskResult, interruptions: usize) -> String {
     let TaskResult { task, value, failure, node, started_at, duration_ms, .. } = result;
-    let exit = failure.as_ref().map_or_else(
-        || "0".to_owned(),
-        |it| it.exit_code.map_or_else(|| it.cause.to_string(), |code| code.to_string()),
-    );
+    let exit = match failure {
+        None => "0".to_owned(),
+        Some(_) if result.interrupted => "Interrupted".to_owned(),
+        Some(failure) => failure.exit_code.map_or_else(|| failure.cause.to_string(), |code| code.to_string()),
+    };
     let value = field(value);
     let start = i64::try_from(started_at.0)
         .ok()
         .and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok())
         .unwrap_or_default();
     let provider = field(&node.as_ref().map(short_node_id).unwrap_or_default());
-    format!("{task}\t{value}\t{exit}\t{provider}\t{start:.0}\t{}.{:03}\n", duration_ms / 1000, duration_ms % 1000)
+    let seconds = format!("{}.{:03}", duration_ms / 1000, duration_ms % 1000);
+    let memory = result.peak_memory.map(|bytes| bytes.to_string()).unwrap_or_default();
+    let notes = field(&result.notes.join("; "));
+    format!("{task}\t{value}\t{exit}\t{provider}\t{start:.0}\t{seconds}\t{memory}\t{interruptions}\t{notes}")
 }
 
 /// Returns text as a field that spreadsheets and CSV readers take for text. Most values need no change.
 fn field(text: &str) -> String {
-    let text = text.replace(char::is_control, " ");
+    let text = text.replace(|it: char| it.is_control() || matches!(it, '\u{2028}' | '\u{2029}'), " ");
     if text.starts_with('"') {
         format!("\"{}\"", text.replace('"', "\"\""))
     } else if text.trim_start().starts_with(['=', '+', '-', '@'])
+        && text.trim().len() > 1
         && text.split_whitespace().any(|it| it.parse::<f64>().is_err())
     {
         format!("'{text}")
@@ -39,7 +81,7 @@ fn field(text: &str) -> String {
 mod tests {
     #[test]
     fn only_values_that_would_be_misread_are_changed() {
-        for plain in ["a \"b\"", "-0.5", "-1e-3 4", "x=1", ""] {
+        for plain in ["a \"b\"", "-0.5", "-1e-3 4", "x=1", "-", ""] {
             assert_eq!(super::field(plain), plain);
         }
         assert_eq!(["\"To be", "=1+1", "-A1", "\t@x"].map(super::field), ["\"\"\"To be\"", "'=1+1", "'-A1", "' @x"]);

@@ -23,7 +23,7 @@ pub(crate) const INTENTS: Table<Intent> = Table {
         ("PHASE", |it| it.phase.cell()),
         ("STATE", |it| state(&it.state, &it.phase)),
         ("READY", ready),
-        ("AGE", |it| it.created_at.map(|at| duration(clock::wall().since(at).as_secs())).cell()),
+        ("AGE", age),
         ("DETAILS", details),
     ],
     narrowings: &[Hide("PHASE"), Cut("DETAILS", 40), Hide("INTENT"), Cut("NAME", 16), Cut("DETAILS", 12)],
@@ -38,6 +38,8 @@ pub(crate) const JOBS: Table<Intent> = Table {
         ("NAME", |it| it.name.cell()),
         ("PHASE", |it| it.phase.cell()),
         ("TASKS", |it| it.tasks.as_ref().map(|tasks| tasks.count).cell()),
+        ("AGE", age),
+        ("ID", |it| short_id(&it.id)),
         ("STATE", job::state),
     ],
     narrowings: &[Cut("STATE", 12)],
@@ -48,6 +50,10 @@ pub(crate) const JOBS: Table<Intent> = Table {
 /// Sorts intents by their age, with the line of waiting ones at the end.
 fn in_order(intent: &Intent) -> (u32, Option<Time>) {
     (intent.position.map_or(0, |position| position.number), intent.created_at)
+}
+
+fn age(intent: &Intent) -> String {
+    intent.created_at.map(|at| duration(clock::wall().since(at).as_secs())).cell()
 }
 
 /// Returns how many replicas run, such as `2/3`.

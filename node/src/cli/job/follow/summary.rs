@@ -1,0 +1,81 @@
+//! The end of following a job: the last notes, and the exit code.
+
+use anyhow::Context as _;
+
+use super::Follower;
+use crate::cli::{
+    cells::{Cell as _, count, size},
+    exit::JobFailed,
+    job::{progress, stored},
+};
+
+impl Follower<'_> {
+    /// Prints the state of the job, removes it if the user has asked for that, and returns its exit code.
+    pub(super) async fn conclude(&mut self) -> anyhow::Result<()> {
+        self.progress.clear();
+        self.note_files();
+        self.ensure_complete()?;
+        if !self.plan.has_summary {
+            return Ok(());
+        }
+        let tasks = self.tasks();
+        let is_removed = self.plan.removes && self.remove().await?;
+        // A single program speaks for itself.
+        let has_exited = tasks.count == 1
+            && (tasks.succeeded == 1 || tasks.failures.iter().any(|it| it.failure.exit_code.is_some()));
+        if is_removed && tasks.count > 1 && tasks.failed > 0 {
+            // The usual summary would suggest a retry.
+            self.progress.note(&self.job, &format!("{} succeeded, {} failed", tasks.succeeded, tasks.failed));
+        } else if !has_exited || !self.plan.prints {
+            self.progress.note(&self.job, &progress::state(&self.job));
+        }
+        match progress::exit_code(&tasks) {
+            code @ 1.. if self.plan.waits => Err(JobFailed(code).into()),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn note_files(&mut self) {
+        let has_all = self.tasks().ended && self.plan.selection.ranges.is_empty() && self.ensure_complete().is_ok();
+        let notes = match (&self.unpacker.writer, self.unpacker.unfetched) {
+            (Some(writer), _) if writer.table.is_empty() && !self.plan.waits && self.unreadable.is_empty() => {
+                ["there are no results to write".to_owned()].into_iter().chain(writer.notes(has_all)).collect()
+            }
+            (Some(writer), _) => writer.notes(has_all),
+            (None, (0, _)) => Vec::new(),
+            (None, (files, bytes)) => {
+                let (files, name) = (count(files, "new file"), self.job.name.cell());
+                vec![format!("{files}, {}: `tombolo job fetch {name}` writes them here", size(bytes))]
+            }
+        };
+        notes.iter().for_each(|note| self.progress.note(&self.job, note));
+    }
+
+    /// Fails unless the result of every selected task that has ended was delivered.
+    pub(super) fn ensure_complete(&self) -> anyhow::Result<()> {
+        let name = self.job.name.cell();
+        stored::ensure_complete(&name, &self.missing)?;
+        let absent = self.unreadable.len() + self.expected.saturating_sub(self.succeeded.len());
+        anyhow::ensure!(
+            absent == 0,
+            "could not fetch {}: run `tombolo job fetch {name}` to try again",
+            count(absent, "result")
+        );
+        Ok(())
+    }
+
+    /// Deletes the job, unless that would lose something. Returns whether it has.
+    async fn remove(&mut self) -> anyhow::Result<bool> {
+        let (tasks, name) = (self.tasks(), self.job.name.cell());
+        let reason = if tasks.succeeded + tasks.failed < tasks.count {
+            "it has unfinished tasks"
+        } else if self.unpacker.unfetched.0 > 0 {
+            "its files haven't been fetched"
+        } else {
+            let deleted = self.client.now().delete(self.path()?).await;
+            return deleted.map(|_| true).with_context(|| format!("wrote the results of {name}, but cannot remove it"));
+        };
+        self.progress.note(&self.job, &format!("not removed, because {reason}; `tombolo delete {name}` removes it"));
+        Ok(false)
+    }
+}

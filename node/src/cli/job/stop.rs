@@ -1,0 +1,55 @@
+//! `tombolo job stop`.
+
+use std::time::Duration;
+
+use daemon::api::schema::{Intent, Submitted};
+use rear_proto::tasks::STOP_GRACE;
+
+use crate::cli::{
+    Global,
+    cells::{Cell as _, count},
+    intents, names,
+    patient::PatientClient,
+    response::read,
+    terminal,
+};
+
+/// The pause between two looks at the job.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Stops a job. Unless it `detaches`, it returns once the results of the interrupted tasks can be fetched.
+pub(super) async fn stop(global: &Global, name: &str, detaches: bool) -> anyhow::Result<()> {
+    let mut client = PatientClient::find(global)?;
+    let response = client.now().post_empty(intents::path(name)?.push("stop")).await?;
+    let (Submitted { id }, name, mut told) = (read(&response)?, name.cell(), None);
+    let text = loop {
+        let job: Intent = read(&client.get(intents::path(&id.to_string())?).await?)?;
+        let Some(waiting) = waiting(&job) else { break format!("stopped {name}: {}", next_steps(&name)) };
+        if detaches {
+            break format!("stopping {name}: run `tombolo job wait {name}` to wait for its results");
+        }
+        // A new reason may be a full disk.
+        match (told.replace(job.reason.clone()), &job.reason) {
+            (None, _) => terminal::eprint_line(&format!("{name}: {waiting}")),
+            (Some(before), Some(reason)) if before != job.reason => {
+                terminal::eprint_line(&format!("{name}: {}", names::in_text(&reason.cell())))
+            }
+            (Some(_), _) => {}
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    Ok(terminal::print_line(&if global.json() { response.to_string() } else { text })?)
+}
+
+/// Says what a stopped job is waiting for; `None` once it has ended.
+pub(super) fn waiting(job: &Intent) -> Option<String> {
+    let what = match job.tasks.as_ref().filter(|tasks| !tasks.ended)?.running.len() {
+        0 => "for the remaining results".to_owned(),
+        running => format!("up to {STOP_GRACE} for {} to exit, then for output and files", count(running, "task")),
+    };
+    Some(format!("waiting {what} (press Ctrl-C to stop waiting)"))
+}
+
+pub(super) fn next_steps(name: &str) -> String {
+    format!("`tombolo job fetch {name}` writes its files, and `tombolo job retry {name}` resumes it")
+}

@@ -1,0 +1,38 @@
+//! Asks the node whether it still has all the results of a job.
+
+use daemon::api::schema::{ApiError, StoredResults};
+use kernel::Digest;
+
+use crate::cli::{api_path::ApiPath, cells::count, intents, response::read};
+
+/// The most tasks that the error names.
+const NAMED: usize = 10;
+
+/// Returns the path of the check. The node reads the archive `suspect` in full.
+pub(super) fn path(job: &str, suspect: Option<Digest>) -> anyhow::Result<ApiPath> {
+    let path = intents::path(job)?.push("stored");
+    Ok(if let Some(digest) = suspect { path.with_query("verify", &digest.to_string())? } else { path })
+}
+
+/// Reads the response. It is empty if the daemon is too old to check, or the token may only read the job's status.
+pub(super) fn parse(response: anyhow::Result<serde_json::Value>) -> anyhow::Result<StoredResults> {
+    match response {
+        Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| matches!(it.status, 403 | 404)) => {
+            Ok(StoredResults::default())
+        }
+        response => read(&response?),
+    }
+}
+
+/// Fails if the results of any tasks are `missing`.
+pub(super) fn ensure_complete(job: &str, missing: &[u32]) -> anyhow::Result<()> {
+    let mut tasks: Vec<_> = missing.iter().take(NAMED).map(u32::to_string).collect();
+    tasks.extend((missing.len() > NAMED).then(|| "…".to_owned()));
+    anyhow::ensure!(
+        missing.is_empty(),
+        "the stored results of {} ({}) are missing or damaged: run `tombolo job retry {job}` to compute them again",
+        count(missing.len(), "task"),
+        tasks.join(", ")
+    );
+    Ok(())
+}
