@@ -220,6 +220,19 @@ fn offers_missing_in_a_complete_response_are_dropped() {
 }
 
 #[test]
+fn full_offer_is_dropped_when_a_query_without_filters_misses_it() {
+    let (mut world, mut full) = (world(), offer(2, 1, 8, 1));
+    full.available = kernel::Resources::default();
+    world.up(2);
+    world.receive_offers(2, vec![full]);
+    for (query, left) in [("cpu>=1", 1), ("", 0)] {
+        let asked = requests(&world.discover(1, query, 5));
+        world.answer(asked[0].0, 2, Ok(flavours(vec![])));
+        assert_eq!(world.manager.candidates(world.now).count(), left);
+    }
+}
+
+#[test]
 fn offers_reported_after_the_query_survive_its_response() {
     let mut world = world();
     world.up(2);

@@ -366,7 +366,8 @@ impl Manager {
                     budget.charge(&offer.flavour);
                     offer.reception.is_some_and(|reception| reception.seen <= asked_at)
                         && own_domain.is_none_or(|own_domain| offer.flavour.domain.key == own_domain)
-                        && query.selector.fit(&offer.flavour, None).is_some()
+                        // A query without filters also returns full offers.
+                        && (query.selector.filters.is_empty() || query.selector.fit(&offer.flavour, None).is_some())
                 })
             })
             .collect();
