@@ -17,6 +17,9 @@ use std::{
 
 use kernel::{ClockCorrection, Jump, JumpDetector, Span, Time};
 
+/// A timer that is this late means that the machine has slept. A busy machine is late by seconds at most.
+const OVERSLEPT: Span = Span::secs(30);
+
 /// The clocks of a machine.
 pub trait ClockSource: Send + Sync + 'static {
     /// Returns milliseconds since 1970 by the wall clock, which can be set forward and back.
@@ -91,7 +94,7 @@ impl Clock {
         let (watch, set) =
             JumpDetector::resume(Time(source.wall()), Span::millis(millis(source.steady())), last_reported, since);
         let clock = Arc::new(Self::starting_after(set.map_or(last_reported, |set| set.after), source));
-        (Arc::clone(&clock), ClockMonitor { clock, watch }, set)
+        (Arc::clone(&clock), ClockMonitor { clock, watch, due: None }, set)
     }
 }
 
@@ -100,12 +103,21 @@ impl Clock {
 pub struct ClockMonitor {
     clock: Arc<Clock>,
     watch: JumpDetector,
+    /// When the next check is due, by the monotonic clock.
+    due: Option<Span>,
 }
 
 impl ClockMonitor {
     /// Returns the start of the period in which all times came from the same, unadjusted wall clock.
     pub const fn since(&self) -> Time {
         self.watch.since()
+    }
+
+    /// Notes that a timer will cause the next check within this time. A much later check counts as a jump ahead: on some
+    /// systems, both clocks keep running during sleep.
+    pub fn expect_check(&mut self, within: Duration) {
+        let due = Span::millis(millis(self.clock.source.steady().saturating_add(within)));
+        self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
     }
 
     /// Returns how the clock has jumped since the last call. From then on the clock reports the corrected time.
@@ -116,7 +128,8 @@ impl ClockMonitor {
         if let Some(Jump::Set(set)) = jump {
             last_reported.store(set.after.0, Ordering::SeqCst);
         }
-        jump
+        let delay = self.due.take().map(|due| steady.minus(due));
+        jump.or_else(|| delay.filter(|delay| *delay > OVERSLEPT).map(Jump::Ahead))
     }
 }
 
@@ -172,6 +185,32 @@ mod tests {
 
         fn steady(&self) -> Duration {
             Duration::ZERO
+        }
+    }
+
+    /// Clocks that both keep running during sleep.
+    struct Running(AtomicU64);
+
+    impl ClockSource for Running {
+        fn wall(&self) -> u64 {
+            self.0.load(Ordering::SeqCst)
+        }
+
+        fn steady(&self) -> Duration {
+            Duration::from_millis(self.wall())
+        }
+    }
+
+    #[test]
+    fn a_timer_that_is_far_too_late_means_sleep() {
+        let source = Arc::new(Running(AtomicU64::new(HOUR)));
+        let (_, mut jumps, _) = Clock::resume(source.clone(), Time(HOUR), None);
+        for (timer, passed, jump) in [(60, 70, None), (5, 50, Some(Jump::Ahead(Span::secs(45))))] {
+            jumps.expect_check(Duration::from_secs(timer));
+            source.0.fetch_add(passed * 1000, Ordering::SeqCst);
+            // The host may set its timer again before it looks at the clock.
+            jumps.expect_check(Duration::ZERO);
+            assert_eq!([jumps.jumped(), jumps.jumped()], [jump, None]);
         }
     }
 

@@ -161,6 +161,7 @@ impl<D: Executor> Host<D> {
         let mut pending = PendingResponses::default();
         let mut health = self.commit_log.health();
         let mut store_timer = tokio::time::interval(STORE_TIME_EVERY.to_std());
+        store_timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         // The first tick completes at once; it is not needed, since the start stores the time itself.
         store_timer.tick().await;
         if let Some(set) = self.set {
@@ -177,6 +178,7 @@ impl<D: Executor> Host<D> {
         }
         loop {
             let wake = self.agent.next_wake().map(|(at, _)| self.clock.now().until(at).to_std());
+            self.jumps.expect_check(wake.map_or(store_timer.period(), |wake| wake.min(store_timer.period())));
             tokio::select! {
                 biased;
                 () = stop.cancelled() => break,

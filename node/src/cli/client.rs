@@ -30,6 +30,11 @@ const READ_TIMEOUT: Duration = Duration::from_secs(45);
 /// Time for each response to `doctor` and `debug`, which must end although the daemon hangs.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The daemon has accepted a request, but not answered it.
+#[derive(Debug, thiserror::Error)]
+#[error("the daemon did not answer within {} s: restart it, and read its log", READ_TIMEOUT.as_secs())]
+pub(super) struct Unresponsive;
+
 /// Holds the daemon's address and API token.
 pub(crate) struct Client {
     http: reqwest::Client,
@@ -113,11 +118,10 @@ impl Client {
 
     /// Sends a GET request.
     pub(crate) async fn get(&self, path: impl Into<ApiPath>) -> anyhow::Result<Value> {
-        let response = tokio::time::timeout(READ_TIMEOUT, self.send(self.request(Method::GET, path))).await;
-        response.unwrap_or_else(|_| {
-            let seconds = READ_TIMEOUT.as_secs();
-            anyhow::bail!("the daemon did not answer within {seconds} s: restart it, and read its log")
-        })
+        tokio::select! {
+            response = self.send(self.request(Method::GET, path)) => response,
+            () = stay_awake(READ_TIMEOUT) => Err(Unresponsive.into()),
+        }
     }
 
     /// Sends a GET request and reads the response into its type of the API's schema.
@@ -293,5 +297,28 @@ impl Client {
             anyhow::bail!("only the owner of the system's node may do this: `sudo tombolo {}`", words.join(" "));
         }
         Err(ApiError::read(status, &value).into())
+    }
+}
+
+/// Waits until this process has been awake for some time. On some systems, the clock of timers keeps running during sleep.
+async fn stay_awake(time: Duration) {
+    for _ in 0..time.as_secs() {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn sleep_of_the_machine_does_not_use_up_a_timeout() {
+        let mut timeout = Box::pin(stay_awake(READ_TIMEOUT));
+        assert!((&mut timeout).now_or_never().is_none());
+        tokio::time::advance(READ_TIMEOUT * 100).await;
+        assert!(tokio::time::timeout(READ_TIMEOUT / 2, &mut timeout).await.is_err());
+        assert!(tokio::time::timeout(READ_TIMEOUT, timeout).await.is_ok());
     }
 }

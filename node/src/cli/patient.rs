@@ -5,7 +5,13 @@ use std::time::Duration;
 use daemon::api::schema::{ApiError, STOPPING};
 use serde_json::Value;
 
-use super::{Global, api_path::ApiPath, client::Client, exit::NoDaemon, terminal};
+use super::{
+    Global,
+    api_path::ApiPath,
+    client::{Client, Unresponsive},
+    exit::NoDaemon,
+    terminal,
+};
 
 /// Pause between two attempts to reach the daemon.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -67,11 +73,11 @@ impl<'a> PatientClient<'a> {
     }
 }
 
-/// Returns whether a request has failed because the daemon has stopped or is stopping.
+/// Returns whether a request has failed because the daemon has stopped, is stopping or is paused.
 fn is_restarting(error: &anyhow::Error) -> bool {
     let is_stopping = || error.downcast_ref::<ApiError>().is_some_and(|error| &*error.reason == STOPPING);
     let is_of_response = |cause: &std::io::Error| cause.get_ref().is_some_and(|inner| inner.is::<reqwest::Error>());
     let is_broken =
         || error.chain().any(|cause| cause.is::<reqwest::Error>() || cause.downcast_ref().is_some_and(is_of_response));
-    error.is::<NoDaemon>() || is_broken() || is_stopping()
+    error.is::<NoDaemon>() || error.is::<Unresponsive>() || is_broken() || is_stopping()
 }
