@@ -169,6 +169,12 @@ impl Line {
         ranks.into_iter().map(|rank| rank.intent).collect()
     }
 
+    /// Returns the intents with the same need as this one, in their order.
+    pub(crate) fn queue_of(&self, intent: IntentId) -> impl Iterator<Item = IntentId> {
+        let queue = self.entries.get(&intent).and_then(|(_, need)| self.queues.get(need));
+        queue.into_iter().flat_map(|queue| &queue.ranks).map(|rank| rank.intent)
+    }
+
     /// Returns whether an intent is the first with its need.
     pub(crate) fn is_head(&self, intent: IntentId) -> bool {
         let first = self.entries.get(&intent).and_then(|(_, need)| self.queues.get(need)?.ranks.first());

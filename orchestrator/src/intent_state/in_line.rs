@@ -139,6 +139,14 @@ impl IntentState {
         self.in_line.is_some()
     }
 
+    /// Returns whether it is a job that waits in the queue without any slot.
+    pub(crate) fn is_queued_job(&self) -> bool {
+        self.is_in_line()
+            && self.was_placed
+            && self.placed_slots() == 0
+            && self.slots().any(|index| self.replicas[index].needs_place())
+    }
+
     /// Removes the intent from the line once no replica needs a place.
     pub(super) fn leave_line(&mut self) {
         if self.in_line.is_some()
@@ -151,6 +159,7 @@ impl IntentState {
     /// Brings the entry of the intent up to date.
     pub(super) fn update_line(&mut self, context: &mut Context<'_>) {
         self.leave_line();
+        self.track_queued_job(context);
         context.line.set(self.id, self.in_line.as_ref().map(|in_line| (self.rank(), in_line.need)));
     }
 

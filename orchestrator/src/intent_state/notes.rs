@@ -14,6 +14,9 @@ impl IntentState {
         let is_live = self.target == TargetState::Live && replica.exit.is_none();
         let Some(component) = self.intent.component(&replica.component).filter(|_| is_live) else { return Vec::new() };
         let mut notes = Vec::new();
+        if self.search.has_dropped_worker && replica.slot.is_some() {
+            notes.push(crate::survey::WITHOUT_WORKER.to_owned());
+        }
         if replica.has_only_image_volumes() {
             notes.push(if replica.has_siblings {
                 "it has its own copy of its image's volume, and starts empty elsewhere if its provider fails".to_owned()

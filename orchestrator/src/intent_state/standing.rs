@@ -1,6 +1,6 @@
 //! The states of an intent and its replicas as people say them, each with a sentence about its problem.
 
-use kernel::{NodeId, Quantity, Resources, Span};
+use kernel::{NodeId, Resource, Resources, Span};
 use rear_proto::{
     Code, Refusal,
     workload::{Cause, Image, Reason, Status},
@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     intent::Constraints,
+    survey::amount,
     view::{Condition, Phase, Standing},
 };
 
@@ -78,7 +79,7 @@ impl IntentState {
     }
 
     /// Returns the state of the intent, with the most urgent problem of its replicas.
-    pub(super) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> Standing {
         let (condition, works) = (self.condition(), self.has_working_job());
         // One that has failed by itself explains more than one that was stopped for it.
         let is_cause = |it: &Replica| it.exit.as_ref().is_none_or(|exit| exit.status.cause() != Some(Cause::Lost));
@@ -98,13 +99,15 @@ impl IntentState {
             Condition::Stopped | Condition::Done | Condition::Restarting | Condition::Silent => None,
         });
         let restarts = self.replicas.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum));
-        Standing { condition, restarts, problem }
+        let problem = self.job_wait().map(str::to_owned).or(problem);
+        Standing { condition, restarts, problem, deadline: self.queue_deadline() }
     }
 
     /// Returns the state of a replica; `works` says whether the intent's job has begun.
     pub(super) fn standing_of(&self, replica: &Replica, works: bool) -> Standing {
         let condition = self.condition_of(replica, works);
-        Standing { condition, restarts: replica.course.restarts, problem: self.problem_of(replica, condition) }
+        let problem = self.problem_of(replica, condition);
+        Standing { condition, restarts: replica.course.restarts, problem, deadline: None }
     }
 
     fn condition_of(&self, replica: &Replica, works: bool) -> Condition {
@@ -157,8 +160,7 @@ impl IntentState {
             (Some(Status::Failed { reason }), _) => Some(replica.ending(reason, None)),
             (Some(Status::BackingOff { reason, delay }), _) => Some(replica.ending(reason, Some(*delay))),
             (_, Some(trouble @ Trouble::Refused(_))) if condition == Condition::Failed => {
-                let limit =
-                    Some(self.intent.wait_limit()).filter(|limit| *limit > Span::ZERO && self.contract.is_none());
+                let limit = Some(self.wait_limit()).filter(|limit| *limit > Span::ZERO && self.contract.is_none());
                 let end = limit.map_or_else(String::new, |limit| format!("; gave up after {}", spoken(limit)));
                 Some(self.sentence(replica, trouble) + &end)
             }
@@ -169,6 +171,13 @@ impl IntentState {
 
     pub(super) fn sentence(&self, replica: &Replica, trouble: &Trouble) -> String {
         let name = replica.name_for_people();
+        if let (Trouble::Refused(_), Some(_), Some(survey)) = (trouble, &replica.slot, self.survey()) {
+            match survey {
+                Some(diagnosis) => return diagnosis.to_string(),
+                None if replica.is_held() => return "earlier intents in the queue go first".to_owned(),
+                None => {}
+            }
+        }
         match trouble {
             Trouble::Ended(reason) => replica.ending(reason, None),
             Trouble::Lost(why) => format!("{name} lost its place: {}", cut(why)),
@@ -243,19 +252,8 @@ fn spoken(span: Span) -> String {
 
 /// Returns the resources of a replica as a part of a sentence.
 fn amounts(need: &Resources) -> String {
-    let counted = |amount: Quantity, unit: &str| {
-        let millis = amount.to_millis();
-        let fraction = format!(".{:03}", millis % 1000);
-        let plural = if millis == 1000 { "" } else { "s" };
-        format!("{}{} {unit}{plural}", millis / 1000, fraction.trim_end_matches('0').trim_end_matches('.'))
-    };
-    let parts = [
-        (need.gpu, counted(need.gpu, "GPU")),
-        (need.cpu, counted(need.cpu, "core")),
-        (need.memory, format!("{} of memory", need.memory)),
-        (need.storage, format!("{} of storage", need.storage)),
-    ];
-    let parts: Vec<_> = parts.into_iter().filter(|(amount, _)| !amount.is_zero()).map(|(_, text)| text).collect();
+    let all = [Resource::Gpu, Resource::Cpu, Resource::Memory, Resource::Storage].into_iter();
+    let parts: Vec<_> = all.filter(|it| !need.of(*it).is_zero()).map(|it| amount(it, need.of(it))).collect();
     match parts.split_last() {
         None => "a place".to_owned(),
         Some((last, [])) => last.clone(),

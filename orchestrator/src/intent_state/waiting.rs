@@ -2,19 +2,22 @@
 //!
 //! An intent that hasn't run yet retries after growing pauses, and earlier when an event may have brought capacity. It
 //! holds nothing during a pause, so that two intents never wait for each other's capacity. When its time is over, it
-//! fails for good.
+//! fails for good. So does a job that has run and then finds no capacity for a week; its results stay.
 
 use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};
 
 use super::{
-    IntentState, Why,
+    IntentState, TargetState, UpdateKind, Why,
     backoff::backoff,
     replica::{Replica, State},
+    standing::Trouble,
 };
 use crate::{
     config::Config,
     context::{Context, TimerKind},
+    intent::Intent,
+    survey::Diagnosis,
 };
 
 /// Minimum number of searches in the time that an intent waits; this bounds the pauses.
@@ -22,6 +25,8 @@ const MIN_SEARCHES: u64 = 12;
 /// Divisor that shortens a pause when an event may have brought capacity. The intent doesn't retry immediately, since
 /// many intents may see the same event, and a busy domain has many events.
 const SHORTER_PAUSE_DIVISOR: u64 = 4;
+/// The least time that a job waits after losing its last slot: its lender may be off for a long weekend.
+const REQUEUED_WAIT: Span = Span::secs(7 * 86_400);
 
 /// Progress of the search for the first places.
 #[derive(Debug, Default)]
@@ -30,9 +35,14 @@ pub(super) struct Search {
     refusals: u32,
     /// Earliest time at which an event may trigger a retry.
     soonest: Time,
+    /// Since when a job that has run is back in the queue; after a restart, since then.
+    requeued: Option<Time>,
+    /// The result of the latest survey, which is `None` if a provider had capacity.
+    survey: Option<Option<Diagnosis>>,
+    pub(super) has_dropped_worker: bool,
 }
 
-kernel::rebase!(Search: soonest);
+kernel::rebase!(Search: soonest, requeued);
 
 impl Search {
     pub(super) const fn refusals(&self) -> u32 {
@@ -51,13 +61,66 @@ impl Search {
 }
 
 impl IntentState {
-    pub(super) fn end_of_wait(&self) -> Time {
-        self.arrived + self.intent.wait_limit()
+    pub(super) fn wait_limit(&self) -> Span {
+        self.intent.wait_limit().max(self.search.requeued.map_or(Span::ZERO, |_| REQUEUED_WAIT))
     }
 
-    /// Returns the time until the intent gives up, if it looks for its first place.
+    pub(super) fn end_of_wait(&self) -> Time {
+        self.search.requeued.unwrap_or(self.arrived) + self.wait_limit()
+    }
+
+    /// Returns when the intent gives up waiting for capacity.
+    pub(super) fn queue_deadline(&self) -> Option<Time> {
+        ((!self.has_run || self.search.requeued.is_some()) && self.lacks_place()).then(|| self.end_of_wait())
+    }
+
+    /// Returns the time until the intent gives up.
     pub(crate) fn remaining_wait(&self, now: Time) -> Option<Span> {
-        (!self.has_run && self.lacks_place()).then(|| now.until(self.end_of_wait()))
+        self.queue_deadline().map(|deadline| now.until(deadline))
+    }
+
+    /// Starts or ends the wait of a job, after any event. A job that has failed keeps its explanation.
+    pub(super) fn track_queued_job(&mut self, context: &mut Context<'_>) {
+        if self.target != TargetState::Live || self.job.is_none() {
+            return;
+        }
+        let is_queued = self.is_queued_job();
+        self.search.survey.take_if(|_| !is_queued);
+        // Giving up must not abandon results at a provider, or stop other workloads.
+        let is_idle = |replica: &Replica| replica.slot.is_some() && !replica.awaits_data() || replica.is_service();
+        if is_queued && self.has_run && self.replaced.is_empty() && self.replicas.iter().all(is_idle) {
+            if self.search.requeued.is_none() || !context.timers.has(&self.timer(TimerKind::EndOfWait)) {
+                self.search.requeued = Some(context.now);
+                self.set_wait_timer(context);
+            }
+        } else if self.search.requeued.take().is_some() {
+            self.cancel_wait_timer(context);
+        }
+    }
+
+    pub(crate) const fn survey(&self) -> Option<&Option<Diagnosis>> {
+        self.search.survey.as_ref()
+    }
+
+    pub(crate) fn note_survey(&mut self, context: &mut Context<'_>, diagnosis: Option<Diagnosis>) {
+        if diagnosis.is_none() {
+            self.retry_sooner(context);
+        }
+        (self.search.survey, self.changed) = (Some(diagnosis), true);
+    }
+
+    /// Returns whether no task has run, so that the job can change without losing results.
+    pub(crate) fn is_untouched(&self) -> bool {
+        !self.has_run && self.tasks().is_some_and(|tasks| tasks.succeeded + tasks.failed == 0)
+    }
+
+    /// Replaces the job with its `plain` form, which keeps the deadline.
+    pub(crate) fn drop_worker(&mut self, context: &mut Context<'_>, plain: Intent) {
+        let arrived = self.arrived;
+        match self.update(context, plain, UpdateKind::Submission { deletes_data: false }) {
+            Ok(()) => (self.arrived, self.search.has_dropped_worker) = (arrived, true),
+            Err(_) => self.search.survey = Some(None),
+        }
     }
 
     /// Sets the timer for the end of the wait.
@@ -163,7 +226,7 @@ impl IntentState {
     /// Handles the end of the time to wait for capacity.
     pub(crate) fn wait_expired(&mut self, context: &mut Context<'_>) {
         let is_held = !self.has_run && self.is_in_line() && !self.replicas.iter().any(Replica::may_get_capacity);
-        if !self.was_placed || is_held {
+        if !self.was_placed || is_held || self.search.requeued.is_some() {
             self.fail_wait(context);
         }
     }
@@ -172,7 +235,12 @@ impl IntentState {
     pub(super) fn fail_wait(&mut self, context: &mut Context<'_>) {
         let mut why =
             self.reason.take().unwrap_or_else(|| "the node stopped before it found capacity".to_owned().into());
-        let limit = self.intent.wait_limit();
+        if let Some((_, slot)) = self.shown().find(|(_, replica)| replica.slot.is_some())
+            && let Some(trouble @ Trouble::Refused(_)) = &slot.course.trouble
+        {
+            why.text = self.sentence(slot, trouble);
+        }
+        let limit = self.wait_limit();
         if limit > Span::ZERO {
             why.text = format!("{}; gave up after {limit}", why.text);
         }

@@ -8,13 +8,31 @@ use rear_proto::workload::Status;
 use super::Manager;
 use crate::{
     intent_state::{IntentState, State},
-    view::{Condition, Event, Running},
+    view::{Condition, Event, Running, Standing},
 };
 
 impl Manager {
     /// Returns the state of each intent that is not deleted.
     pub fn conditions(&self) -> impl Iterator<Item = Condition> {
         self.intents.values().map(IntentState::condition).filter(|it| *it != Condition::Deleted)
+    }
+
+    /// Returns the jobs that have not ended, oldest first.
+    pub fn unfinished_jobs(&self) -> Vec<IntentId> {
+        let jobs = self.known().filter(|(_, state)| state.tasks().is_some_and(|tasks| !tasks.has_ended));
+        let mut jobs: Vec<_> = jobs.collect();
+        jobs.sort_by_key(|(_, state)| state.number());
+        jobs.into_iter().map(|(id, _)| id).collect()
+    }
+
+    /// Returns whether the live job with this name has workers.
+    pub fn has_workers(&self, name: &str) -> Option<bool> {
+        self.live().filter(|(_, it)| it.name == name).find_map(|(_, it)| Some(it.job()?.1.worker.is_some()))
+    }
+
+    /// Returns the state of an intent; cheaper than [`intent`](Self::intent).
+    pub fn standing(&self, id: &IntentId) -> Option<Standing> {
+        self.intents.get(id).map(IntentState::standing)
     }
 
     /// Returns the latest events of an intent, oldest first.

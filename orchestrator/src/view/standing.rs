@@ -52,6 +52,8 @@ pub struct Standing {
     pub restarts: u32,
     /// The cause that keeps it from running, as a sentence.
     pub problem: Option<String>,
+    /// When an intent in the queue gives up.
+    pub deadline: Option<Time>,
 }
 
 /// An event in the life of an intent.

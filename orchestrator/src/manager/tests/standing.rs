@@ -16,7 +16,7 @@ impl Harness {
     }
 
     fn says(&self) -> (Condition, u32, String) {
-        let Standing { condition, restarts, problem } = self.view().standing;
+        let Standing { condition, restarts, problem, .. } = self.view().standing;
         (condition, restarts, problem.unwrap_or_default())
     }
 

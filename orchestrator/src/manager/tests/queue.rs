@@ -1,0 +1,152 @@
+//! Jobs in the queue: the reason for their wait, their workers, and their deadline.
+
+use kernel::{DomainKey, FlavourId, Quantity, Resources};
+use rear_proto::{
+    Flavour,
+    flavour::{Domain, K8Slice, Kind, Partitionable, Party, Policies},
+    operator::Quota,
+    price::{Period, Price},
+    tasks::{Attempt, Progress, TaskEnd},
+};
+
+use super::{
+    waiting::{looked_up, refuse},
+    *,
+};
+use crate::{
+    messages::{Control, JobOrder, SlotNews},
+    survey::{Access, Offer, Provider, WITHOUT_WORKER},
+};
+
+const DAY: Span = Span::secs(86_400);
+
+fn job(fields: &str) -> Intent {
+    let tasks = "tasks: {count: 2, atOnce: 1}";
+    let spec = format!("workloads: [{{name: a, image: box, resources: {{cpu: 2, memory: 1Gi}}, {tasks}, {fields}}}]");
+    let text = format!("{{apiVersion: tombolo/v1, kind: Intent, metadata: {{name: test}}, spec: {{{spec}}}}}");
+    parse(&text).unwrap().resolve(|_| Err(())).unwrap()
+}
+
+fn queued(intent: Intent) -> Harness {
+    let mut harness = Harness::new();
+    let requests = harness.submit_intent(intent);
+    refuse(&mut harness, &requests);
+    harness
+}
+
+fn cores(cpu: u64) -> Resources {
+    let plenty = Quantity::bytes(8 << 30);
+    Resources {
+        cpu: Quantity::units(cpu),
+        memory: plenty,
+        storage: plenty,
+        pods: Quantity::units(8),
+        gpu: Quantity::ZERO,
+    }
+}
+
+fn absent(access: Access) -> Provider {
+    Provider { name: "ben".to_owned(), access, ..Provider::default() }
+}
+
+fn offering(runtimes: &str, total: u64, free: u64, limit: Option<u64>) -> Provider {
+    let flavour = Flavour {
+        id: FlavourId([1; 16]),
+        origin: FlavourId([1; 16]),
+        epoch: Default::default(),
+        owner: PROVIDER,
+        domain: Domain { key: DomainKey([1; 32]), name: "ben".to_owned() },
+        provider: Party { node: PROVIDER, addresses: Vec::new() },
+        kind: Kind::K8Slice(K8Slice {
+            runtimes: runtimes.split(' ').map(str::to_owned).collect(),
+            ..K8Slice::default()
+        }),
+        base: cores(total),
+        available: cores(free),
+        properties: Default::default(),
+        policies: Policies { partitionable: Some(Partitionable::default()), aggregatable: None },
+        price: Price { amount: rate().amount, currency: rate().currency, period: Period::Hour, priced: Vec::new() },
+        location: None,
+        expires_in: DAY,
+    };
+    let offer = Offer { flavour, round_trip_ms: None, limit: Some(limit.map_or(Quota::whole().limit, cores)) };
+    Provider { offers: vec![offer], ..absent(Access::Open) }
+}
+
+fn survey(harness: &mut Harness, providers: &[Provider]) -> Vec<Effect> {
+    harness.handle(Input::Control { ticket: Ticket(2), id: ID, control: Control::Survey(providers.into()) })
+}
+
+#[test]
+fn survey_gives_every_job_in_the_queue_the_true_reason() {
+    let (mut harness, id) = (queued(job("out: results")), IntentId([99; 16]));
+    harness.handle(Input::Submit { ticket: Ticket(1), id, intent: job("out: results"), contract: None });
+    assert_eq!(harness.manager.jobs_to_survey(), [(ID, true)]);
+    let too_large = "it can never fit the loan from ben: a task needs 2 cores, but the limit is cpu=1 ";
+    for (provider, reason) in [
+        (absent(Access::Offline), "ben is offline"),
+        (offering("oci tasks", 4, 1, None), "ben is full (not enough free cores)"),
+        (offering("oci tasks", 4, 1, Some(2)), "ben is full, or the loan's limit is reached"),
+        (offering("oci tasks", 4, 1, Some(1)), too_large),
+        (Provider { limits: vec![cores(1)], ..absent(Access::Offline) }, too_large),
+        (Provider { limits: vec![cores(1), cores(2)], ..absent(Access::Offline) }, "ben is offline"),
+        (offering("oci tasks", 1, 1, None), "it can never fit on ben: a task needs 2 cores, but the offer has 1 core"),
+        (offering("wasm", 4, 4, None), "ben can't run containers"),
+        (offering("oci", 4, 4, None), "ben can't run jobs with files"),
+    ] {
+        survey(&mut harness, &[provider]);
+        for id in [ID, id] {
+            let problem = harness.manager.standing(&id).unwrap().problem.unwrap();
+            assert!(problem.starts_with(reason), "{problem}");
+        }
+    }
+    assert_eq!(harness.manager.jobs_to_survey(), [(ID, false)]);
+}
+
+#[test]
+fn job_keeps_its_worker_until_only_a_cluster_turns_up() {
+    let mut harness = queued(job(""));
+    let (cluster, deadline) = (offering("oci", 4, 4, None), harness.view().standing.deadline);
+    harness.now = harness.now + Span::millis(10);
+    survey(&mut harness, &[absent(Access::Offline)]);
+    survey(&mut harness, &[offering("oci tasks", 4, 0, None), cluster.clone()]);
+    assert_eq!(harness.manager.has_workers("test"), Some(true));
+    assert_eq!(looked_up(&survey(&mut harness, &[cluster])).len(), 1);
+    assert_eq!((harness.manager.has_workers("test"), harness.view().standing.deadline), (Some(false), deadline));
+    assert_eq!(harness.view().workloads[0].notes, [WITHOUT_WORKER]);
+}
+
+#[test]
+fn job_that_gives_up_remembers_why() {
+    let mut harness = queued(job(""));
+    survey(&mut harness, &[absent(Access::Offline)]);
+    harness.now = harness.now + DAY;
+    assert_eq!(harness.view().standing.deadline, Some(harness.now));
+    harness.wake();
+    harness.restart();
+    assert_eq!(harness.view().reason.as_deref(), Some("ben is offline; gave up after 1d"));
+}
+
+#[test]
+fn job_that_loses_its_slots_gives_up_after_a_week_and_keeps_its_results() {
+    let mut harness = Harness::new();
+    let request = harness.submit_intent(job(""))[0];
+    harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
+    harness.handle(ready(request, 1));
+    harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
+    let end = TaskEnd { attempt: Attempt::first(1), failure: None, duration: Span::secs(1) };
+    for news in [SlotNews::Connected { connection: 1, progress: Progress::default() }, SlotNews::Ended(end)] {
+        harness.handle(Input::Control { ticket: Ticket(2), id: ID, control: Control::Report(vec![(request, news)]) });
+    }
+    let requests = looked_up(&harness.handle(ended(request)));
+    refuse(&mut harness, &requests);
+    harness.now = harness.now + DAY.times(7);
+    assert_eq!(harness.view().standing.deadline, Some(harness.now));
+    assert!(!harness.wake().iter().any(|effect| matches!(effect, Effect::Job(JobOrder::Forget { .. }))));
+    assert_eq!((harness.view().phase, harness.view().tasks.unwrap().succeeded), (Phase::Failed, 1));
+
+    let retry = Input::Control { ticket: Ticket(2), id: ID, control: Control::RetryTasks(Default::default()) };
+    let requests = looked_up(&harness.handle(retry));
+    refuse(&mut harness, &requests);
+    assert_eq!(harness.view().standing.deadline, Some(harness.now + DAY.times(7)));
+}
