@@ -82,6 +82,11 @@ impl ChangeLog {
         changes.intents.get(intent).copied().unwrap_or_else(|| self.first.max(changes.forgotten))
     }
 
+    /// Returns a receiver that learns of every change.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
+        self.latest.subscribe()
+    }
+
     /// Returns whether a number belongs to this run.
     fn knows(&self, number: u64) -> bool {
         (self.first..=*self.latest.borrow()).contains(&number)

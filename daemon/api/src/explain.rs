@@ -15,7 +15,7 @@ use discovery::messages::{Discovered, Why};
 use kernel::{DomainKey, IntentId, NodeId, Time};
 use orchestrator::{IntentView, Need, Phase};
 use rear_proto::{
-    Flavour, Selector,
+    Code, Flavour, Selector,
     local::Candidate,
     selector::{Bounds, Filter},
 };
@@ -79,12 +79,13 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         workloads.push(ExplainedWorkload { paths, ..workload(state, selector, replicas, nodes, &view).await? });
     }
     let position = state.0.agent.read(move |managers, _| managers.orchestrator.positions().remove(&id)).await?;
+    let lacks_offer = view.tasks.is_some() && view.refusal() == Some(Code::Unavailable);
     Ok(axum::Json(Explanation {
         id,
         phase: view.phase.name().into(),
         refusal: view.refusal().map(|code| code.name().into()),
         name: view.name,
-        reason: view.reason,
+        reason: view.standing.problem.filter(|_| lacks_offer).or(view.reason),
         waited_s: wait.map(|(waited, _)| waited.as_secs()),
         remaining_s: wait.and_then(|(_, remaining)| remaining).map(|remaining| remaining.as_secs()),
         position: position.map(daemon_views::jobs::position),

@@ -24,6 +24,7 @@ mod list;
 mod loans;
 mod logs;
 mod manifests;
+mod naming;
 mod networks;
 mod openapi;
 mod operation;
@@ -39,6 +40,7 @@ mod runnable;
 mod scale;
 mod submission;
 mod subscriptions;
+mod survey;
 mod tokens;
 mod ui;
 mod usage;
@@ -141,7 +143,7 @@ struct Inner {
     versions: watched::Versions,
     reader: reader::Reader,
     history: std::sync::Mutex<history::History>,
-    /// Held while an application finds its name.
+    /// Held while an application or a job finds its name.
     applying: tokio::sync::Mutex<()>,
     /// Held while `tombolo doctor` runs, so that callers start one process at a time.
     checking: tokio::sync::Mutex<()>,
@@ -189,6 +191,7 @@ impl State {
 pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken) {
     let watching = tokio::spawn(events::follow(state.clone()));
     let measuring = tokio::spawn(usage::follow(state.clone()));
+    let surveying = tokio::spawn(survey::follow(state.clone()));
     // Served as it is, a router would copy all its routes for each connection.
     let router = router(state).into_make_service();
     let ended = stop.clone();
@@ -202,6 +205,7 @@ pub async fn serve(listener: TcpListener, state: State, stop: CancellationToken)
     }
     watching.abort();
     measuring.abort();
+    surveying.abort();
 }
 
 /// Serves only the metrics, until stopped.

@@ -9,7 +9,7 @@ use orchestrator::{
     intent::{DataRules, Image, Intent},
     parse,
 };
-use rear_proto::{library::Reference, tasks::WORKERS};
+use rear_proto::library::Reference;
 use runtime::CacheError;
 use serde_json::Value;
 
@@ -31,7 +31,7 @@ pub(crate) async fn read(state: &State, posted: Value) -> Result<Intent, Problem
 }
 
 /// Finds the images and files of an intent in the library, and notes which images its other references mean on this machine.
-/// A job without files does without workers if no offer has them. Refuses networks that this domain does not belong to.
+/// A job without files does without workers if only providers without them suit it. Refuses networks that this domain does not belong to.
 pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Problem> {
     super::networks::check(state, intent).await?;
     if let Some(library) = &state.0.library {
@@ -40,7 +40,7 @@ pub(super) async fn pin(state: &State, intent: &mut Intent) -> Result<(), Proble
         let components = intent.workloads.iter_mut().filter(|it| matches!(it.workload.image, Image::Wasm { .. }));
         components.for_each(|it| it.workload.data = DataRules::default());
     }
-    if intent.can_do_without_worker() && !super::runnable::is_offered(state, WORKERS).await? {
+    if intent.can_do_without_worker() && super::runnable::lacks_workers(state, intent).await? {
         intent.drop_worker();
     }
     note_images(state, intent).await
@@ -78,7 +78,7 @@ fn movable(image: &Image) -> Vec<String> {
     all.into_iter().filter(|image| !image.contains('@') && !Reference::is_one(image)).collect()
 }
 
-async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
+pub(super) async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {
     if posted.get("apiVersion").is_none() {
         return serde_json::from_value(posted).map_err(|error| Problem::malformed(format!("invalid body: {error}")));
     }

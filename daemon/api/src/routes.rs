@@ -16,7 +16,7 @@ use daemon_http::{
     problem::Problem,
 };
 use daemon_views::{page::Page, tables as view};
-use kernel::{Digest, Key, NodeId, Quantity, Resources, Span, Time};
+use kernel::{Digest, Key, NodeId, Quantity, Resources, Span};
 use rear::offer::Offer;
 use rear_proto::{Code, Mode, Refusal, Selector, library, membership::Role};
 use schemars::JsonSchema;
@@ -160,16 +160,15 @@ pub(crate) async fn upload_bundle(Extract(state): Extract<State>, Raw(bytes): Ra
 
 pub(crate) async fn submit(
     Extract(state): Extract<State>,
-    UrlQuery(query): UrlQuery<schema::SubmitQuery>,
+    UrlQuery(query): UrlQuery<schema::CreateQuery>,
     Json(body): Json<SubmitBody>,
-) -> Answer<Submitted> {
+) -> Answer<schema::Created> {
     let contract = match &body.contract {
         Some(id) => Some(resolve::contract(&state, id).await?),
         None => None,
     };
-    let intent = posted_intent::read(&state, body.intent).await?;
-    check_images(&state, &intent).await?;
-    Ok(axum::Json(Submitted { id: super::submission::submit(&state, intent, contract, query.delete_data).await? }))
+    let intent = posted_intent::parsed(&state, body.intent).await?;
+    super::submission::create(&state, intent, contract, query).await.map(axum::Json)
 }
 
 /// Changes a live intent.
@@ -313,6 +312,7 @@ pub(crate) async fn offer(
         orchestrator::intent::ALL_PORTS,
         orchestrator::intent::UDP,
         rear_proto::tasks::WORKERS,
+        rear_proto::tasks::WORKERS_2,
         rear_proto::pod::COMPOSE,
     ];
     let known = state.0.agent.read(move |managers, _| words.map(|word| managers.vfabric.runs(word).then_some(word)));
@@ -497,6 +497,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use axum::body::Bytes;
+    use kernel::Time;
     use runtime::{Cache, CacheLimits};
 
     use super::*;

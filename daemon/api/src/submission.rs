@@ -5,12 +5,52 @@ use std::time::Duration;
 use agent::Command;
 use daemon_http::problem::Problem;
 use kernel::{ContractId, IntentId};
-use orchestrator::{Phase, intent::Intent, messages::Control};
+use orchestrator::{
+    Phase,
+    intent::Intent,
+    messages::Control,
+    survey::{Diagnosis, WITHOUT_WORKER},
+};
 
-use super::{State, posted_intent};
+use super::{
+    State, naming, posted_intent,
+    runnable::check_images,
+    schema::{CreateQuery, Created},
+};
 
 /// How long to follow an intent until it runs: enough to pull a large image.
 const START_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// Checks, names and submits a posted intent.
+pub(super) async fn create(
+    state: &State,
+    mut intent: Intent,
+    contract: Option<ContractId>,
+    query: CreateQuery,
+) -> Result<Created, Problem> {
+    let had_worker = intent.worker_mut().is_some();
+    posted_intent::pin(state, &mut intent).await?;
+    check_images(state, &intent).await?;
+    let mut notes = Vec::from_iter((had_worker && intent.worker_mut().is_none()).then(|| WITHOUT_WORKER.to_owned()));
+    if intent.job().is_some() {
+        let providers = state.0.agent.read(daemon_views::survey::providers).await?;
+        notes.extend(Diagnosis::of(&intent, &providers).filter(Diagnosis::is_permanent).map(|it| it.to_string()));
+    }
+    // Of two calls at the same time, the second one must see the name of the first.
+    let turn = if query.unique_name || intent.job().is_some() { Some(state.0.applying.lock().await) } else { None };
+    if turn.is_some() {
+        let all = state.0.reader.intents().await?;
+        if query.unique_name {
+            naming::make_unique(&mut intent, &Vec::from_iter(all.views().map(|view| &*view.name)));
+        }
+        let namesakes = all.views().filter(|view| view.name == intent.name && view.phase != Phase::Deleted);
+        let earlier = namesakes.max_by_key(|view| view.arrived).map(|view| view.id);
+        notes
+            .extend(earlier.map(|id| format!("this name is already in use; refer to the earlier job by its id, {id}")));
+    }
+    let name = Some(intent.name.clone());
+    Ok(Created { id: submit(state, intent, contract, query.delete_data).await?, name, notes })
+}
 
 /// Submits an intent, and returns its new id. With `deletes_data`, it doesn't take over the volumes of an ended one.
 pub(super) async fn submit(

@@ -53,12 +53,12 @@ export const Sign = ({ path }) =>
 export const Badge = ({ state }) =>
   html`<span class=${`badge is-${state}`}><${Sign} path=${STATES[state]?.[1]} />${wordOf(state)}</span>`;
 
-/** Writes the restarts of an intent, its position in the line, and the counts of its tasks. */
+/** Writes the restarts of an intent, its position in the queue, and the counts of its tasks. */
 export function progress({ restarts, position, tasks }) {
   const isJob = tasks?.count > 1;
   return [
     restarts > 0 && count(restarts, "restart"),
-    position && `number ${position.number} in line`,
+    position && `number ${position.number} in the queue`,
     position?.startsAt > Date.now() && `starts ${relative(position.startsAt)}`,
     isJob && `${tasks.succeeded} of ${count(tasks.count, "task")} succeeded`,
     isJob && tasks.failed > 0 && `${tasks.failed} failed`,

@@ -53,6 +53,9 @@ pub struct Intent {
     /// Its position while it waits for capacity, and left out otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<Position>,
+    /// When it gives up waiting for capacity, in milliseconds since 1970; left out if it isn't waiting, or never gives up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue_deadline: Option<Time>,
     /// The duration of each phase.
     pub phases_ms: Phases,
     /// The steps taken for it, in order of time; left out in the list of intents.
@@ -161,6 +164,18 @@ pub struct SubmitQuery {
     pub delete_data: bool,
 }
 
+/// The query of `POST /v1/intents`.
+#[derive(Debug, Clone, Copy, Default, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CreateQuery {
+    /// Whether to delete the data that an ended intent of the same name has left.
+    #[serde(default)]
+    pub delete_data: bool,
+    /// Whether to use the next free number if the name is taken, such as `train-2` for `train-1`.
+    #[serde(default)]
+    pub unique_name: bool,
+}
+
 /// The query of a deletion.
 #[derive(Debug, Clone, Copy, Default, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -249,7 +264,19 @@ pub struct SubmitBody {
     pub contract: Option<String>,
 }
 
-/// The response to the submission, deletion or restoration of an intent.
+/// The response to the submission of an intent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Created {
+    /// The intent's id.
+    pub id: IntentId,
+    /// Its name.
+    pub name: Option<String>,
+    /// Warnings about a job, a sentence each; left out if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+}
+
+/// The response to the change, deletion or restoration of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Submitted {
     /// The intent's id.

@@ -83,12 +83,13 @@ pub use federator::{Federator, FederatorBody, OwnFederator, Secret};
 pub use flavours::{Aggregatable, Characteristics, Flavour, Location, OfferBody, Partitionable, Policies, Properties};
 pub use gpus::{Gpu, GpuReadings, ReplicaGpu};
 pub use intents::{
-    Address, ApplicationBody, Applied, DeleteQuery, Endpoint, Intent, IntentEvent, KeptData, Phases, PlannedWorkload,
-    ScaleBody, Silent, Step, SubmitBody, SubmitQuery, Submitted, SubmittedIntent, Uploaded, Workload,
+    Address, ApplicationBody, Applied, CreateQuery, Created, DeleteQuery, Endpoint, Intent, IntentEvent, KeptData,
+    Phases, PlannedWorkload, ScaleBody, Silent, Step, SubmitBody, SubmitQuery, Submitted, SubmittedIntent, Uploaded,
+    Workload,
 };
 pub use jobs::{
-    FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RunningTask, TaskOutput, TaskResult,
-    Tasks,
+    Checkpoint, FailedTask, Failure, InputBody, JobInput, Position, ResultArchive, Results, RetryBody, RunningTask,
+    StoredResults, TaskOutput, TaskResult, Tasks,
 };
 pub use library::{
     CheckRevisionBody, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody,
@@ -110,7 +111,7 @@ pub use reservations::{Reservation, ReserveBody};
 pub use routers::Router;
 pub use rows::Row;
 pub use sessions::{ExchangeBody, ResumeBody, Session, SessionBody, SessionCode};
-pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, Warning};
+pub use status::{Domain, DuplicateNode, FederationState, NamedIntent, PeerSupernode, Status, UnfinishedJob, Warning};
 pub use subscriptions::{Changes, SubscribeBody, Subscription, SubscriptionChanged};
 pub use tokens::{NewToken, Revoked, Scope, Token, TokenBody};
 pub use usage::{Capacity, Lending, NodePoint, ReplicaUsage, Usage, UsagePoint};

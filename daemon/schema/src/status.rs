@@ -59,6 +59,12 @@ pub struct Status {
     /// Their numbers by their `state`, without deleted ones.
     #[serde(default)]
     pub states: BTreeMap<String, usize>,
+    /// Number of its jobs that have not ended, whether or not a command is following them.
+    #[serde(default)]
+    pub unfinished_jobs: usize,
+    /// The oldest ten of those jobs.
+    #[serde(default)]
+    pub jobs: Vec<UnfinishedJob>,
     /// Number of ended contracts and intents whose data it keeps.
     #[serde(default)]
     pub kept: usize,
@@ -78,6 +84,19 @@ pub struct Status {
     pub turned_away: u64,
     /// The version of the program.
     pub version: EnumValue,
+}
+
+/// A job that has not ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct UnfinishedJob {
+    /// The id of its intent.
+    pub id: IntentId,
+    /// Its name.
+    pub name: String,
+    /// Its state, as for intents.
+    pub state: EnumValue,
+    /// What it is waiting for, as a sentence for people.
+    pub problem: Option<String>,
 }
 
 /// The domain of a node.

@@ -9,5 +9,6 @@ pub mod jobs;
 mod kept;
 pub mod page;
 pub mod providers;
+pub mod survey;
 pub mod tables;
 pub mod warnings;

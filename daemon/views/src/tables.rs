@@ -27,6 +27,9 @@ use super::{
 };
 use crate::{connections::Connections, federations};
 
+/// The most jobs that the status lists, so that it fits on a screen.
+const LISTED_JOBS: usize = 10;
+
 /// Details of the node that the agent doesn't know; the host adds them to the status.
 pub struct Host {
     pub id: NodeId,
@@ -50,6 +53,11 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
     });
     let mut warnings = warnings(managers, now, own.iter().flat_map(|own| own.warnings.clone()));
     warnings.extend(host.repaired.clone());
+    let jobs = managers.orchestrator.unfinished_jobs();
+    let job = |id| {
+        let (name, standing) = (managers.orchestrator.name(&id)?.to_owned(), managers.orchestrator.standing(&id)?);
+        Some(schema::UnfinishedJob { id, name, state: standing.condition.name().into(), problem: standing.problem })
+    };
     small([schema::Status {
         id: host.id,
         name: managers.federation.name(&host.id).map(str::to_owned),
@@ -66,6 +74,8 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         supernodes: supernodes(managers, own.as_ref().map(|own| own.node)),
         partners: managers.federation.partners(now).count(),
         federations: federations::states(managers),
+        unfinished_jobs: jobs.len(),
+        jobs: jobs.into_iter().take(LISTED_JOBS).filter_map(job).collect(),
         catalogued: managers.discovery.catalogued(),
         contracts: managers.contract.contracts().filter(|contract| contract.state.is_live()).count(),
         intents: managers.orchestrator.count(),
@@ -452,6 +462,7 @@ pub fn listed(view: &IntentView) -> schema::Intent {
         kept: kept.collect(),
         tasks: view.tasks.as_ref().map(crate::jobs::tasks),
         position: view.position.map(crate::jobs::position),
+        queue_deadline: view.standing.deadline,
         phases_ms: schema::Phases {
             discover: duration("discover"),
             reserve: duration("reserve"),

@@ -1,0 +1,99 @@
+//! Collects what this node knows about its providers, for a [survey](orchestrator::survey).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use agent::Managers;
+use federation::messages::PartnerView;
+use kernel::{DomainKey, NodeId, Resources, Time};
+use orchestrator::survey::{Access, Offer, Provider};
+use rear_proto::{
+    Flavour,
+    flavour::{Kind, Partitionable},
+    membership::Role,
+    operator::Quota,
+};
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Seller {
+    Domain(DomainKey),
+    Member(NodeId),
+}
+
+/// Returns this node, unless it never offers anything, and all other providers.
+pub fn providers(managers: &Managers, now: Time) -> Vec<Provider> {
+    this_node(managers).into_iter().chain(others(managers, now)).collect()
+}
+
+/// Returns the partners, the other members, and any other domain with a known offer.
+pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
+    let Managers { federation, discovery, .. } = managers;
+    let named = |name| Provider { name, ..Provider::default() };
+    let partners = crate::tables::partner_names(managers, now).into_iter();
+    let mut all: BTreeMap<_, _> = partners.map(|(key, name)| (Seller::Domain(key), named(name))).collect();
+    all.extend(federation.partners(now).map(|it| (Seller::Domain(it.domain.key), partner(managers, it))));
+    for member in federation.members().filter(|member| !member.revoked && member.role != Role::Catalogue) {
+        let access = if member.connected { Access::Open } else { Access::Offline };
+        let name = member.name.unwrap_or_else(|| member.node.short());
+        all.insert(Seller::Member(member.node), Provider { access, ..named(name) });
+    }
+    let own = federation.status(now).map(|own| own.domain.key);
+    let down: BTreeSet<_> = discovery.endpoints().filter(|it| !it.up).map(|it| it.node).collect();
+    for view in discovery.candidates(now) {
+        let Flavour { id, owner, provider, domain, .. } = view.flavour;
+        if !runs_workloads(view.flavour) || down.contains(&provider.node) {
+            continue;
+        }
+        let limit = match discovery.zone_of(&provider.node, *id) {
+            Some(zone) => limits(managers, domain.key).remove(zone),
+            None => Some(Quota::whole().limit),
+        };
+        let seller = if own == Some(domain.key) {
+            all.entry(Seller::Member(*owner)).or_insert_with(|| named(owner.short()))
+        } else {
+            all.entry(Seller::Domain(domain.key)).or_insert_with(|| named(domain.name.clone()))
+        };
+        if seller.access != Access::Suspended {
+            seller.offers.push(Offer { flavour: view.flavour.clone(), round_trip_ms: view.round_trip_ms, limit });
+        }
+    }
+    all.into_values().collect()
+}
+
+fn this_node(managers: &Managers) -> Option<Provider> {
+    let offer = |mut flavour: Flavour| {
+        // A node can take any amount of its own capacity.
+        flavour.policies.partitionable = Some(Partitionable::default());
+        Offer { flavour, round_trip_ms: Some(0), limit: Some(Quota::whole().limit) }
+    };
+    let offers: Vec<_> = managers.rear.flavours().filter(runs_workloads).map(offer).collect();
+    let access = if managers.rear.is_draining() { Access::Draining } else { Access::Open };
+    let is_provider = !offers.is_empty() || access == Access::Draining;
+    is_provider.then(|| Provider { name: "this node".to_owned(), access, limits: Vec::new(), offers })
+}
+
+fn partner(managers: &Managers, view: PartnerView) -> Provider {
+    let limits: Vec<_> = limits(managers, view.domain.key).into_values().collect();
+    let access = if managers.federation.role() != Role::Supernode {
+        // Only supernodes talk to partners.
+        Access::Unknown
+    } else if view.ban_reason.is_some() || view.grants_access == Some(false) {
+        Access::Suspended
+    } else if view.supernodes.iter().all(|(_, is_connected)| !is_connected) {
+        Access::Offline
+    } else if limits.is_empty() {
+        Access::Unshared
+    } else {
+        Access::Open
+    };
+    Provider { name: view.name, access, limits, offers: Vec::new() }
+}
+
+/// Returns this domain's limits at a partner, by zone.
+fn limits(managers: &Managers, partner: DomainKey) -> BTreeMap<&str, Resources> {
+    let Some(link) = managers.federation.interconnect().link(&partner) else { return BTreeMap::new() };
+    link.offered().filter_map(|(zone, _)| Some((zone.as_str(), link.granted(zone)?.quota.limit))).collect()
+}
+
+const fn runs_workloads(flavour: &Flavour) -> bool {
+    matches!(flavour.kind, Kind::K8Slice(_))
+}
