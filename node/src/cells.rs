@@ -203,16 +203,18 @@ pub(crate) fn silence(Silent { node, since, until }: &Silent) -> String {
     format!("silent: {node} has not answered for {lasts}{}", until.unwrap_or_default())
 }
 
-/// Says where an intent is in the line, and when it may start.
+/// Says where an intent is in the queue, and when it may start.
 pub(crate) fn position(Position { number, starts_at }: &Position) -> String {
     let left = starts_at.map(|time| clock::wall().until(time).rounded()).filter(|left| left.as_secs() > 0);
-    format!("number {number} in line{}", left.map(|left| format!(", starts in about {left}")).unwrap_or_default())
+    format!("number {number} in the queue{}", left.map(|left| format!(", starts in about {left}")).unwrap_or_default())
 }
 
-/// Says where a waiting intent is in the line, and why it waits.
+/// Says where a waiting intent is in the queue, why it waits, and for how long.
 pub(crate) fn waiting(intent: &Intent) -> Option<String> {
     let reason = problem(intent).map(|problem| format!(": {problem}"));
-    Some(position(intent.position.as_ref()?) + &reason.unwrap_or_default())
+    let left = intent.queue_deadline.map(|deadline| duration(clock::wall().until(deadline).as_secs()));
+    let deadline = left.map(|left| format!("; gives up in {left}"));
+    Some(position(intent.position.as_ref()?) + &reason.unwrap_or_default() + &deadline.unwrap_or_default())
 }
 
 /// Returns the addresses of an intent's ports. Earlier daemons have only those of single replicas.

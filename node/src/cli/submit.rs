@@ -16,7 +16,7 @@ use std::{
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueHint};
 use daemon::{
-    api::schema::{ApiError, ApplicationBody, Applied, SubmitBody, Submitted},
+    api::schema::{ApiError, ApplicationBody, Applied, Created, SubmitBody},
     data_dir::home,
     documents::{self, Described, Origin, Source},
     text,
@@ -187,7 +187,8 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
                 client.post("/v1/intents", &SubmitBody { intent: value, contract: contract.clone() }).await?
             }
         };
-        let Submitted { id } = read(&response)?;
+        let Created { id, notes, .. } = read(&response)?;
+        notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {}", note.cell())));
         if args.delete_data {
             delete_data(&client, id).await?;
         }

@@ -15,7 +15,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use kernel::Span;
 
 use crate::cli::{
-    cells::{Cell, short_node_id, silence, waiting},
+    cells::{Cell, problem, short_node_id, silence, waiting},
     exit::OWN_ERROR,
     names, terminal,
 };
@@ -35,11 +35,18 @@ pub(super) struct Progress {
     /// The reason and the tenth that were printed last.
     last: (Option<String>, u32),
     addresses: BTreeSet<String>,
+    notes: BTreeSet<String>,
 }
 
 impl Progress {
     pub(super) fn new() -> Self {
-        Self { bar: None, watch: Stopwatch::start(), last: (None, 0), addresses: BTreeSet::new() }
+        Self {
+            bar: None,
+            watch: Stopwatch::start(),
+            last: (None, 0),
+            addresses: BTreeSet::new(),
+            notes: BTreeSet::new(),
+        }
     }
 
     /// Removes the line, so that other output can follow.
@@ -56,6 +63,11 @@ impl Progress {
         for endpoint in job.workloads.iter().flat_map(|workload| &workload.endpoints) {
             if self.addresses.insert(endpoint.url.clone()) {
                 self.note(job, &format!("{} is at {}", endpoint.name.cell(), endpoint.url.cell()));
+            }
+        }
+        for note in notes(job) {
+            if self.notes.insert(note.clone()) {
+                self.note(job, &note);
             }
         }
         let Some(tasks) = job.tasks.as_ref().filter(|tasks| !tasks.ended) else { return };
@@ -81,10 +93,14 @@ impl Progress {
     }
 }
 
-/// Returns why no task runs, or why a provider's tasks may be late.
+/// Returns the notes of all slots, each once.
+fn notes(job: &Intent) -> BTreeSet<String> {
+    job.workloads.iter().flat_map(|workload| &workload.notes).map(Cell::cell).collect()
+}
+
+/// Returns what the job, or one of its slots, is waiting for.
 fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
     let silent = job.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
-    let reason = || job.reason.as_ref().map(|reason| names::in_text(&reason.cell()));
     let has_begun = job.phase == "Running" && tasks.count > 1;
     let starting = || {
         job.workloads
@@ -93,7 +109,8 @@ fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
             .filter(|_| !has_begun)
             .map(|node| format!("starting on {}", short_node_id(&node)))
     };
-    silent.or_else(|| tasks.running.is_empty().then(|| waiting(job).or_else(reason).or_else(starting))?)
+    let trouble = || job.problem.as_ref().and_then(|_| problem(job));
+    silent.or_else(|| waiting(job)).or_else(trouble).or_else(|| tasks.running.is_empty().then(starting)?)
 }
 
 /// Returns the state of a job as one sentence.
@@ -173,5 +190,6 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
     let failed = tasks.failures.iter().map(|it| format!("  {name}/{} failed: {}", it.task, it.failure.reason.cell()));
     let more = (tasks.failed as usize).checked_sub(tasks.failures.len()).filter(|more| *more > 0);
     let more = more.map(|more| format!("  {more} more have failed: `tombolo job fetch {name}` writes a table of all"));
-    Ok([format!("{name}: {}", state(job))].into_iter().chain(running).chain(failed).chain(more).collect())
+    let notes = notes(job).into_iter().map(|note| format!("  note: {note}"));
+    Ok([format!("{name}: {}", state(job))].into_iter().chain(notes).chain(running).chain(failed).chain(more).collect())
 }

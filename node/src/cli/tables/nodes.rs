@@ -34,7 +34,8 @@ pub(crate) const STATUS: Table<Status> = Table {
         let size = if it.kept_bytes > 0 { format!(", {}", size(it.kept_bytes)) } else { String::new() };
         let kept = count(it.kept, "ended allocation");
         let kept = (it.kept > 0).then(|| format!("keeps the data of {kept}{size}: `tombolo allocations --state kept`"));
-        it.gpus.iter().enumerate().map(gpus::own).chain(kept).reduce(|above, line| format!("{above}\n{line}"))
+        let lines = it.gpus.iter().enumerate().map(gpus::own).chain(kept).chain(jobs(it));
+        lines.reduce(|above, line| format!("{above}\n{line}"))
     },
     ..Table::PLAIN
 };
@@ -87,6 +88,21 @@ pub(crate) const TOKENS: Table<Token> = Table {
     ],
     ..Table::PLAIN
 };
+
+/// Lists the unfinished jobs, since a job outlives a command that was killed.
+fn jobs(status: &Status) -> Vec<String> {
+    let listed = status.jobs.iter().map(|job| {
+        let problem = job.problem.as_ref().map(|problem| format!(": {}", crate::names::in_text(&problem.cell())));
+        format!("job {} is still {}{}", job.name.cell(), job.state.cell(), problem.unwrap_or_default())
+    });
+    let more = status.unfinished_jobs.saturating_sub(status.jobs.len());
+    let more = (more > 0).then(|| format!("and {more} more: `tombolo job list`"));
+    let name = if let [only] = &*status.jobs { only.name.cell() } else { "NAME".to_owned() };
+    let hint = format!(
+        "jobs keep running without their command: use `tombolo job attach {name}` or `tombolo job stop {name}`"
+    );
+    listed.chain(more).chain((!status.jobs.is_empty()).then_some(hint)).collect()
+}
 
 /// Returns a text by which commands find a node, since a narrow table has no column of ids.
 fn name_or_id(name: Option<&str>, node: NodeId) -> String {
