@@ -11,7 +11,7 @@ use std::{
 
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 
-use crate::clock;
+use crate::{clock, command::SHELLS};
 
 /// The pause between two looks at processes that are about to exit.
 const EXIT_INTERVAL: Duration = Duration::from_millis(5);
@@ -24,6 +24,17 @@ pub(crate) struct Member {
     id: i32,
     parent: i32,
     group: i32,
+    /// The signals that it has handlers for, as bits.
+    caught: u64,
+}
+
+impl Member {
+    /// Returns whether it can stop its children itself. A shell can't, since it waits for them before it runs a trap.
+    fn handles_stop(&self) -> bool {
+        let is_shell = |program: PathBuf| SHELLS.iter().chain(&["busybox"]).any(|shell| program.ends_with(shell));
+        self.caught & (1 << (Signal::TERM.as_raw() - 1)) != 0
+            && !fs::read_link(format!("/proc/{}/exe", self.id)).is_ok_and(is_shell)
+    }
 }
 
 /// The process groups from before a program's start.
@@ -62,6 +73,26 @@ impl Family {
         for pid in outside.filter_map(|it| Pid::from_raw(it.id)) {
             let _ = kill_process(pid, signal);
         }
+    }
+
+    /// Sends SIGTERM to all, or to those that were `spared` before. It spares and returns the descendants of programs that handle
+    /// the signal: a training can't finish its step once its data loaders are dead.
+    pub(crate) fn terminate(&self, spared: Option<&BTreeSet<i32>>) -> BTreeSet<i32> {
+        let members = self.members();
+        let parent = |child: &&Member| members.iter().find(|it| it.id == child.parent);
+        let is_spared =
+            |it: &&Member| std::iter::successors(parent(it), parent).take(members.len()).any(Member::handles_stop);
+        let meant = members.iter().filter(|it| spared.is_none_or(|spared| spared.contains(&it.id)));
+        let (later, now): (Vec<_>, Vec<_>) = meant.partition(is_spared);
+        if spared.is_none() && later.is_empty() {
+            // This also reaches a process that is just starting.
+            self.signal(Signal::TERM);
+        } else {
+            for pid in now.into_iter().filter_map(|it| Pid::from_raw(it.id)) {
+                let _ = kill_process(pid, Signal::TERM);
+            }
+        }
+        later.into_iter().map(|it| it.id).collect()
     }
 
     /// Waits for all to exit, and returns those that are left at the deadline.
@@ -114,6 +145,7 @@ fn processes() -> impl Iterator<Item = Member> {
             id,
             parent: fields.next()?.parse().ok()?,
             group: fields.next()?.parse().ok()?,
+            caught: fields.nth(28).and_then(|bits| bits.parse().ok()).unwrap_or(0),
         })
     })
 }

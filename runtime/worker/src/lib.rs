@@ -105,7 +105,9 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         image_folder: resettable(".".into()).filter(|_| is_contained),
     };
     let shared = Arc::new(Shared::open(settings)?);
-    signals::listen(&shared)?;
+    if is_contained {
+        signals::listen(&shared)?;
+    }
     work(&shared, listener)?;
     if shared.lock().is_leaving { signals::exit() } else { Ok(()) }
 }

@@ -94,6 +94,8 @@ struct Watched<'a> {
     /// Whether nobody waits for its other processes any more.
     has_ended: &'a AtomicBool,
     stop: &'a OnceLock<Stop>,
+    /// The processes that get SIGTERM once the program above them has exited.
+    spared: BTreeSet<i32>,
     cut: BTreeSet<PathBuf>,
     peak_memory: Option<u64>,
 }
@@ -110,7 +112,11 @@ impl Watched<'_> {
         let is_first = self.stop.set(Stop { cause, deadline: clock::now() + grace }).is_ok();
         if is_first || grace.is_zero() {
             self.cut.extend(self.family.written_files());
-            self.family.signal(if grace.is_zero() { Signal::KILL } else { Signal::TERM });
+        }
+        if grace.is_zero() {
+            self.family.signal(Signal::KILL);
+        } else if is_first {
+            self.spared = self.family.terminate(None);
         }
     }
 }
@@ -151,8 +157,16 @@ impl Process<'_> {
     fn supervise(&self, family: &Family, pipes: [Option<File>; 2], kills: u64) -> io::Result<Ended> {
         let (has_exited, has_ended, stop) = (&AtomicBool::new(false), &AtomicBool::new(false), &OnceLock::new());
         let (began, mut cut) = (clock::now(), BTreeSet::new());
-        let mut watched =
-            Watched { family, began, has_exited, has_ended, stop, cut: BTreeSet::new(), peak_memory: None };
+        let mut watched = Watched {
+            family,
+            began,
+            has_exited,
+            has_ended,
+            stop,
+            spared: BTreeSet::new(),
+            cut: BTreeSet::new(),
+            peak_memory: None,
+        };
         let (status, cut_off, halt) = thread::scope(|scope| {
             thread::Builder::new().spawn_scoped(scope, || self.watch(&mut watched, pipes))?;
             let (status, halt) = (wait_for(family.leader), (self.halt)());
@@ -200,6 +214,9 @@ impl Process<'_> {
 
     /// Stops the program if its time is over, or it must halt.
     fn enforce_limits(&self, watched: &mut Watched<'_>) {
+        if !watched.spared.is_empty() {
+            watched.spared = watched.family.terminate(Some(&watched.spared));
+        }
         let is_overdue = watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now());
         match if is_overdue { Some(Halt::Cancel) } else { (self.halt)() } {
             Some(Halt::Cancel) => watched.stop(Cause::Lost, Duration::ZERO),

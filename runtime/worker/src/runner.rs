@@ -41,6 +41,8 @@ const CPU_VARIABLES: [&str; 3] = ["TOMBOLO_CPUS", "OMP_NUM_THREADS", "PYTHON_CPU
 const SHARING: &str = "if tasks may see each other's files, pass --shared-folder";
 /// The pause after a task has exceeded the disk limit, in which the provider sees that the space is free again.
 const AFTER_EXCESS: Duration = Duration::from_secs(3);
+/// How long a worker that is being stopped waits for the next request for a result. Its pod's network may be gone already.
+const FETCH_WAIT: Duration = Duration::from_secs(10);
 
 struct Runner<'a> {
     shared: &'a Shared,
@@ -84,6 +86,7 @@ pub(crate) fn run(shared: &Shared) -> io::Result<()> {
 
 /// Waits for the next task, and marks it as running.
 fn next(shared: &Shared) -> Option<(Running, Brief)> {
+    let mut busy_at = clock::now();
     loop {
         let mut state = shared.lock();
         if let Some(attempt) = state.next() {
@@ -92,7 +95,11 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
             drop(state);
             return shared.change(|state| Some((running, state.brief.clone()?)));
         }
-        let has_left = state.is_leaving && (state.results.is_empty() || state.alone_since.is_some());
+        if state.transfers > 0 {
+            busy_at = clock::now();
+        }
+        let is_unfetched = state.alone_since.is_some() || clock::now() - busy_at >= FETCH_WAIT;
+        let has_left = state.is_leaving && (state.results.is_empty() || is_unfetched);
         if has_left || state.alone_for() >= state.lease().to_std().max(heartbeat(state.lease()) * 2) {
             state.has_ended = true;
             return None;

@@ -45,7 +45,12 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
     }
     match call {
         Call::Control(hello) => control(shared, &stream, hello),
-        Call::Fetch { id, from } => send(shared, &mut stream, id, from),
+        Call::Fetch { id, from } => {
+            shared.change(|state| state.transfers += 1);
+            let sent = send(shared, &mut stream, id, from);
+            shared.change(|state| state.transfers -= 1);
+            sent
+        }
         Call::Output { task, run, from } => output(shared, &mut stream, task, run, from),
         Call::Restore { task, size } => {
             let part = shared.path("restored").join(format!("{}.part", messages::new_id()));

@@ -65,6 +65,8 @@ pub(crate) struct State {
     is_tight: bool,
     /// How many of them the present connection has got.
     pub(crate) reported: usize,
+    /// How many archives the customer is fetching.
+    pub(crate) transfers: usize,
     journal: Journal,
     /// The number of the latest connection for plans.
     pub(crate) connection: u64,
@@ -97,6 +99,7 @@ impl Shared {
                 .sum(),
             results,
             reported: 0,
+            transfers: 0,
             journal,
             connection: 0,
             alone_since: Some(clock::now()),

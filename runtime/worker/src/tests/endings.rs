@@ -95,3 +95,19 @@ fn task_runs_again_if_waiting_results_have_taken_its_storage() {
     let end = customer.result().0.end;
     assert_eq!((end.attempt, end.failure), (Attempt::first(2), None));
 }
+
+#[test]
+fn children_of_a_program_that_handles_sigterm_get_it_only_after_that_has_exited() {
+    let child = "trap 'echo child >>out/order; exit' TERM; echo ready; read step <pipe; echo step >>out/order; \
+                 echo >done; read never <>hold";
+    let parent = "trap 'echo >pipe; read step <done; echo parent >>out/order; exit' TERM; sh child & wait";
+    // Under another name, a shell stands for any program.
+    let worker = Worker::start(&format!(
+        "mkfifo pipe done hold; cp \"$(command -v bash)\" trainer; cat >child <<'END'\n{child}\nEND\n./trainer -c \"{parent}\""
+    ));
+    let (mut customer, _) = worker.connect(brief(&["out"]));
+    customer.plan(&[1], Share::default());
+    worker.wait_for_output(1);
+    worker.shared.change(state::State::leave);
+    assert_eq!(customer.result().1["files/out/order"], "step\nparent\nchild\n");
+}
