@@ -113,8 +113,13 @@ impl TaskTable {
 
     /// Returns the tasks that have ended, each failed one with the number of its last attempt, or 0 if its result was lost.
     pub(crate) fn ended(&self) -> impl Iterator<Item = (u32, Option<u32>)> {
-        let attempt = |trouble: &Trouble| if trouble.failures > trouble.forgiven { trouble.failures } else { 0 };
-        (1..=self.count).filter(|task| self.has_ended(*task)).map(move |task| (task, self.trouble(task).map(attempt)))
+        let attempt = |task| self.trouble(task).map(|it| if self.is_result_lost(task) { 0 } else { it.failures });
+        (1..=self.count).filter(|task| self.has_ended(*task)).map(move |task| (task, attempt(task)))
+    }
+
+    /// Returns whether a task has failed only because its stored result is gone.
+    pub(crate) fn is_result_lost(&self, task: u32) -> bool {
+        self.trouble(task).is_some_and(|trouble| trouble.cause.is_some() && trouble.failures == trouble.forgiven)
     }
 
     fn trouble(&self, task: u32) -> Option<&Trouble> {

@@ -173,6 +173,8 @@ pub struct FailedTask {
     pub task: u32,
     /// The cause of its last failure.
     pub cause: Cause,
+    /// Whether it had succeeded, but its stored result is gone.
+    pub is_result_lost: bool,
 }
 
 impl IntentView {

@@ -24,8 +24,11 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
     let TasksView { count, succeeded, failed, running, failures, remaining, has_ended, out, input, .. } = view.clone();
     let running =
         running.into_iter().map(|RunningTask { task, workload, node }| schema::RunningTask { task, workload, node });
-    let failures =
-        failures.into_iter().map(|FailedTask { task, cause }| schema::FailedTask { task, failure: failure(cause) });
+    let failures = failures.into_iter().map(|FailedTask { task, cause, is_result_lost }| {
+        let reason =
+            if is_result_lost { "its stored result is missing or damaged".to_owned() } else { describe(cause) };
+        schema::FailedTask { task, failure: schema::Failure { reason, ..failure(cause) } }
+    });
     let (files, out): (Vec<_>, Vec<_>) = out.into_iter().partition(|out| out.kind == OutKind::File);
     schema::Tasks {
         count,

@@ -311,7 +311,9 @@ impl IntentState {
             failed: job.table.failed(),
             remaining: job.mean.filter(|_| !running.is_empty()).map(|mean| mean.times(rounds)),
             running,
-            failures: failures.map(|(task, cause)| FailedTask { task, cause }).collect(),
+            failures: failures
+                .map(|(task, cause)| FailedTask { task, cause, is_result_lost: job.table.is_result_lost(task) })
+                .collect(),
             has_ended: job.end.is_some() || self.is_deleting(),
             out: job.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),
             input: job.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
