@@ -1,3 +1,4 @@
+//! Writes hand-made results into temporary folders.
 #![allow(clippy::unwrap_used)]
 
 use daemon::api::schema::{Failure, ResultArchive};
