@@ -181,7 +181,11 @@ pub(super) async fn logs(global: &Global, selection: Selection, waits: bool) -> 
 }
 
 async fn list(global: &Global, watch: bool) -> anyhow::Result<()> {
-    let keeps = |row: &serde_json::Value| row.get("tasks").is_some() && row["phase"] != "Deleted";
+    let keeps: fn(&serde_json::Value) -> bool = if global.json() {
+        |row| row.get("tasks").is_some()
+    } else {
+        |row| row.get("tasks").is_some() && row["phase"] != "Deleted"
+    };
     tables::show_some(global, &tables::JOBS, &TableArgs { watch, state: None, limit: None }, keeps).await
 }
 

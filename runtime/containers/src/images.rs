@@ -60,7 +60,7 @@ pub(super) struct Image {
     pub(super) check: Option<Probe>,
     /// Paths at which it wants volumes.
     pub(super) volumes: BTreeSet<String>,
-    entry_point: Vec<String>,
+    pub(super) entry_point: Vec<String>,
     args: Vec<String>,
 }
 

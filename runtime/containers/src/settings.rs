@@ -141,11 +141,8 @@ impl Engine {
             }
         }
         let (command, args) = if container.worker {
-            // Any argument replaces the image's own, which leaves its entrypoint.
-            let mut entrypoint = image.command_line(Vec::new(), vec![String::new()]);
-            entrypoint.pop();
-            if !command.is_empty() && !command.starts_with(&entrypoint) {
-                variables.push(format!("{SKIPPED_ENTRYPOINT_VARIABLE}={}", entrypoint.join(" ")));
+            if !command.is_empty() && !command.starts_with(&image.entry_point) {
+                variables.push(format!("{SKIPPED_ENTRYPOINT_VARIABLE}={}", image.entry_point.join(" ")));
             }
             let program = program.below(BESIDE_IMAGE);
             mounted.extend(program.files().map(|(source, target)| bound(&source.to_string_lossy(), target, true)));
