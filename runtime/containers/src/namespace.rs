@@ -248,7 +248,7 @@ fn reap() {
 
 /// Returns the bytes on the disk below these folders, without following links. A folder that can't be read counts as full.
 fn measure(mut folders: Vec<PathBuf>) -> u64 {
-    let (mut bytes, mut seen) = (0_u64, 0);
+    let (mut bytes, mut seen, mut linked) = (0_u64, 0, std::collections::BTreeSet::new());
     while let Some(folder) = folders.pop() {
         let entries = match fs::read_dir(folder) {
             Ok(entries) => entries,
@@ -258,7 +258,9 @@ fn measure(mut folders: Vec<PathBuf>) -> u64 {
         };
         for entry in entries.flatten() {
             let Ok(metadata) = entry.metadata() else { continue };
-            bytes = bytes.saturating_add(metadata.blocks().saturating_mul(BLOCK).max(LEAST_FILE));
+            let is_first = metadata.is_dir() || metadata.nlink() < 2 || linked.insert((metadata.dev(), metadata.ino()));
+            let blocks = if is_first { metadata.blocks() } else { 0 };
+            bytes = bytes.saturating_add(blocks.saturating_mul(BLOCK).max(LEAST_FILE));
             seen += 1;
             if seen > MAX_MEASURED {
                 return u64::MAX;

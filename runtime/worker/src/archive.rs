@@ -30,7 +30,7 @@ const BLOCK: u64 = 512;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fidelity {
     Exact,
-    /// Without their times, which would change the digest of an unchanged input. Folders are writable, for the next archive.
+    /// Without their times, which would change the digest of an unchanged input. Folders are writable, so that files can be added or moved.
     Input,
 }
 

@@ -2,6 +2,8 @@
 //!
 //! It prefers a moment when the whole folder is quiet. If none comes, it takes one when each changed file is either closed, or
 //! grows slowly like a log.
+//!
+//! A checkpoint includes the outputs so far, because a task that resumes won't write them again.
 
 use std::{
     collections::BTreeSet,
@@ -13,22 +15,28 @@ use std::{
     time::Duration,
 };
 
+use rustix::fs::{Access, access};
+
 use crate::{
     archive::{self, Fidelity},
     clock, family,
-    folder::{self, Listing, Stamp},
+    folder::{self, Listing, Stamp, Written},
     messages::{self, Packed},
     parcel::Item,
-    process::note,
+    process::{Cut, note},
     state::{Running, Shared},
 };
 
+/// The folder of a checkpoint with the task's outputs.
+const OUTPUTS: &str = ".task-outputs";
 /// The pause between two looks at the folder.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Checkpoints take at most one in this many parts of the time.
 const REST: u32 = 10;
 /// The looks after which it stops waiting for a quiet folder.
 const PATIENCE: u32 = 5;
+/// The looks after which it stops waiting for outputs that are being written.
+const OUTPUT_PATIENCE: u32 = 30;
 /// The looks after which a growing log alone is worth a checkpoint, and after which the user learns that there is none.
 const OVERDUE: u32 = 120;
 /// The most bytes by which a log grows between two looks. Programs save their state much faster.
@@ -53,6 +61,11 @@ impl History {
             return None;
         }
         self.behind += 1;
+        if self.behind < OVERDUE
+            && self.seen.iter().any(|(name, it)| has_shrunk(&self.packed, name, it.size) && is_open(name))
+        {
+            return None;
+        }
         let changed_since = |earlier: &Listing| -> Vec<_> {
             self.seen.iter().filter(|(name, stamp)| earlier.get(*name) != Some(stamp)).map(|it| it.0.clone()).collect()
         };
@@ -66,6 +79,39 @@ impl History {
         let is_due = self.behind >= if has_news { PATIENCE } else { OVERDUE };
         (self.seen == before || is_due && !others.iter().any(|name| is_open(name))).then_some(logs)
     }
+}
+
+/// Returns whether a file is smaller than in a checkpoint, as it is while a program overwrites it.
+fn has_shrunk(packed: &Listing, name: &Path, size: u64) -> bool {
+    packed.get(name).is_some_and(|old| size < old.size)
+}
+
+/// Returns the files of the checkpoint folder, and the outputs.
+fn items(shared: &Shared, listing: &Listing, written: &Written) -> Vec<Item> {
+    let (folder, work) = (shared.path("checkpoint"), shared.path("work"));
+    let saved = listing.iter().map(|(name, it)| Item {
+        path: folder.join(name),
+        name: name.clone(),
+        size: it.size,
+        may_move: true,
+    });
+    let outputs = written.files.iter().filter_map(|(name, may_move)| {
+        let path = work.join(name);
+        let found =
+            fs::symlink_metadata(&path).ok().filter(|it| it.is_symlink() || access(&path, Access::READ_OK).is_ok())?;
+        Some(Item { path, name: Path::new(OUTPUTS).join(name), size: Stamp::of(&found).size, may_move: *may_move })
+    });
+    saved.chain(outputs).collect()
+}
+
+/// Unpacks the checkpoint that the customer has sent for a task, if any.
+pub(crate) fn restore(shared: &Shared, task: u32) -> io::Result<()> {
+    let Ok(archive) = File::open(shared.restored(task)) else { return Ok(()) };
+    // Without its name, the archive isn't charged to the job.
+    fs::remove_file(shared.restored(task))?;
+    archive::unpack(archive, &shared.path("checkpoint"))?;
+    let outputs = shared.path("checkpoint").join(OUTPUTS);
+    if outputs.is_dir() { folder::merge(&outputs, &shared.path("work")) } else { Ok(()) }
 }
 
 fn list(folder: &Path) -> Listing {
@@ -87,11 +133,11 @@ pub(crate) fn watch(shared: &Shared) {
         let (listing, began) = (list(&folder), clock::now());
         let open = if listing.is_empty() { BTreeSet::new() } else { family::all_written_files() };
         let logs = history.look(listing, |name| open.contains(&folder.join(name)));
-        if let Some(Ok((file, packed))) = logs.map(|logs| copy(shared, &history.seen, &logs)) {
+        if let Some(Ok((file, packed))) = logs.map(|logs| copy(shared, &history, &logs, &open)) {
             shared.change(|state| {
                 if let Some(running) = state.running.as_mut().filter(|it| it.run == history.run && it.is_saving) {
                     running.checkpoint = Some((messages::new_id(), packed));
-                    (state.checkpoint, state.open_at_checkpoint) = (Some(Arc::new(file)), open);
+                    (state.checkpoint, state.saved) = (Some(Arc::new(file)), (history.seen.clone(), open));
                 }
             });
             (history.packed, history.behind) = (history.seen.clone(), 0);
@@ -105,31 +151,50 @@ pub(crate) fn watch(shared: &Shared) {
 }
 
 /// Copies the files as they are listed, and fails if one has changed. The copy has no name, so it isn't charged to the job.
-fn copy(shared: &Shared, listing: &Listing, logs: &BTreeSet<PathBuf>) -> io::Result<(File, Packed)> {
-    let (folder, file) = (shared.path("checkpoint"), tempfile::tempfile_in(&shared.settings.folder)?);
-    // Small files change most often.
-    let mut names = Vec::from_iter(listing.keys());
-    names.sort_by_key(|name| listing[*name].size);
-    let files = names.into_iter().map(|name| (folder.join(name), name));
-    let packed = archive::pack_with(files, &file, Fidelity::Exact, |path, contents, to| {
-        let (name, copied) = (path.strip_prefix(&folder).map_err(io::Error::other)?, io::copy(contents, to)?);
-        let (listed, now) = (listing[name], Stamp::of(&fs::symlink_metadata(path)?));
-        let is_whole = now == listed || logs.contains(name) && (listed.size..=now.size).contains(&copied);
+fn copy(
+    shared: &Shared,
+    history: &History,
+    logs: &BTreeSet<PathBuf>,
+    open: &BTreeSet<PathBuf>,
+) -> io::Result<(File, Packed)> {
+    let (folder, work) = (shared.path("checkpoint"), shared.lock().folder.clone());
+    let mut items = items(shared, &history.seen, &work.map(|it| it.written(false)).unwrap_or_default());
+    let is_patient = history.behind < OUTPUT_PATIENCE;
+    if is_patient
+        && items.iter().any(|it| it.name.starts_with(OUTPUTS) && it.size > LOG_GROWTH && open.contains(&it.path))
+    {
+        return Err(io::ErrorKind::ResourceBusy.into());
+    }
+    // The task's state comes first, and its small files change most often.
+    items.sort_by_key(|item| (item.name.starts_with(OUTPUTS), item.size));
+    let (files, file) = (items.iter().map(|it| (&it.path, &it.name)), tempfile::tempfile_in(&shared.settings.folder)?);
+    let packed = archive::pack_with(files, &file, Fidelity::Input, |path, contents, to| {
+        let stamp = || fs::symlink_metadata(path).map(|found| Stamp::of(&found));
+        let (before, copied, now) = (stamp()?, io::copy(contents, to)?, stamp()?);
+        let is_whole = match path.strip_prefix(&folder).map(|name| (name, history.seen[name])) {
+            Ok((name, listed)) => now == listed || logs.contains(name) && (listed.size..=now.size).contains(&copied),
+            Err(_) => !is_patient || now == before || (1..=LOG_GROWTH).contains(&now.size.saturating_sub(copied)),
+        };
         if is_whole { Ok(()) } else { Err(io::ErrorKind::ResourceBusy.into()) }
     })?;
     Ok((file, packed))
 }
 
-/// Packs what a stopped task has left, unless it was saving one of the `cut` files when the signal came.
-pub(crate) fn last(shared: &Shared, cut: &BTreeSet<PathBuf>) -> io::Result<Option<(u64, Packed)>> {
+/// Packs what an ended task has left, unless a signal has stopped it in the middle of saving.
+pub(crate) fn last(shared: &Shared, cut: &Cut, written: &Written) -> io::Result<Option<(u64, Packed)>> {
     let (folder, id) = (shared.path("checkpoint"), messages::new_id());
-    let item = |(name, Stamp { size, .. })| Item { path: folder.join(&name), name, size, may_move: true };
-    let items: Vec<_> = list(&folder).into_iter().map(item).collect();
-    let logs = shared.lock().open_at_checkpoint.clone();
-    if let Some(item) = items.iter().find(|item| cut.contains(&item.path) && !logs.contains(&item.path)) {
-        return Err(io::Error::other(format!("the task was still writing {}", item.name.display())));
+    let (listing, (packed, logs)) = (list(&folder), shared.lock().saved.clone());
+    for (name, stamp) in &listing {
+        let path = folder.join(name);
+        if cut.killed.contains(&path) && !logs.contains(&path)
+            || cut.open.contains(&path) && has_shrunk(&packed, name, stamp.size)
+        {
+            return Err(io::Error::other(format!("the task was still writing {}", name.display())));
+        }
     }
-    Ok(shared.parcel(id).pack(&items).inspect_err(|_| shared.parcel(id).remove())?.map(|packed| (id, packed)))
+    let (parcel, items) =
+        (shared.parcel(id), if listing.is_empty() { Vec::new() } else { items(shared, &listing, written) });
+    Ok(parcel.pack(&items, Fidelity::Input).inspect_err(|_| parcel.remove())?.map(|packed| (id, packed)))
 }
 
 #[cfg(test)]
@@ -156,5 +221,13 @@ mod tests {
         assert_eq!(checkpoints(0), [2]);
         assert_eq!(checkpoints(100), [PATIENCE, PATIENCE + OVERDUE]);
         assert!(checkpoints(50 << 20).is_empty());
+    }
+
+    #[test]
+    fn file_that_is_being_overwritten_is_not_copied_during_a_pause() {
+        let model = |size| Listing::from([("model".into(), Stamp { size, ..Stamp::default() })]);
+        let mut history = History { packed: model(100), ..History::default() };
+        assert!((0..PATIENCE * 2).all(|_| history.look(model(50), |_| true).is_none()));
+        assert!(history.look(model(50), |_| false).is_some());
     }
 }

@@ -29,11 +29,33 @@ pub(crate) struct Member {
 }
 
 impl Member {
+    const fn catches_stop(&self) -> bool {
+        self.caught & (1 << (Signal::TERM.as_raw() - 1)) != 0
+    }
+
+    /// Returns whether its standard input is the output of another process.
+    fn reads_from(&self, other: &Self) -> bool {
+        let pipe = |of: &Self, number: u8| {
+            fs::read_link(format!("/proc/{}/fd/{number}", of.id)).ok().filter(|it| it.is_relative())
+        };
+        pipe(self, 0).is_some_and(|input| [1, 2].into_iter().any(|number| pipe(other, number).as_ref() == Some(&input)))
+    }
+
+    /// Returns whether a program above it handles SIGTERM. A training can't finish its step once its data loaders are dead.
+    fn is_managed(&self, all: &[Self]) -> bool {
+        let parent = |child: &&Self| all.iter().find(|it| it.id == child.parent);
+        std::iter::successors(parent(&self), parent).take(all.len()).any(Self::handles_stop)
+    }
+
+    fn terminate(&self) {
+        // It may have exited already.
+        let _ = Pid::from_raw(self.id).map(|pid| kill_process(pid, Signal::TERM));
+    }
+
     /// Returns whether it can stop its children itself. A shell can't, since it waits for them before it runs a trap.
     fn handles_stop(&self) -> bool {
         let is_shell = |program: PathBuf| SHELLS.iter().chain(&["busybox"]).any(|shell| program.ends_with(shell));
-        self.caught & (1 << (Signal::TERM.as_raw() - 1)) != 0
-            && !fs::read_link(format!("/proc/{}/exe", self.id)).is_ok_and(is_shell)
+        self.catches_stop() && !fs::read_link(format!("/proc/{}/exe", self.id)).is_ok_and(is_shell)
     }
 }
 
@@ -75,24 +97,46 @@ impl Family {
         }
     }
 
-    /// Sends SIGTERM to all, or to those that were `spared` before. It spares and returns the descendants of programs that handle
-    /// the signal: a training can't finish its step once its data loaders are dead.
-    pub(crate) fn terminate(&self, spared: Option<&BTreeSet<i32>>) -> BTreeSet<i32> {
+    /// Sends SIGTERM to all that aren't needed by a program that handles it. Returns the descendants of such programs.
+    pub(crate) fn terminate(&self) -> BTreeSet<i32> {
         let members = self.members();
-        let parent = |child: &&Member| members.iter().find(|it| it.id == child.parent);
-        let is_spared =
-            |it: &&Member| std::iter::successors(parent(it), parent).take(members.len()).any(Member::handles_stop);
-        let meant = members.iter().filter(|it| spared.is_none_or(|spared| spared.contains(&it.id)));
-        let (later, now): (Vec<_>, Vec<_>) = meant.partition(is_spared);
-        if spared.is_none() && later.is_empty() {
+        let (spared, others): (Vec<_>, Vec<_>) = members.iter().partition(|it| it.is_managed(&members));
+        let (catchers, mut others): (Vec<_>, Vec<_>) = others.into_iter().partition(|it| it.catches_stop());
+        // The rest of their pipelines, such as `tee`, ends with its input.
+        let mut writers = catchers.clone();
+        while let Some(reader) = others.iter().position(|it| writers.iter().any(|writer| it.reads_from(writer))) {
+            writers.push(others.swap_remove(reader));
+        }
+        if catchers.len() + others.len() == members.len() {
             // This also reaches a process that is just starting.
             self.signal(Signal::TERM);
         } else {
-            for pid in now.into_iter().filter_map(|it| Pid::from_raw(it.id)) {
-                let _ = kill_process(pid, Signal::TERM);
-            }
+            // Parents come first, so that no script goes on to its next command.
+            let mut meant = [catchers, others].concat();
+            meant.sort_by_key(|it| it.id);
+            meant.into_iter().for_each(Member::terminate);
         }
+        spared.into_iter().map(|it| it.id).collect()
+    }
+
+    /// Sends SIGTERM to the spared processes whose program has exited, or to `all` of them. Returns the others.
+    pub(crate) fn terminate_spared(&self, spared: &BTreeSet<i32>, all: bool) -> BTreeSet<i32> {
+        let members = self.members();
+        let spared = members.iter().filter(|it| spared.contains(&it.id));
+        let (later, now): (Vec<_>, Vec<_>) = spared.partition(|it| !all && it.is_managed(&members));
+        now.into_iter().for_each(Member::terminate);
         later.into_iter().map(|it| it.id).collect()
+    }
+
+    /// Returns the files that are being written by processes that SIGTERM kills.
+    pub(crate) fn unguarded_files(&self) -> BTreeSet<PathBuf> {
+        written_files(self.members().into_iter().filter(|it| !it.catches_stop()))
+    }
+
+    /// Counts the processes whose parents aren't members, such as the main process of each server.
+    pub(crate) fn count_roots(&self) -> usize {
+        let members = self.members();
+        members.iter().filter(|it| members.iter().all(|parent| parent.id != it.parent)).count()
     }
 
     /// Waits for all to exit, and returns those that are left at the deadline.

@@ -26,12 +26,15 @@ pub(crate) struct Stamp {
     pub(crate) mode: u32,
     /// `None` for a folder.
     pub(crate) modified: Option<(i64, i64)>,
+    /// The time of the inode's last change, which shows a `cp -p`.
+    pub(crate) changed: Option<(i64, i64)>,
 }
 
 impl Stamp {
     pub(crate) fn of(found: &Metadata) -> Self {
         let modified = (!found.is_dir()).then(|| (found.mtime(), found.mtime_nsec()));
-        Self { size: if found.is_file() { found.len() } else { 0 }, mode: found.mode(), modified }
+        let changed = modified.map(|_| (found.ctime(), found.ctime_nsec()));
+        Self { size: if found.is_file() { found.len() } else { 0 }, mode: found.mode(), modified, changed }
     }
 }
 
@@ -55,6 +58,7 @@ pub fn is_cache(folder: &Path) -> bool {
 }
 
 /// A part of the working folder that comes back.
+#[derive(Clone)]
 enum Wanted {
     All,
     Pattern(GlobMatcher),
@@ -78,6 +82,7 @@ impl Wanted {
 }
 
 /// The working folder of a slot.
+#[derive(Clone)]
 pub(crate) struct Folder {
     pub(crate) path: PathBuf,
     archives: Vec<PathBuf>,
@@ -165,7 +170,9 @@ impl Folder {
         for (name, stamp) in self.list() {
             let (before, is_named) = (self.before.get(&name), self.is_named(&name));
             let is_changed = before != Some(&stamp);
-            let is_of_setup = || self.unpacked.get(&name) != Some(&stamp) && !self.created.contains(&name);
+            // A reset may have restored the file.
+            let is_input = |unpacked: &Stamp| *unpacked == Stamp { changed: unpacked.changed, ..stamp };
+            let is_of_setup = || !self.unpacked.get(&name).is_some_and(is_input) && !self.created.contains(&name);
             if is_changed && !is_named && self.is_hidden(&self.path.join(&name)) {
                 written.hidden.extend((!name.ends_with("__pycache__")).then_some(name));
             } else if is_changed || is_reset && is_named && is_of_setup() {
@@ -213,6 +220,22 @@ pub(crate) fn list(root: &Path, relative: &Path, is_skipped: &dyn Fn(&Path) -> b
     for entry in fs::read_dir(root.join(relative)).into_iter().flatten().flatten() {
         add(root, &relative.join(entry.file_name()), is_skipped, listing);
     }
+}
+
+/// Moves a file or a folder, merging it with a folder that is already there.
+pub(crate) fn merge(from: &Path, to: &Path) -> io::Result<()> {
+    match (fs::symlink_metadata(from)?.is_dir(), fs::symlink_metadata(to).map(|it| it.is_dir())) {
+        (true, Ok(true)) => {
+            for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
+                merge(&entry.path(), &to.join(entry.file_name()))?;
+            }
+            return fs::remove_dir(from);
+        }
+        (false, Ok(true)) => remove(to)?,
+        (true, Ok(false)) => fs::remove_file(to)?,
+        (false, Ok(false)) | (_, Err(_)) => {}
+    }
+    fs::rename(from, to)
 }
 
 /// Makes a folder exist, without contents.

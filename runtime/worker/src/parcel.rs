@@ -51,7 +51,7 @@ impl Parcel {
     }
 
     /// Packs the items; `None` if there are none.
-    pub(crate) fn pack(&self, items: &[Item]) -> io::Result<Option<Packed>> {
+    pub(crate) fn pack(&self, items: &[Item], fidelity: Fidelity) -> io::Result<Option<Packed>> {
         if items.is_empty() {
             return Ok(None);
         }
@@ -64,7 +64,7 @@ impl Parcel {
             fs::create_dir(self.parts_folder())?;
         }
         let (files, mut moves) = (items.iter().map(|item| (&item.path, &item.name)), Vec::new());
-        let packed = archive::pack_with(files, File::create(&self.0)?, Fidelity::Exact, |path, contents, to| {
+        let packed = archive::pack_with(files, File::create(&self.0)?, fidelity, |path, contents, to| {
             if movable.contains(path) {
                 moves.push((path.to_owned(), self.parts_folder().join(to.size().to_string())));
                 to.skip(contents)
@@ -73,7 +73,8 @@ impl Parcel {
             }
         })?;
         for (path, part) in moves {
-            fs::rename(&path, &part).or_else(|_| fs::copy(&path, &part).map(drop))?;
+            // A file may be in both a result and a checkpoint. The runner removes the originals.
+            fs::hard_link(&path, &part).or_else(|_| fs::copy(&path, &part).map(drop))?;
         }
         Ok(Some(packed))
     }

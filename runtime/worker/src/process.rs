@@ -39,6 +39,8 @@ const CHECK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 const LAST_OUTPUT: Duration = Duration::from_millis(200);
 /// The grace period at the disk limit. It is short, since the program may go on writing.
 const DISK_GRACE: Duration = Duration::from_secs(3);
+/// The part of the grace period for processes whose parent hasn't passed on the signal.
+const LAST_CHANCE: Duration = Duration::from_secs(10);
 /// The shortest pause between two measurements of memory.
 const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
 /// The time that the children of a finished program get to exit by themselves, as the readers of its output do.
@@ -81,8 +83,25 @@ pub(crate) struct Ended {
     /// Its processes, if it has started.
     pub(crate) family: Option<Family>,
     pub(crate) peak_memory: Option<u64>,
-    /// The files that it was writing when the worker signalled it; `None` if it ended by itself.
-    pub(crate) cut: Option<BTreeSet<PathBuf>>,
+    /// `None` if it may have been killed at any moment.
+    pub(crate) cut: Option<Cut>,
+    /// Whether it has left processes running.
+    pub(crate) has_leftovers: bool,
+}
+
+/// The files that a program was writing when the worker signalled it.
+#[derive(Default)]
+pub(crate) struct Cut {
+    pub(crate) open: BTreeSet<PathBuf>,
+    /// Those whose process had no chance to finish them.
+    pub(crate) killed: BTreeSet<PathBuf>,
+}
+
+impl Cut {
+    fn add_killed(&mut self, files: BTreeSet<PathBuf>) {
+        self.open.extend(files.iter().cloned());
+        self.killed.extend(files);
+    }
 }
 
 /// A running program, as the thread sees it that copies its output.
@@ -96,7 +115,7 @@ struct Watched<'a> {
     stop: &'a OnceLock<Stop>,
     /// The processes that get SIGTERM once the program above them has exited.
     spared: BTreeSet<i32>,
-    cut: BTreeSet<PathBuf>,
+    cut: Cut,
     peak_memory: Option<u64>,
 }
 
@@ -110,13 +129,12 @@ impl Watched<'_> {
     /// Asks the program to exit, or kills it if it gets no time. Only the first cause counts.
     fn stop(&mut self, cause: Cause, grace: Duration) {
         let is_first = self.stop.set(Stop { cause, deadline: clock::now() + grace }).is_ok();
-        if is_first || grace.is_zero() {
-            self.cut.extend(self.family.written_files());
-        }
         if grace.is_zero() {
+            self.cut.add_killed(self.family.written_files());
             self.family.signal(Signal::KILL);
         } else if is_first {
-            self.spared = self.family.terminate(None);
+            self.cut = Cut { open: self.family.written_files(), killed: self.family.unguarded_files() };
+            self.spared = self.family.terminate();
         }
     }
 }
@@ -164,7 +182,7 @@ impl Process<'_> {
             has_ended,
             stop,
             spared: BTreeSet::new(),
-            cut: BTreeSet::new(),
+            cut: Cut::default(),
             peak_memory: None,
         };
         let (status, cut_off, halt) = thread::scope(|scope| {
@@ -191,9 +209,17 @@ impl Process<'_> {
             None if lacked_memory => Some(Cause::OutOfMemory),
             None => self.judge(status, &cut_off)?,
         };
-        cut.append(&mut watched.cut);
+        watched.cut.add_killed(cut);
+        let is_orderly =
+            !lacked_memory && (stop.get().is_some() || matches!(failure, Some(Cause::Exited(..SIGNALLED))));
         let peak_memory = lacked_memory.then(diagnosis::memory_limit).flatten().or(watched.peak_memory);
-        Ok(Ended { failure, family: None, peak_memory, cut: stop.get().filter(|_| !lacked_memory).map(|_| cut) })
+        Ok(Ended {
+            failure,
+            family: None,
+            peak_memory,
+            cut: is_orderly.then_some(watched.cut),
+            has_leftovers: !cut_off.is_empty(),
+        })
     }
 
     /// Returns the failure of a program that has ended by itself, and notes what its exit code doesn't show.
@@ -215,7 +241,8 @@ impl Process<'_> {
     /// Stops the program if its time is over, or it must halt.
     fn enforce_limits(&self, watched: &mut Watched<'_>) {
         if !watched.spared.is_empty() {
-            watched.spared = watched.family.terminate(Some(&watched.spared));
+            let is_late = watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now() + LAST_CHANCE);
+            watched.spared = watched.family.terminate_spared(&watched.spared, is_late);
         }
         let is_overdue = watched.stop.get().is_some_and(|stop| stop.deadline <= clock::now());
         match if is_overdue { Some(Halt::Cancel) } else { (self.halt)() } {

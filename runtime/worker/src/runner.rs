@@ -1,12 +1,6 @@
 //! The loop over the tasks: prepares the working folder, runs each task, and packs its result.
 
-use std::{
-    fs::{self, File},
-    io,
-    path::PathBuf,
-    thread,
-    time::Duration,
-};
+use std::{fs, io, path::PathBuf, sync::Arc, thread, time::Duration};
 
 use kernel::{Quantity, Span};
 use rear_proto::{
@@ -15,7 +9,7 @@ use rear_proto::{
 };
 
 use crate::{
-    archive,
+    archive::{self, Fidelity},
     baseline::Baseline,
     checkpoints, clock,
     command::{Invocation, Task},
@@ -43,13 +37,15 @@ const SHARING: &str = "if tasks may see each other's files, pass --shared-folder
 const AFTER_EXCESS: Duration = Duration::from_secs(3);
 /// How long a worker that is being stopped waits for the next request for a result. Its pod's network may be gone already.
 const FETCH_WAIT: Duration = Duration::from_secs(10);
+/// The least time for the setup of a job with a time limit: it may take much longer than a task.
+const SETUP_TIME: Span = Span::secs(3600);
 
 struct Runner<'a> {
     shared: &'a Shared,
     brief: Brief,
     values: Values,
     stdin: Option<PathBuf>,
-    folder: Option<Folder>,
+    folder: Option<Arc<Folder>>,
     /// Whether the input is unpacked, and the setup has succeeded.
     is_set_up: bool,
     /// `None` if the tasks share their folder, and before the first one.
@@ -124,7 +120,7 @@ impl Runner<'_> {
         let written = folder.map(|folder| folder.written(self.baseline.is_some())).unwrap_or_default();
         let is_wanted = shared.lock().attempt().is_some();
         let outcome = is_wanted.then(|| {
-            let (details, value) = (self.details(&ended)?, task.value());
+            let (details, value) = (self.details(&ended, &written)?, task.value());
             self.pack(Outcome { run, end, started, value, archive: None, details }, &written)
         });
         let outcome = outcome.transpose()?;
@@ -151,8 +147,8 @@ impl Runner<'_> {
         if let Some(baseline) = &mut self.baseline {
             let failed =
                 |error| io::Error::other(format!("cannot undo the changes of the previous task: {error}; {SHARING}"));
-            if let Some(file) = baseline.reset().map_err(failed)? {
-                note(&output, &format!("running the setup again, because {} has changed; {SHARING}", file.display()))?;
+            if let Some(reason) = baseline.reset().map_err(failed)? {
+                note(&output, &format!("running the setup again, because {reason}; {SHARING}"))?;
             }
             self.is_set_up = baseline.is_set_up();
         } else if !self.is_set_up {
@@ -171,29 +167,26 @@ impl Runner<'_> {
             }
         }
         self.is_set_up = true;
-        self.folder.as_mut().map_or(Ok(()), Folder::prepare).map(|()| None)
+        self.folder.as_mut().map(Arc::make_mut).map_or(Ok(()), Folder::prepare).map(|()| None)
     }
 
     /// Creates the working folder, and records it unless the tasks share it.
     fn unpack(&mut self) -> io::Result<()> {
         let (shared, settings) = (self.shared, &self.shared.settings);
-        self.folder = Folder::create(shared.path("work"), &settings.input, &self.brief.out, &settings.command)?;
+        self.folder =
+            Folder::create(shared.path("work"), &settings.input, &self.brief.out, &settings.command)?.map(Arc::new);
         if !settings.shares_folder {
             let working = self.folder.as_ref().map(|folder| &folder.path).or(settings.image_folder.as_ref());
             let roots = settings.temporary.iter().chain(working).cloned().collect();
-            let input = self.folder.as_ref().map(Folder::input).transpose()?.unwrap_or_default();
+            let input = self.folder.as_deref().map(Folder::input).transpose()?.unwrap_or_default();
             self.baseline = Some(Baseline::new(roots, &input, shared.path("copies"), self.brief.storage)?);
         }
         Ok(())
     }
 
     fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
-        let (checkpoint, restored) = (self.shared.path("checkpoint"), self.shared.restored(task.number));
-        if let Ok(archive) = File::open(&restored) {
-            // Without its name, the archive isn't charged to the job.
-            fs::remove_file(restored)?;
-            archive::unpack(archive, &checkpoint)?;
-        }
+        let checkpoint = self.shared.path("checkpoint");
+        checkpoints::restore(self.shared, task.number)?;
         let mut invocation = task.invocation(&self.shared.settings.command)?;
         let variables = [
             (TASK_VARIABLE, task.number.to_string()),
@@ -203,7 +196,11 @@ impl Runner<'_> {
             (CHECKPOINT_VARIABLE, checkpoint.to_string_lossy().into_owned()),
         ];
         invocation.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
-        let mark = |is_saving| self.shared.lock().running.iter_mut().for_each(|it| it.is_saving = is_saving);
+        let mark = |is_saving| {
+            let mut state = self.shared.lock();
+            state.running.iter_mut().for_each(|it| it.is_saving = is_saving);
+            state.folder = self.folder.clone().filter(|_| is_saving);
+        };
         mark(true);
         self.start(invocation, false).inspect(|_| mark(false))
     }
@@ -216,7 +213,7 @@ impl Runner<'_> {
             folder: self.folder.as_ref().map(|folder| &*folder.path),
             stdin: self.stdin.as_deref().filter(|_| !is_setup),
             output: &shared.path("output"),
-            time: self.brief.time.filter(|_| !is_setup).map(Span::to_std),
+            time: self.brief.time.map(|time| if is_setup { time.max(SETUP_TIME) } else { time }.to_std()),
             // The next task needs the setup, too.
             halt: &|| shared.lock().running?.halt.filter(|halt| !is_setup || *halt != Halt::Cancel),
             keeps_children: is_setup,
@@ -225,22 +222,27 @@ impl Runner<'_> {
         process.run()
     }
 
-    /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
-    fn details(&self, ended: &Ended) -> io::Result<Details> {
+    /// Returns the details of a result, and packs the checkpoint of a task that hasn't succeeded.
+    fn details(&self, ended: &Ended, written: &Written) -> io::Result<Details> {
         let is_fetched = self.shared.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
-        let last =
-            ended.cut.as_ref().filter(|_| is_fetched).map_or(Ok(None), |cut| checkpoints::last(self.shared, cut));
+        let last = ended
+            .cut
+            .as_ref()
+            .filter(|_| is_fetched)
+            .map_or(Ok(None), |cut| checkpoints::last(self.shared, cut, written));
         let checkpoint = last.or_else(|error| {
             note(&self.shared.path("output"), &format!("the checkpoint was not updated: {error}")).map(|()| None)
         })?;
         let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE)
             .map(|it| format!("the image's entrypoint ({it}) was skipped: to run it, pass --use-entrypoint"));
+        let leftovers =
+            ended.has_leftovers.then(|| "leftover processes were killed, so results may be incomplete".to_owned());
         Ok(Details {
             version: Some(messages::VERSION),
             is_interrupted: ended.failure == Some(Cause::Lost),
             checkpoint,
             peak_memory: ended.peak_memory,
-            notes: skipped.into_iter().collect(),
+            notes: skipped.into_iter().chain(leftovers).collect(),
         })
     }
 
@@ -259,12 +261,13 @@ impl Runner<'_> {
                 &format!("the task exceeded its disk limit of {}: raise it with --disk", Quantity::bytes(storage)),
             )?;
         }
-        outcome.archive =
-            parcel.pack(&Vec::from_iter(result::streams(&output).into_iter().chain(files))).or_else(|error| {
+        outcome.archive = parcel
+            .pack(&Vec::from_iter(result::streams(&output).into_iter().chain(files)), Fidelity::Exact)
+            .or_else(|error| {
                 parcel.remove();
                 *failure = failure.or(Some(cause_of(&error)));
                 note(&output, &format!("cannot pack the files of the task: {error}"))?;
-                parcel.pack(&result::streams(&output))
+                parcel.pack(&result::streams(&output), Fidelity::Exact)
             })?;
         Ok(outcome)
     }

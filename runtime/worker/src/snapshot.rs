@@ -34,6 +34,7 @@ struct Stamp {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Version {
     inode: u64,
+    links: u64,
     size: u64,
     modified: SystemTime,
     /// The time of the inode's last change, which no program can set.
@@ -59,6 +60,7 @@ impl Stamp {
     fn of(found: &Metadata) -> Self {
         let file = (!found.is_dir()).then(|| Version {
             inode: found.ino(),
+            links: found.nlink(),
             size: found.len(),
             modified: found.modified().unwrap_or(SystemTime::UNIX_EPOCH),
             changed: (found.ctime(), found.ctime_nsec()),
@@ -79,7 +81,11 @@ impl Snapshot {
 
     /// Records the same folders again, and copies only the files that have changed.
     pub(crate) fn take_again(&self, store: &Path, room: u64) -> io::Result<Self> {
-        let known = |path: &OsString, now: &Stamp| Some(self.entries.get(path).filter(|it| it.0 == *now)?.1.clone());
+        let known = |path: &OsString, now: &Stamp| {
+            let unchanged = self.entries.get(path).filter(|it| it.0 == *now).map(|it| it.1.clone());
+            // A copy would no longer be linked to the file's other names.
+            unchanged.or_else(|| now.file.filter(|file| file.links > 1).map(|_| Content::Unsaved))
+        };
         Self::take_with(self.roots.clone(), known, store, room)
     }
 

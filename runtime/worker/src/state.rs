@@ -13,7 +13,8 @@ use kernel::Span;
 use rear_proto::tasks::{Attempt, Brief, Plan, Progress, Share};
 
 use crate::{
-    Settings, clock, folder,
+    Settings, clock,
+    folder::{self, Folder, Listing},
     journal::Journal,
     messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat},
     parcel::Parcel,
@@ -52,8 +53,10 @@ pub(crate) struct State {
     pub(crate) running: Option<Running>,
     /// The archive of its checkpoint.
     pub(crate) checkpoint: Option<Arc<File>>,
-    /// The files that were open for writing at its latest checkpoint, such as logs.
-    pub(crate) open_at_checkpoint: BTreeSet<PathBuf>,
+    /// The files of its latest checkpoint, and the paths that were open for writing then, such as logs.
+    pub(crate) saved: (Listing, BTreeSet<PathBuf>),
+    /// Its working folder, while its program runs.
+    pub(crate) folder: Option<Arc<Folder>>,
     /// The attempts that have ended, as long as a plan may still name them.
     done: BTreeSet<Attempt>,
     /// The results that wait, oldest first.
@@ -87,7 +90,8 @@ impl Shared {
             share: Share::default(),
             running: None,
             checkpoint: None,
-            open_at_checkpoint: BTreeSet::new(),
+            saved: Default::default(),
+            folder: None,
             done: results.iter().filter_map(ended).collect(),
             bytes: results.iter().map(size).sum(),
             input_bytes: fs::read_dir(&settings.input)
@@ -190,7 +194,7 @@ impl State {
 
     /// Ends the running task, with its result if anybody wants that.
     pub(crate) fn finish(&mut self, outcome: Option<Outcome>) -> io::Result<()> {
-        (self.running, self.checkpoint, self.open_at_checkpoint) = (None, None, BTreeSet::new());
+        (self.running, self.checkpoint, self.saved) = Default::default();
         outcome.map_or(Ok(()), |outcome| self.add(outcome))
     }
 

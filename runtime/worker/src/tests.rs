@@ -208,10 +208,10 @@ fn large_result_is_fetched_from_any_offset_and_only_with_the_key() {
 }
 
 #[test]
-fn task_starts_elsewhere_from_its_checkpoint() {
-    let script = "cat $TOMBOLO_CHECKPOINT/state 2>/dev/null || { echo half >$TOMBOLO_CHECKPOINT/state; sleep 600; }";
+fn task_starts_elsewhere_from_its_checkpoint_and_its_earlier_outputs() {
+    let script = "cat $TOMBOLO_CHECKPOINT/state 2>/dev/null || { mkdir out/a; echo 1 >out/a/best; echo half >$TOMBOLO_CHECKPOINT/state; sleep 600; }";
     let (first, second) = (Worker::start(script), Worker::start(script));
-    let (mut customer, _) = first.connect(brief(&[]));
+    let (mut customer, _) = first.connect(brief(&["out"]));
     customer.plan(&[4], Share::default());
     let id =
         customer.report(|report| if let Report::Checkpoint { task: 4, id, .. } = report { Some(id) } else { None });
@@ -219,10 +219,10 @@ fn task_starts_elsewhere_from_its_checkpoint() {
     customer.plan(&[], Share::default());
     customer.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
 
-    let (mut customer, _) = second.connect(brief(&[]));
+    let (mut customer, _) = second.connect(brief(&["out"]));
     let mut stream = second.call(KEY, Call::Restore { task: 4, size: bytes.len() as u64 });
     stream.write_all(&bytes).unwrap();
     assert!(read::<bool>(&mut stream).unwrap());
     customer.plan(&[4], Share::default());
-    assert_eq!(customer.result().1, files(&[("stdout", "half\n")]));
+    assert_eq!(customer.result().1, files(&[("stdout", "half\n"), ("files/out/a/best", "1\n")]));
 }

@@ -53,7 +53,10 @@ fn interrupted_task_hands_over_its_work_and_can_run_again() {
     let (outcome, found) = customer.result();
     assert!(outcome.details.is_interrupted && outcome.end.failure == Some(Cause::Lost));
     assert_eq!(found, files(&[("stdout", "ready\n"), ("files/out/model", "best\n")]));
-    assert_eq!(files_in(&worker.fetch(outcome.details.checkpoint.unwrap().0, 0)), files(&[("epoch", "7\n")]));
+    assert_eq!(
+        files_in(&worker.fetch(outcome.details.checkpoint.unwrap().0, 0)),
+        files(&[("epoch", "7\n"), (".task-outputs/out/model", "best\n")])
+    );
 
     customer.plan(&[1, 2], Share::default());
     customer.wait_for_start(1);
@@ -71,7 +74,14 @@ fn file_that_a_signal_has_cut_does_not_become_a_checkpoint() {
     let worker = Worker::start("true");
     let model = worker.shared.path("checkpoint/model");
     fs::write(&model, "half").unwrap();
-    assert!(checkpoints::last(&worker.shared, &[model].into()).unwrap_err().to_string().contains("model"));
+    let last = |cut| checkpoints::last(&worker.shared, &cut, &folder::Written::default());
+    assert!(last(process::Cut { open: [model.clone()].into(), killed: [].into() }).unwrap().is_some());
+    assert!(
+        last(process::Cut { open: [model.clone()].into(), killed: [model].into() })
+            .unwrap_err()
+            .to_string()
+            .contains("model")
+    );
 }
 
 #[test]
@@ -110,4 +120,26 @@ fn children_of_a_program_that_handles_sigterm_get_it_only_after_that_has_exited(
     worker.wait_for_output(1);
     worker.shared.change(state::State::leave);
     assert_eq!(customer.result().1["files/out/order"], "step\nparent\nchild\n");
+}
+
+#[test]
+fn program_can_print_through_a_pipe_while_it_saves() {
+    let saving = "seq 100000 && echo saved >out/model; exit";
+    let worker =
+        Worker::start(&format!("(trap '{saving}' TERM; sh -c 'echo ready; exec sleep 600' & wait) | cat | cat"));
+    let (mut customer, _) = worker.connect(brief(&["out"]));
+    customer.plan(&[1], Share::default());
+    worker.wait_for_output(1);
+    worker.shared.change(state::State::leave);
+    let found = files_in(&worker.fetch(customer.result().0.run, 0));
+    assert!(found.contains_key("files/out/model") && found["stdout"].ends_with("100000\n"));
+}
+
+#[test]
+fn checkpoint_that_was_saved_just_before_an_error_comes_back() {
+    let worker = Worker::start("echo 7 >$TOMBOLO_CHECKPOINT/epoch; exit 1");
+    let (mut customer, _) = worker.connect(brief(&[]));
+    customer.plan(&[1], Share::default());
+    let (id, _) = customer.result().0.details.checkpoint.unwrap();
+    assert_eq!(files_in(&worker.fetch(id, 0)), files(&[("epoch", "7\n")]));
 }

@@ -93,3 +93,14 @@ fn server_of_the_setup_keeps_its_open_files_and_restarts_if_its_others_change() 
         assert_eq!(sweep(&Worker::start(&script), setup, 1 << 30)[2]["stdout"], expected);
     }
 }
+
+#[test]
+fn dead_server_and_changed_hard_link_make_the_setup_run_again() {
+    let killing = "kill $(cat pid) && echo alive; while grep -qs '^State:.[^Z]' /proc/$(cat pid)/status; do :; done; wc -l <../setups";
+    for (setup, script, expected) in [
+        ("echo >>../setups; sleep 600 & echo $! >pid", killing, "alive\n3\n"),
+        ("ln a twin", "echo {#} >>a; cat twin", "0\n3\n"),
+    ] {
+        assert_eq!(sweep(&Worker::start_in(with_input(), script.to_owned()), setup, 1 << 30)[2]["stdout"], expected);
+    }
+}
