@@ -151,6 +151,8 @@ pub struct TasksView {
     pub out: Vec<Out>,
     /// The library reference of its input.
     pub input: Option<String>,
+    /// Where the user took that from, if it has several sources.
+    pub sources: Vec<String>,
     /// Whether its tasks share a container whose folders should be reset between them.
     pub resets_folder: bool,
 }

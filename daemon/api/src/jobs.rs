@@ -93,14 +93,22 @@ impl Input for Changes {
 pub(crate) async fn retry(
     Extract(state): Extract<State>,
     Path(id): Path<String>,
-    Changes(RetryBody { input, memory, time, storage }): Changes,
+    Changes(RetryBody { input, memory, time, storage, from_start }): Changes,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &id).await?;
     if let Ok(jobs) = jobs(&state) {
         check(jobs, id, None).await?;
     }
+    if from_start && !tasks(&state, id).await?.has_ended {
+        return Err(Refusal::new(Code::Closed, "a running job can't start over: run 'tombolo job stop' first").into());
+    }
     let input = retry_input(&state, id, input).await?;
     state.0.agent.command(Command::Control(id, Control::RetryTasks(Repair { input, memory, time, storage }))).await?;
+    // A refused retry must keep them. No slot reads them before its container has started.
+    if from_start {
+        let removed = jobs(&state)?.checkpoints(id).values().try_for_each(std::fs::remove_file);
+        removed.map_err(|error| Refusal::new(Code::Storage, format!("cannot delete the checkpoints: {error}")))?;
+    }
     Ok(axum::Json(Submitted { id }))
 }
 

@@ -32,6 +32,9 @@ pub struct Tasks {
     /// The reference of its input; left out if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
+    /// The original sources of its input, each as `SOURCE[:PATH]`; left out unless there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
 }
 
 /// A task that runs.
@@ -154,6 +157,9 @@ pub struct RetryBody {
     pub time: Option<Span>,
     /// The disk space of each slot, including its input.
     pub storage: Option<Quantity>,
+    /// Whether to delete the checkpoints, so that the tasks start over. The job must have ended.
+    #[serde(default, rename = "fromStart")]
+    pub from_start: bool,
 }
 
 /// A tar archive with `stdout`, `stderr` and the folder `files`. A provider has written it: check each path.

@@ -21,7 +21,8 @@ pub const fn position(Position { number, starts }: Position) -> schema::Position
 }
 
 pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
-    let TasksView { count, succeeded, failed, running, failures, remaining, has_ended, out, input, .. } = view.clone();
+    let TasksView { count, succeeded, failed, running, failures, remaining, has_ended, out, input, sources, .. } =
+        view.clone();
     let running =
         running.into_iter().map(|RunningTask { task, workload, node }| schema::RunningTask { task, workload, node });
     let failures = failures.into_iter().map(|FailedTask { task, cause, is_result_lost }| {
@@ -39,6 +40,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         remaining_ms: remaining.map(|span| span.0),
         ended: has_ended,
         input,
+        sources,
         out: out.iter().map(ToString::to_string).collect(),
         out_files: files.into_iter().map(|file| file.path).collect(),
     }

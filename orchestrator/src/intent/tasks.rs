@@ -63,6 +63,9 @@ pub struct Worker {
     /// The reference of the packed working folder, with the values of the tasks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub input: Option<String>,
+    /// Where the user took the input from, if it has several sources.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
     /// The parts of the working folder that come back.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub out: Vec<Out>,
@@ -281,7 +284,8 @@ impl Component {
     /// Returns the settings for its workers; `None` if it has none.
     pub(crate) fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
         let tasks = self.tasks.as_ref()?;
-        let Worker { out, setup, input: _, shared_folder: _, stdin: _, columns: _ } = tasks.worker.as_ref()?;
+        let Worker { out, setup, input: _, sources: _, shared_folder: _, stdin: _, columns: _ } =
+            tasks.worker.as_ref()?;
         let command = self.command();
         Some(Brief {
             key: key(intent),

@@ -317,6 +317,7 @@ impl IntentState {
             has_ended: job.end.is_some() || self.is_deleting(),
             out: job.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),
             input: job.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
+            sources: job.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
             resets_folder: job.limits.worker.as_ref().is_some_and(|worker| !worker.shared_folder),
         })
     }

@@ -37,7 +37,9 @@ pub(super) fn claim(folder: &Path, job: IntentId, count: u32, listed: Option<u32
         Some((_, count)) => Some(count),
         None => listed.map(|last| if count == 0 { 0 } else { last }),
     };
-    let aside = earlier.map_or(Ok(None), |count| move_aside(folder, count))?;
+    // The user's own numbered folders would be mixed with the new ones too.
+    let last = earlier.max((count > 0).then_some(count));
+    let aside = last.map_or(Ok(None), |last| move_aside(folder, last))?;
     fs::create_dir_all(folder)?;
     // This comes last, so the next command completes an interrupted move.
     let new = folder.join(OWNER).with_extension("new");

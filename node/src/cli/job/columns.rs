@@ -38,7 +38,7 @@ impl<'a> Table<'a> {
         [';', ',', '\t', usual].into_iter().filter_map(with).max_by_key(|table| table.header.len())
     }
 
-    /// Returns the columns with these names, or all if `{}` is among them. `check` gets each row's number and values.
+    /// Returns the columns with these names. `check` gets each row's number and values.
     pub(super) fn read(
         mut self,
         names: &BTreeSet<&str>,
@@ -46,7 +46,7 @@ impl<'a> Table<'a> {
     ) -> anyhow::Result<Vec<List>> {
         let header = std::mem::take(&mut self.header);
         let width = header.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
-        let used: Vec<_> = (0..width).filter(|at| names.contains("") || names.contains(&*header[*at])).collect();
+        let used: Vec<_> = (0..width).filter(|at| names.contains(&*header[*at])).collect();
         let list = |at: &usize| List { name: Some(header[*at].clone()), values: Vec::new(), is_column: *at != used[0] };
         let (mut lists, mut count): (Vec<_>, _) = (used.iter().map(list).collect(), 0);
         while !self.rest.is_empty() {

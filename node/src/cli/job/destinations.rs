@@ -90,13 +90,9 @@ fn is_pattern(out: &Out) -> bool {
     out.kind == OutKind::Any && worker::is_pattern(&out.path)
 }
 
-/// Returns whether an output is known to be a folder, or is named like one.
+/// Returns whether an output is named like a folder, so that the numbered folders go into it.
 fn is_folder(out: &Out) -> bool {
-    match out.kind {
-        OutKind::Any => out.path != "." && !is_pattern(out) && Path::new(&out.path).extension().is_none(),
-        OutKind::Folder => true,
-        OutKind::File => false,
-    }
+    out.kind != OutKind::File && out.path != "." && !is_pattern(out) && Path::new(&out.path).extension().is_none()
 }
 
 /// Returns the rest of a path below a named output, or all of it for `.` and a pattern; `None` if it is no part of the output.
@@ -228,13 +224,14 @@ impl Destinations {
         let named = Path::new(&out.path);
         // Several outputs in a task's folder keep their names, unless one of them is that folder.
         let has_neighbours = || self.outs().any(|other| other != out && self.folder_of(other) == self.folder_of(out));
+        let has_namesake =
+            || self.outs().any(|it| it.path != out.path && Path::new(&it.path).file_name() == named.file_name());
+        let own_name = if is_own && has_namesake() { Some(named) } else { named.file_name().map(Path::new) };
         let (local, name, scope) = match &out.shared {
             _ if !is_named => (Path::new(""), below.to_owned(), Scope::File),
-            _ if below.as_os_str().is_empty() && !is_dir => (named.parent()?, named.file_name()?.into(), Scope::File),
+            _ if below.as_os_str().is_empty() && !is_dir => (named.parent()?, own_name?.into(), Scope::File),
             Some(_) if !is_own => (named, below.to_owned(), Scope::Shared),
-            None if is_own && !is_folder(out) && has_neighbours() => {
-                (named, Path::new(named.file_name()?).join(below), Scope::Folder)
-            }
+            None if is_own && !is_folder(out) && has_neighbours() => (named, own_name?.join(below), Scope::Folder),
             Some(_) | None => (named, below.to_owned(), Scope::Folder),
         };
         let folder = own.unwrap_or_else(|| self.base.join(out.shared.as_ref().map_or(local, Path::new)));
@@ -268,7 +265,7 @@ mod tests {
             ("*.mp4:small", "a/b.mp4", "small/a/b.mp4", "small/a/b.mp4"),
             (".cache/x:kept", ".cache/x/y", "kept/y", "kept/y"),
             ("out", "out/a.zarr/.zarray", "out/a.zarr/.zarray", "out/17/a.zarr/.zarray"),
-            ("lr0.1/", "lr0.1/a", "lr0.1/a", "lr0.1/17/a"),
+            ("lr0.1/", "lr0.1/a", "lr0.1/a", "results/17/a"),
             (".", "a/b", "a/b", "results/17/a/b"),
         ] {
             assert_eq!(
@@ -302,9 +299,14 @@ mod tests {
 
     #[test]
     fn outputs_that_share_the_folder_of_a_task_keep_their_names() {
-        let outs = vec!["a.zarr".parse().unwrap(), "b.zarr".parse().unwrap(), Out::file("OUT[1]").unwrap()];
+        let outs = vec![
+            "a.zarr".parse().unwrap(),
+            "b.zarr".parse().unwrap(),
+            Out::file("OUT[1]").unwrap(),
+            Out::file("test/OUT[1]").unwrap(),
+        ];
         let destinations = Destinations::new(outs, true);
-        for path in ["a.zarr/.zarray", "b.zarr/.zarray", "OUT[1]"].map(Path::new) {
+        for path in ["a.zarr/.zarray", "b.zarr/.zarray", "OUT[1]", "test/OUT[1]"].map(Path::new) {
             assert_eq!(
                 destinations.of_file(17, false, path, false).unwrap().path(),
                 Path::new("results/17").join(path)

@@ -84,6 +84,9 @@ impl Input {
             .iter()
             .try_for_each(|out| out.check_placeholders(&names))
             .map_err(|why| anyhow::anyhow!("--out {why}"))?;
+        if sources.paths.len() > 1 {
+            worker.sources = sources.paths.iter().map(|path| path.display().to_string()).collect();
+        }
         worker.columns = values.lists.iter().any(|list| list.is_column);
         let has_stdin = worker.stdin;
         if !values.lists.is_empty() {

@@ -27,7 +27,7 @@ pub(super) struct Remarks {
     pub(super) has_success: bool,
     /// Whether the file system has refused permissions or times.
     pub(super) lacks_attributes: bool,
-    left_out: BTreeSet<PathBuf>,
+    pub(super) left_out: BTreeSet<PathBuf>,
 }
 
 impl Remarks {

@@ -14,6 +14,7 @@ use super::{
     interrupts::Interrupt,
     packing::Input,
     preview::note,
+    stored,
 };
 use crate::cli::{Global, client::Client, complete, intents, terminal};
 
@@ -37,6 +38,9 @@ pub(crate) struct RetryArgs {
     /// A new limit for the disk space, including the working folder
     #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
     disk: Option<Quantity>,
+    /// Delete the checkpoints instead of resuming from them
+    #[arg(long)]
+    from_start: bool,
     /// Remove the job once it has ended and its files are written
     #[arg(long, conflicts_with = "detach")]
     rm: bool,
@@ -55,14 +59,24 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
         listing.is_none() || tasks.ended,
         "cannot change the files of {name} while it is running: run `tombolo job stop {name}` first"
     );
+    ensure!(
+        listing.is_none() || args.sources.paths.len() >= tasks.sources.len(),
+        "--in replaces the whole working folder of {name}, so name all its sources: --in {}",
+        Vec::from_iter(tasks.sources.iter().map(|it| worker::command::quoted(it))).join(" --in ")
+    );
+    let checkpoints = stored::parse(client.get(stored::path(&id, None)?).await)?.checkpoints;
     let input = Input { listing, ..Input::default() }.upload(&client, name).await?;
-    let body = RetryBody { input, memory: args.memory, time: args.time, storage: args.disk };
+    let body =
+        RetryBody { input, memory: args.memory, time: args.time, storage: args.disk, from_start: args.from_start };
     let printed = follow::count_results(&client, &id).await?;
     let response = client.post(intents::path(&id)?.push("retry"), &body).await?;
     if body.input.is_some() {
         note(name, "retrying with the new copy of the input; tasks that have succeeded keep their results");
     } else if tasks.input.is_some() {
         note(name, "retrying with the copy of the input that was sent earlier; pass --in to send changed files");
+    }
+    if !checkpoints.is_empty() && !args.from_start {
+        note(name, "resuming from checkpoints; to start over, stop the job and retry it with --from-start");
     }
     if args.detach {
         return Ok(terminal::print_line(&if global.json() { response.to_string() } else { args.name })?);

@@ -79,7 +79,7 @@ impl Reader<'_> {
         Ok(vec![List { name, values, is_column: false }])
     }
 
-    /// Returns the text as a table, if the command names one of its columns.
+    /// Returns the text as a table, if the command names one of its columns and never the whole line.
     fn table<'a>(&mut self, source: &str, text: &'a str) -> Option<Table<'a>> {
         let has_ending = |ending| Path::new(source).extension().is_some_and(|it| it.eq_ignore_ascii_case(ending));
         let is_table = has_ending("csv") || has_ending("tsv");
@@ -87,7 +87,13 @@ impl Reader<'_> {
         // `{2}` is more likely a part of a regular expression.
         let names: Vec<_> = table.header.iter().filter(|name| name.contains(char::is_alphabetic)).collect();
         if (is_table || table.header.len() > 1) && names.iter().any(|name| self.names.contains(name.as_str())) {
-            return Some(table);
+            if !["", ".", "/", "/."].iter().any(|name| self.names.contains(name)) {
+                return Some(table);
+            }
+            self.notes.push(format!(
+                "every line of {source} is a task, because the command has {{}}; remove that to use its columns"
+            ));
+            return None;
         }
         if let Some(first) = names.first().filter(|_| is_table) {
             self.notes.push(format!(
@@ -184,6 +190,7 @@ mod tests {
     fn lines_stay_whole_unless_the_command_names_a_column() {
         assert_eq!(tasks("t.csv", "a,2\nb:\u{a0}c", &[], "${a} x{2} {}").unwrap(), ["a,2", "b:\u{a0}c"]);
         assert_eq!(tasks("t.csv", "a,b", &["a=1"], "{a}").unwrap(), ["1|a,b"]);
+        assert_eq!(tasks("t.csv", "a,b\n1,2", &[], "f'{a}' {}").unwrap(), ["a,b", "1,2"]);
         assert_eq!(tasks("words", "print\nx", &[], "awk '{print}' {}").unwrap(), ["print", "x"]);
         assert_eq!(tasks("t.csv", "a\nx", &[], "{a}").unwrap(), ["x"]);
     }

@@ -58,7 +58,7 @@ impl Follower<'_> {
         let absent = self.unreadable.len() + self.expected.saturating_sub(self.succeeded.len());
         anyhow::ensure!(
             absent == 0,
-            "could not fetch {}: run `tombolo job fetch {name}` to try again",
+            "could not fetch {}: run `tombolo job fetch {name}` to try again, here or in another folder",
             count(absent, "result")
         );
         Ok(())
@@ -67,10 +67,15 @@ impl Follower<'_> {
     /// Deletes the job, unless that would lose something. Returns whether it has.
     async fn remove(&mut self) -> anyhow::Result<bool> {
         let (tasks, name) = (self.tasks(), self.job.name.cell());
+        let stored = stored::parse(self.client.get(stored::path(&self.job.id.to_string(), None)?).await)?;
         let reason = if tasks.succeeded + tasks.failed < tasks.count {
             "it has unfinished tasks"
         } else if self.unpacker.unfetched.0 > 0 {
             "its files haven't been fetched"
+        } else if self.unpacker.writer.as_ref().is_some_and(|writer| !writer.remarks.left_out.is_empty()) {
+            "some of its files were left out"
+        } else if !stored.checkpoints.is_empty() {
+            "a failed task has a checkpoint"
         } else {
             let deleted = self.client.now().delete(self.path()?).await;
             return deleted.map(|_| true).with_context(|| format!("wrote the results of {name}, but cannot remove it"));

@@ -64,21 +64,21 @@ fn read(folder: &Path, name: &str) -> String {
 }
 
 #[test]
-fn results_of_an_earlier_job_are_moved_aside_and_the_users_folders_stay() {
+fn results_of_an_earlier_job_are_moved_aside_and_other_folders_stay() {
     for is_marked in [true, false] {
         let directory = tempfile::tempdir().unwrap();
         let write = |job, has_failed| Fetch::new(directory.path(), "out", job, 2).write(has_failed, &["out/new=a"]);
         let folder = directory.path().join("out");
         ["1/own", "2024"].iter().for_each(|name| fs::create_dir_all(folder.join(name)).unwrap());
         let mut first = write(1, false);
-        assert!(folder.join("1/own").exists() && folder.join("1/new").exists());
+        assert!(!folder.join("1/own").exists() && folder.join("1/new").exists());
         if !is_marked {
             fs::remove_file(folder.join(".tombolo-job")).unwrap();
         }
-        assert_eq!(write(2, true).remarks.aside, [folder.join(".earlier/1")]);
+        assert_eq!(write(2, true).remarks.aside, [folder.join(".earlier/2")]);
         assert!(!folder.join("1").exists() && first.begin().is_err());
         assert!(write(2, false).remarks.aside.is_empty() && !folder.join("failed").exists());
-        for name in ["1/new", "2024", ".earlier/1/1/own", ".earlier/1/1/new", ".earlier/1/tasks.tsv"] {
+        for name in ["1/new", "2024", ".earlier/1/1/own", ".earlier/2/1/new", ".earlier/2/tasks.tsv"] {
             assert!(folder.join(name).exists(), "{name}");
         }
     }
