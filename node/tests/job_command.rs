@@ -38,14 +38,16 @@ async fn retry_with_a_repaired_script_keeps_the_columns_and_standard_input() {
 #[tokio::test(flavor = "multi_thread")]
 async fn job_with_a_checkpoint_survives_rm_and_can_start_over_with_all_its_sources() {
     let Some(lab) = Lab::new(SETTINGS).await else { return };
-    lab.write("code", "echo wrong >$TOMBOLO_CHECKPOINT/state; exit 3");
+    lab.write("code", "echo wrong >$TOMBOLO_CHECKPOINT/state; busybox sleep 600");
     lab.write("data", "right");
-    let output = finish(lab.run("--rm --in code --in data --out results", "/bin/sh code")).await;
-    assert!(output.code == Some(3) && output.stderr.contains("has a checkpoint"), "{output:?}");
+    let output = finish(lab.run("--rm --time 3s --in code --in data --out results", "/bin/sh code")).await;
+    assert!(output.code == Some(124) && output.stderr.contains("has a checkpoint"), "{output:?}");
 
     lab.write("code", "cat $TOMBOLO_CHECKPOINT/state || cat data");
     let output = finish(lab.program(&["job", "retry", "batch", "--in", "code"])).await;
     assert!(output.code == Some(125) && output.stderr.contains("--in code --in data"), "{output:?}");
-    let output = finish(lab.program(&["job", "retry", "batch", "--in", "code", "--in", "data", "--from-start"])).await;
+    let output =
+        finish(lab.program(&["job", "retry", "batch", "--in", "code", "--in", "data", "--from-start", "--time=1h"]))
+            .await;
     assert_eq!((output.code, &*output.stdout), (Some(0), "right"), "{output:?}");
 }

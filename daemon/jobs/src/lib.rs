@@ -10,10 +10,11 @@
 //! | `slot.rs`, `calls.rs` | the connection to one worker; single requests to it |
 //! | `job.rs` | stores the results of all slots in batches, and reports them |
 //! | `store.rs` | the folder of a job, with its journal |
-//! | `check.rs` | finds results that are missing or damaged |
+//! | `check.rs`, `checksum.rs` | finds results that are missing or damaged; damaged checkpoints |
 
 mod calls;
 mod check;
+mod checksum;
 mod job;
 mod slot;
 mod store;

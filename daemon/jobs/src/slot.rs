@@ -30,6 +30,7 @@ use worker::{
 
 use crate::{
     calls::{Worker, read, read_bytes},
+    checksum,
     job::{Job, News},
     lock,
     store::Entry,
@@ -206,7 +207,7 @@ impl Slot {
             lock(&self.running).take_if(|running| *running == attempt);
             let _saving = self.saving.lock().await;
             // If it is damaged, the task goes on from the checkpoint before.
-            self.download(id, archive, &self.job.folder.checkpoint(attempt.task)).await;
+            self.download_checkpoint(attempt.task, id, archive).await;
         }
         let news = if outcome.details.is_interrupted {
             outcome.end.failure = Some(Cause::Lost);
@@ -281,6 +282,22 @@ impl Slot {
         }
     }
 
+    async fn download_checkpoint(&self, task: u32, id: u64, archive: Packed) -> bool {
+        let path = self.job.folder.checkpoint(task);
+        self.download(id, archive, &path).await && checksum::append(&path, archive.digest).is_ok()
+    }
+
+    /// Sends the checkpoint of a task, unless it is damaged.
+    async fn restore(&self, task: u32) -> io::Result<()> {
+        let path = self.job.folder.checkpoint(task);
+        let (is_intact, path) = tokio::task::spawn_blocking(move || (checksum::is_intact(&path), path)).await?;
+        if !is_intact? {
+            tracing::warn!("the checkpoint {} is damaged, so its task starts over", path.display());
+            return Ok(());
+        }
+        self.worker.restore(task, &path).await
+    }
+
     /// Fetches large archives, one after the other.
     async fn fetch(&self, mut wanted: mpsc::Receiver<Wanted>, confirm: &mpsc::Sender<u64>) -> Result<Infallible, End> {
         let folder = &self.job.folder;
@@ -297,7 +314,7 @@ impl Slot {
                 Wanted::Checkpoint { task, id, archive } => {
                     let _saving = self.saving.lock().await;
                     let runs = lock(&self.running).is_some_and(|running| running.task == task);
-                    if runs && self.fits(archive) && self.download(id, archive, &folder.checkpoint(task)).await {
+                    if runs && self.fits(archive) && self.download_checkpoint(task, id, archive).await {
                         self.report(SlotNews::Checkpoint(task), None).await;
                     }
                     let _ = confirm.try_send(id);
@@ -320,8 +337,7 @@ impl Slot {
             restored.extend(lock(&self.running).filter(|running| checkpoints.contains(&running.task)));
             for attempt in assignment.plan.tasks.iter().filter(|attempt| checkpoints.contains(&attempt.task)) {
                 if restored.insert(*attempt)
-                    && let Err(error) =
-                        self.worker.restore(attempt.task, &self.job.folder.checkpoint(attempt.task)).await
+                    && let Err(error) = self.restore(attempt.task).await
                 {
                     self.report_transfer(Transfer::Stalls).await;
                     return Err(error.into());

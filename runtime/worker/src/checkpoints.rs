@@ -24,11 +24,10 @@ use crate::{
     messages::{self, Packed},
     parcel::Item,
     process::{Cut, note},
+    resuming,
     state::{Running, Shared},
 };
 
-/// The folder of a checkpoint with the task's outputs.
-const OUTPUTS: &str = ".task-outputs";
 /// The pause between two looks at the folder.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Checkpoints take at most one in this many parts of the time.
@@ -99,19 +98,14 @@ fn items(shared: &Shared, listing: &Listing, written: &Written) -> Vec<Item> {
         let path = work.join(name);
         let found =
             fs::symlink_metadata(&path).ok().filter(|it| it.is_symlink() || access(&path, Access::READ_OK).is_ok())?;
-        Some(Item { path, name: Path::new(OUTPUTS).join(name), size: Stamp::of(&found).size, may_move: *may_move })
+        Some(Item {
+            path,
+            name: resuming::name_of(name, written.originals.get(name)),
+            size: Stamp::of(&found).size,
+            may_move: *may_move,
+        })
     });
     saved.chain(outputs).collect()
-}
-
-/// Unpacks the checkpoint that the customer has sent for a task, if any.
-pub(crate) fn restore(shared: &Shared, task: u32) -> io::Result<()> {
-    let Ok(archive) = File::open(shared.restored(task)) else { return Ok(()) };
-    // Without its name, the archive isn't charged to the job.
-    fs::remove_file(shared.restored(task))?;
-    archive::unpack(archive, &shared.path("checkpoint"))?;
-    let outputs = shared.path("checkpoint").join(OUTPUTS);
-    if outputs.is_dir() { folder::merge(&outputs, &shared.path("work")) } else { Ok(()) }
 }
 
 fn list(folder: &Path) -> Listing {
@@ -159,18 +153,19 @@ fn copy(
 ) -> io::Result<(File, Packed)> {
     let (folder, work) = (shared.path("checkpoint"), shared.lock().folder.clone());
     let mut items = items(shared, &history.seen, &work.map(|it| it.written(false)).unwrap_or_default());
+    let is_output = |item: &Item| !item.path.starts_with(&folder);
     let is_patient = history.behind < OUTPUT_PATIENCE;
-    if is_patient
-        && items.iter().any(|it| it.name.starts_with(OUTPUTS) && it.size > LOG_GROWTH && open.contains(&it.path))
-    {
+    if is_patient && items.iter().any(|it| is_output(it) && it.size > LOG_GROWTH && open.contains(&it.path)) {
         return Err(io::ErrorKind::ResourceBusy.into());
     }
     // The task's state comes first, and its small files change most often.
-    items.sort_by_key(|item| (item.name.starts_with(OUTPUTS), item.size));
-    let (files, file) = (items.iter().map(|it| (&it.path, &it.name)), tempfile::tempfile_in(&shared.settings.folder)?);
+    items.sort_by_key(|item| (is_output(item), item.size));
+    // Scratch files come and go.
+    let present = items.iter().filter(|it| !is_output(it) || it.path.symlink_metadata().is_ok());
+    let (files, file) = (present.map(|it| (&it.path, &it.name)), tempfile::tempfile_in(&shared.settings.folder)?);
     let packed = archive::pack_with(files, &file, Fidelity::Input, |path, contents, to| {
-        let stamp = || fs::symlink_metadata(path).map(|found| Stamp::of(&found));
-        let (before, copied, now) = (stamp()?, io::copy(contents, to)?, stamp()?);
+        let stamp = || fs::symlink_metadata(path).map(|found| Stamp::of(&found)).unwrap_or_default();
+        let (before, copied, now) = (stamp(), io::copy(contents, to)?, stamp());
         let is_whole = match path.strip_prefix(&folder).map(|name| (name, history.seen[name])) {
             Ok((name, listed)) => now == listed || logs.contains(name) && (listed.size..=now.size).contains(&copied),
             Err(_) => !is_patient || now == before || (1..=LOG_GROWTH).contains(&now.size.saturating_sub(copied)),
@@ -180,7 +175,7 @@ fn copy(
     Ok((file, packed))
 }
 
-/// Packs what an ended task has left, unless a signal has stopped it in the middle of saving.
+/// Packs what a stopped task has left, unless a signal has stopped it in the middle of saving.
 pub(crate) fn last(shared: &Shared, cut: &Cut, written: &Written) -> io::Result<Option<(u64, Packed)>> {
     let (folder, id) = (shared.path("checkpoint"), messages::new_id());
     let (listing, (packed, logs)) = (list(&folder), shared.lock().saved.clone());

@@ -45,6 +45,8 @@ pub(crate) struct Written {
     pub(crate) files: BTreeMap<PathBuf, bool>,
     /// Hidden files and caches, which only come back from a named folder.
     pub(crate) hidden: Vec<PathBuf>,
+    /// The input files that some of `files` have replaced.
+    pub(crate) originals: Listing,
 }
 
 /// Returns whether a path of `out` stands for several names.
@@ -90,7 +92,7 @@ pub(crate) struct Folder {
     /// The folders that exist when a task starts.
     created: Vec<PathBuf>,
     /// The wanted files before the setup.
-    unpacked: Listing,
+    pub(crate) unpacked: Listing,
     /// The wanted files before the task.
     before: Listing,
 }
@@ -176,6 +178,9 @@ impl Folder {
             if is_changed && !is_named && self.is_hidden(&self.path.join(&name)) {
                 written.hidden.extend((!name.ends_with("__pycache__")).then_some(name));
             } else if is_changed || is_reset && is_named && is_of_setup() {
+                written
+                    .originals
+                    .extend(self.unpacked.get(&name).filter(|it| it.modified.is_some()).map(|it| (name.clone(), *it)));
                 written.files.insert(name, before.is_none() || is_reset && is_changed);
             }
         }

@@ -11,6 +11,7 @@
 //! | `messages.rs`, `server.rs` | the messages between customer and worker; the worker's end of their connections |
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
+//! | `resuming.rs` | starting a task from its checkpoint |
 //! | `signals.rs` | how the provider ends a task |
 //! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
@@ -31,6 +32,7 @@ pub mod messages;
 mod parcel;
 mod process;
 mod result;
+mod resuming;
 mod runner;
 mod server;
 mod shell;

@@ -83,10 +83,10 @@ pub(crate) struct Ended {
     /// Its processes, if it has started.
     pub(crate) family: Option<Family>,
     pub(crate) peak_memory: Option<u64>,
-    /// `None` if it may have been killed at any moment.
+    /// `None` unless the worker has stopped it: an error or a crash may have come in the middle of any write.
     pub(crate) cut: Option<Cut>,
-    /// Whether it has left processes running.
-    pub(crate) has_leftovers: bool,
+    /// How it has differed from a local run.
+    pub(crate) notes: Vec<&'static str>,
 }
 
 /// The files that a program was writing when the worker signalled it.
@@ -210,15 +210,16 @@ impl Process<'_> {
             None => self.judge(status, &cut_off)?,
         };
         watched.cut.add_killed(cut);
-        let is_orderly =
-            !lacked_memory && (stop.get().is_some() || matches!(failure, Some(Cause::Exited(..SIGNALLED))));
+        let is_orderly = !lacked_memory && stop.get().is_some();
         let peak_memory = lacked_memory.then(diagnosis::memory_limit).flatten().or(watched.peak_memory);
         Ok(Ended {
             failure,
             family: None,
             peak_memory,
             cut: is_orderly.then_some(watched.cut),
-            has_leftovers: !cut_off.is_empty(),
+            notes: Vec::from_iter(
+                (!cut_off.is_empty()).then_some("leftover processes were killed, so results may be incomplete"),
+            ),
         })
     }
 

@@ -17,6 +17,7 @@ use crate::{
     messages::{self, Details, Outcome, heartbeat},
     process::{Ended, Halt, Process, note},
     result::{self, Selection},
+    resuming,
     state::{Running, Shared},
     values::{STDIN_FILE, VALUES_FILE, Values},
 };
@@ -186,7 +187,7 @@ impl Runner<'_> {
 
     fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
         let checkpoint = self.shared.path("checkpoint");
-        checkpoints::restore(self.shared, task.number)?;
+        let resumes = resuming::restore(self.shared, task.number, self.folder.as_ref().map(|it| &it.unpacked))?;
         let mut invocation = task.invocation(&self.shared.settings.command)?;
         let variables = [
             (TASK_VARIABLE, task.number.to_string()),
@@ -202,7 +203,12 @@ impl Runner<'_> {
             state.folder = self.folder.clone().filter(|_| is_saving);
         };
         mark(true);
-        self.start(invocation, false).inspect(|_| mark(false))
+        let mut ended = self.start(invocation, false).inspect(|_| mark(false))?;
+        ended.notes.extend(
+            resumes
+                .then_some("resumed from a checkpoint, with its earlier outputs and a fresh copy of all other files"),
+        );
+        Ok(ended)
     }
 
     fn start(&self, mut invocation: Invocation, is_setup: bool) -> io::Result<Ended> {
@@ -222,7 +228,7 @@ impl Runner<'_> {
         process.run()
     }
 
-    /// Returns the details of a result, and packs the checkpoint of a task that hasn't succeeded.
+    /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
     fn details(&self, ended: &Ended, written: &Written) -> io::Result<Details> {
         let is_fetched = self.shared.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
         let last = ended
@@ -235,14 +241,12 @@ impl Runner<'_> {
         })?;
         let skipped = std::env::var(SKIPPED_ENTRYPOINT_VARIABLE)
             .map(|it| format!("the image's entrypoint ({it}) was skipped: to run it, pass --use-entrypoint"));
-        let leftovers =
-            ended.has_leftovers.then(|| "leftover processes were killed, so results may be incomplete".to_owned());
         Ok(Details {
             version: Some(messages::VERSION),
             is_interrupted: ended.failure == Some(Cause::Lost),
             checkpoint,
             peak_memory: ended.peak_memory,
-            notes: skipped.into_iter().chain(leftovers).collect(),
+            notes: skipped.into_iter().chain(ended.notes.iter().map(ToString::to_string)).collect(),
         })
     }
 

@@ -136,10 +136,9 @@ fn program_can_print_through_a_pipe_while_it_saves() {
 }
 
 #[test]
-fn checkpoint_that_was_saved_just_before_an_error_comes_back() {
-    let worker = Worker::start("echo 7 >$TOMBOLO_CHECKPOINT/epoch; exit 1");
+fn error_while_saving_does_not_replace_the_checkpoint() {
+    let worker = Worker::start(": >$TOMBOLO_CHECKPOINT/model; exit 1");
     let (mut customer, _) = worker.connect(brief(&[]));
     customer.plan(&[1], Share::default());
-    let (id, _) = customer.result().0.details.checkpoint.unwrap();
-    assert_eq!(files_in(&worker.fetch(id, 0)), files(&[("epoch", "7\n")]));
+    assert_eq!(customer.result().0.details.checkpoint, None);
 }

@@ -50,3 +50,30 @@ fn named_paths_are_literal_and_include_the_files_of_the_setup() {
     let (_worker, _, bytes) = run("touch 'x/[1]' x/1 v0.1/b", Brief { setup, ..brief(&["./x/[1]", "v0.1/", "v0.2/"]) });
     assert_eq!(files_in(&bytes), files(&[("files/x/[1]", ""), ("files/v0.1/b", ""), ("files/v0.2/a", "")]));
 }
+
+#[test]
+fn resumed_task_keeps_its_edits_unless_the_input_file_has_changed() {
+    let start = |settings: &str| {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name: &str| folder.path().join(name);
+        fs::create_dir(at("input")).unwrap();
+        fs::write(at("settings"), settings).unwrap();
+        fs::File::create(at("log")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        archive::pack(["settings", "log"].map(|it| (at(it), it)), fs::File::create(at("input/1.tar")).unwrap())
+            .unwrap();
+        let script = "cat $TOMBOLO_CHECKPOINT/a && exec cat settings log; touch $TOMBOLO_CHECKPOINT/a; \
+                      echo edit >>settings; echo edit >>log; echo ready; exec sleep 600";
+        let worker = Worker::start_in(folder, script.to_owned());
+        (worker.connect(brief(&["."])).0, worker)
+    };
+    let (mut customer, first) = start("old");
+    customer.plan(&[1], Share::default());
+    first.wait_for_output(1);
+    first.shared.change(state::State::leave);
+    let checkpoint = first.fetch(customer.result().0.details.checkpoint.unwrap().0, 0);
+
+    let (mut customer, second) = start("corrected\n");
+    fs::write(second.shared.restored(1), checkpoint).unwrap();
+    customer.plan(&[1], Share::default());
+    assert_eq!(customer.result().1["stdout"], "corrected\nedit\n");
+}
