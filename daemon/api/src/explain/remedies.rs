@@ -20,6 +20,8 @@ pub(super) struct Offer {
     pub(super) round_trip_ms: Option<u32>,
     /// Its provider, in words.
     pub(super) place: String,
+    /// The most that this domain may use of it, if that is known.
+    pub(super) limit: Option<Resources>,
 }
 
 impl Offer {
@@ -221,6 +223,7 @@ fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<Str
             && selector.check(&idle, offer.round_trip_ms).is_ok_and(|fit| {
                 // The capacity that the intent itself uses is no help.
                 capacity(&idle, &fit.partition) >= replicas.placed + replicas.waiting
+                    && offer.limit.is_none_or(|limit| limit.holds(&fit.partition).is_ok())
             })
     };
     let offer = offers.iter().find(is_busy)?;
