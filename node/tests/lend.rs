@@ -85,6 +85,12 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
         "submit --name web --image library.internal/lent:1 --port 80 --memory 64Mi -- busybox httpd -f -h /www";
     mira.serves(&submit.split(' ').collect::<Vec<_>>(), "web", "page of a borrower").await;
 
+    let large = "job run --detach --name large --image library.internal/lent:1 --cpu 100m --memory 512Mi --disk 64Mi";
+    mira.run(&large.split(' ').collect::<Vec<_>>()).await;
+    mira.0.follow("large", |job| job["problem"].as_str().is_some_and(|it| it.contains("never fit"))).await.unwrap();
+    let explained = mira.run(&["explain", "large"]).await;
+    assert!(explained.contains("never fit the loan") && !explained.contains("released enough"), "{explained}");
+
     assert!(ben.run(&["lend", "--stop"]).await.contains("ended the loan to mira, and 1 contract"));
     assert!(ben.active_contracts().await.is_empty());
     // The container's own files stay until somebody deletes them.
