@@ -87,7 +87,7 @@ async fn two_labs_get_from_nothing_to_a_container_at_the_other_one() {
 
     let large = "job run --detach --name large --image library.internal/lent:1 --cpu 100m --memory 512Mi --disk 64Mi";
     mira.run(&large.split(' ').collect::<Vec<_>>()).await;
-    mira.0.follow("large", |job| job["problem"].as_str().is_some_and(|it| it.contains("never fit"))).await.unwrap();
+    while !mira.run(&["job", "show", "large"]).await.contains("never fit") {}
     let explained = mira.run(&["explain", "large"]).await;
     assert!(explained.contains("never fit the loan") && !explained.contains("released enough"), "{explained}");
 
