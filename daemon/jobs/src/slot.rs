@@ -206,7 +206,7 @@ impl Slot {
         if let Some((id, archive)) = outcome.details.checkpoint.take().filter(|(_, archive)| self.fits(*archive)) {
             lock(&self.running).take_if(|running| *running == attempt);
             let _saving = self.saving.lock().await;
-            // If it is damaged, the task goes on from the checkpoint before.
+            // If it is damaged, the task resumes from the previous checkpoint.
             self.download_checkpoint(attempt.task, id, archive).await;
         }
         let news = if outcome.details.is_interrupted {

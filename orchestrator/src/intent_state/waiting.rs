@@ -2,7 +2,7 @@
 //!
 //! An intent that hasn't run yet retries after growing pauses, and earlier when an event may have brought capacity. It
 //! holds nothing during a pause, so that two intents never wait for each other's capacity. When its time is over, it
-//! fails for good. So does a job that has run and then finds no capacity for a week; its results stay.
+//! fails permanently. A job that has already started fails after a week without capacity, but keeps its results.
 
 use kernel::{Span, Time};
 use rear_proto::{Code, Refusal};

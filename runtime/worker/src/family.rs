@@ -111,7 +111,7 @@ impl Family {
             // This also reaches a process that is just starting.
             self.signal(Signal::TERM);
         } else {
-            // Parents come first, so that no script goes on to its next command.
+            // Signal parents first, so that a script can't start its next command.
             let mut meant = [catchers, others].concat();
             meant.sort_by_key(|it| it.id);
             meant.into_iter().for_each(Member::terminate);

@@ -57,7 +57,7 @@ impl Parcel {
         }
         let mut movable = BTreeSet::new();
         if items.iter().map(|item| item.size).sum::<u64>() > MAX_COPIED {
-            // A server of the setup would go on writing to a moved file.
+            // A server started by the setup would keep writing to the file after it was moved.
             let open = family::all_written_files();
             let closed = items.iter().filter(|it| it.may_move && it.size > 0 && !open.contains(&it.path));
             movable.extend(closed.map(|item| &*item.path));

@@ -37,7 +37,7 @@ use crate::{
 const CHECK_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 20_000_000 };
 /// How long the output of an ended program may still arrive from children that have left its group.
 const LAST_OUTPUT: Duration = Duration::from_millis(200);
-/// The grace period at the disk limit. It is short, since the program may go on writing.
+/// The grace period at the disk limit. It is short because the program may keep writing.
 const DISK_GRACE: Duration = Duration::from_secs(3);
 /// The part of the grace period for processes whose parent hasn't passed on the signal.
 const LAST_CHANCE: Duration = Duration::from_secs(10);

@@ -111,7 +111,7 @@ impl IntentState {
             let (ended, reason) =
                 (*ended, "stored results are missing or damaged: 'tombolo job retry' computes them again");
             self.note_job_end(ended, Status::Failed { reason: reason.into() });
-            // Other workloads of the intent go on.
+            // The intent's other workloads keep running.
             match self.failure() {
                 Some(why) if self.replicas.iter().all(|replica| replica.exit.is_some()) => self.fail(context, why),
                 why => (self.reason, self.is_dirty) = (why.map(Into::into), true),

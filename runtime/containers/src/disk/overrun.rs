@@ -23,7 +23,7 @@ impl Overrun {
         Self { since, peak: 0, is_stopping: true }
     }
 
-    /// Notes a measurement, and returns whether the worker may go on.
+    /// Records a measurement, and returns whether the worker can keep running.
     pub(super) fn tolerates(&mut self, bytes: u64, now: Duration) -> bool {
         let age = now.saturating_sub(self.since);
         if std::mem::replace(&mut self.is_stopping, age < STOPPING) {
