@@ -57,5 +57,5 @@ export async function sessions(node) {
   await inspect(later, "logged-out");
   const response = await fetch(new URL("v1/status", bookmark), { headers: { Authorization: `Bearer ${token}` } });
   assert.equal(response.status, 401, "the node has ended the session");
-  await (await tab(context, bookmark)).getByText("It opens this page with your rights.").waitFor();
+  await (await tab(context, bookmark)).getByText("It opens this page and logs you in.").waitFor();
 }

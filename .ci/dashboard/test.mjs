@@ -111,7 +111,7 @@ async function domain(beta, user) {
   await beta.getByRole("list", { name: "Capacity of the domain" }).getByText("on offer, 2 cores free").waitFor();
   await beta.getByRole("row", { name: /^beta-1 .* connected .*4Gi free/ }).waitFor();
   await go(user, "domain");
-  await user.getByText("The page of a supernode has all of them.").waitFor();
+  await user.getByText("A supernode's dashboard shows all of them.").waitFor();
   const lender = await open("beta-1");
   await go(lender, "node");
   await lender.getByRole("region", { name: "Lending" }).getByRole("cell").first().waitFor();

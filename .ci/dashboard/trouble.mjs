@@ -16,7 +16,7 @@ const intent = (node, name) => JSON.parse(run(node, "intents", "--json")).find((
 
 async function offer(page, node) {
   await link(page, "Market").click();
-  const dialog = await act(page, "Offer capacity", { Cores: "0.5", "Memory in GiB": "0.5", "Price for an hour": "0.04" });
+  const dialog = await act(page, "Offer capacity", { Cores: "0.5", "Memory in GiB": "0.5", "Price per hour": "0.04" });
   await dialog.waitFor({ state: "detached" });
   const [{ characteristics, price }] = JSON.parse(run(node, "flavours", "--json"));
   assert.deepEqual([characteristics.cpu, characteristics.memory, price.amount], ["500m", "512Mi", "0.04"]);
@@ -24,9 +24,9 @@ async function offer(page, node) {
 
 /** Waits until the problems are in the order of their urgency, each with its state and its reason. */
 async function ranking(page) {
-  const rows = [/^import.*failed.*code 1/, /^billing.*restarting.*code 1.*\d restart/, /^render.*waiting for room.*64/, /^clash.*another program uses port/];
+  const rows = [/^import.*failed.*code 1/, /^billing.*restarting.*code 1.*\d restart/, /^render.*waiting for capacity.*64/, /^clash.*another program uses port/];
   for (const [at, hasText] of rows.entries()) await problems(page).getByRole("listitem").nth(at).filter({ hasText }).waitFor();
-  await page.getByRole("heading", { name: "4 of 5 intents don't run" }).waitFor();
+  await page.getByRole("heading", { name: "4 of 5 intents aren't running" }).waitFor();
 }
 
 async function overview(page, node) {
@@ -72,7 +72,7 @@ async function keyboard(page) {
 
 async function mouse(page, node) {
   await page.getByRole("figure", { name: /^Memory .* in use, 128Mi reserved/ }).waitFor();
-  await page.getByRole("figure", { name: /^Processor/ }).waitFor();
+  await page.getByRole("figure", { name: /^CPU/ }).waitFor();
   await inspect(page, "replicas");
   await act(page, "Scale", { "Replicas of web": "1" });
   await until(() => intent(node, "shop").workloads.length === 1);
@@ -80,7 +80,7 @@ async function mouse(page, node) {
   const [response] = await Promise.all([page.waitForResponse("**/restart"), act(page, "Restart")]);
   assert.ok(response.ok(), "the node restarts the intent");
   await link(page, "This node").click();
-  await page.getByRole("figure", { name: "Processor 0.5 cores on offer" }).waitFor();
+  await page.getByRole("figure", { name: "CPU 0.5 cores on offer" }).waitFor();
   await link(page, "Help").click();
   await page.getByText("No known machine has the capacity").waitFor();
 }

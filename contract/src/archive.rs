@@ -67,7 +67,7 @@ impl Signable for Manifest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
     /// They don't have the format.
-    #[error("it is no archive, or one of a newer tombolo")]
+    #[error("it is not an archive, or was written by a newer tombolo")]
     Format,
     /// The signature is invalid.
     #[error("the node has not signed it")]

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The end of the text of a refusal for clocks that differ: neither buyer nor seller can tell which one is wrong.
-pub const CLOCK_REMEDY: &str = ": set the wrong one right with a time service such as NTP";
+pub const CLOCK_REMEDY: &str = ": correct it with a time service such as NTP";
 
 /// Responds to a request with a refusal.
 pub(crate) fn refuse(cx: &mut Context<'_>, ticket: Ticket, refusal: Refusal) {

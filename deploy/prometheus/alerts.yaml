@@ -41,7 +41,7 @@ groups:
       - alert: TomboloQueue
         expr: tombolo_agent_queue_length > 1000
         for: 1m
-        annotations: { summary: "A node is overloaded: offer less there, or use a faster processor" }
+        annotations: { summary: "A node is overloaded: offer less there, or use a faster CPU" }
       - alert: TomboloTablesBehind
         expr: tombolo_ledger_unapplied_batches > 0
         for: 5m

@@ -54,7 +54,7 @@ impl SmallFile {
     /// If the system refuses for a reason that says nothing about the file's content, such as a lack of rights.
     pub fn read<T, E: Display>(&self, parse: impl FnOnce(&[u8]) -> Result<T, E>) -> io::Result<Option<T>> {
         let read = || match fs::metadata(&self.path)? {
-            found if !found.is_file() => Ok(Err("it is no file".to_owned())),
+            found if !found.is_file() => Ok(Err("it is not a file".to_owned())),
             found if found.len() > MAX_BYTES => Ok(Err(format!("it has {} bytes", found.len()))),
             _ => fs::read(&self.path).map(|bytes| parse(&bytes).map_err(|problem| problem.to_string())),
         };

@@ -103,9 +103,9 @@ pub(crate) fn classify(api_version: &str, kind: &str) -> Class {
             | "ResourceQuota" | "ServiceAccount",
         ) => Class::LeftOut(CLUSTER),
         (group, kind) if group.contains("monitoring.") && MONITORING.contains(&kind) => Class::LeftOut(CLUSTER),
-        ("kustomize.config.k8s.io", _) => {
-            Class::Refused("this is no object: submit the output of 'kubectl kustomize FOLDER' instead".to_owned())
-        }
+        ("kustomize.config.k8s.io", _) => Class::Refused(
+            "this is not a Kubernetes object: submit the output of 'kubectl kustomize FOLDER' instead".to_owned(),
+        ),
         ("tombolo", _) => {
             Class::Refused("an intent cannot be mixed with objects of Kubernetes: submit it alone".to_owned())
         }

@@ -82,7 +82,8 @@ fn split(
     let kind = text("kind").or(parent.map(|(_, kind)| kind.to_owned()).filter(|kind| !kind.is_empty()));
     let api_version = text("apiVersion").or(parent.map(|(version, _)| version.to_owned()));
     let (Some(kind), Some(api_version)) = (kind, api_version) else {
-        At::object(report, "", source, "", node).refuse("this is no object: 'apiVersion' and 'kind' are missing");
+        At::object(report, "", source, "", node)
+            .refuse("this is not a Kubernetes object: 'apiVersion' and 'kind' are missing");
         return;
     };
     if let Some(item) = kind.strip_suffix("List")

@@ -125,7 +125,7 @@ impl Conditions {
         at.note_if(
             preferred.as_ref().is_some_and(|preferred| !preferred.is_empty()),
             "preferredDuringSchedulingIgnoredDuringExecution",
-            "left out: the place depends on price and resources",
+            "left out: placement depends on price and resources",
         );
         let Some(required) = required else { return };
         let at = at.field("requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms");
@@ -153,7 +153,9 @@ impl Conditions {
         let one = |values: &[String]| match values {
             [value] => Some(value.clone()),
             _ => {
-                at.refuse(format!("an application runs in one place: keep one value of '{label}'"));
+                at.refuse(format!(
+                    "all workloads of an application share their placement rules: keep one value of '{label}'"
+                ));
                 None
             }
         };
@@ -288,7 +290,10 @@ impl Conditions {
     fn add_domains(&mut self, domains: Vec<String>, at: &At) {
         let known = &mut self.place.domains;
         if !known.is_empty() && *known != domains {
-            at.refuse(format!("another workload runs only in {}: an application has one place", known.join(", ")));
+            at.refuse(format!(
+                "another workload runs only in {}: all workloads of an application share their placement rules",
+                known.join(", ")
+            ));
             return;
         }
         *known = domains;
@@ -328,7 +333,9 @@ fn well_known(label: &str) -> Option<Known> {
 fn agree(known: &mut Option<String>, word: String, at: &At) {
     match known {
         Some(known) if !known.eq_ignore_ascii_case(&word) => {
-            at.refuse(format!("'{word}' contradicts '{known}' elsewhere: an application has one place"));
+            at.refuse(format!(
+                "'{word}' contradicts '{known}' elsewhere: all workloads of an application share their placement rules"
+            ));
         }
         _ => *known = Some(word),
     }

@@ -143,7 +143,7 @@ fn check(spec: &PodSpec, at: &At) {
     at.refuse_if(
         is_any(resource_claims.as_ref()),
         "resourceClaims",
-        "claims of devices are not supported: write a limit such as 'nvidia.com/gpu: 1'",
+        "device claims are not supported: write a limit such as 'nvidia.com/gpu: 1'",
     );
     at.refuse_if(
         os.as_ref().is_some_and(|os| os.name == "windows"),
@@ -151,7 +151,7 @@ fn check(spec: &PodSpec, at: &At) {
         "Windows is not supported: use images for Linux",
     );
 
-    let place = "left out: the place depends on price and resources";
+    let place = "left out: placement depends on price and resources";
     at.note_if(is_any(ephemeral_containers.as_ref()), "ephemeralContainers", "left out: they are for debugging");
     at.note_if(dns_config.is_some(), "dnsConfig", "left out: names of Services are always found");
     at.note_if(

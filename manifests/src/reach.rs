@@ -27,7 +27,7 @@ pub(crate) fn read(template: &Template, has_gpus: bool) -> Vec<String> {
     }
     match entries.iter().find(|entry| !is_entry(entry)) {
         Some(entry) => at.refuse(format!(
-            "'{entry}' is no name of a host: write names such as 'example.org, *.example.org, db.example.org:5432', \
+            "'{entry}' is not a host name: write names such as 'example.org, *.example.org, db.example.org:5432', \
              or only '{NO_HOSTS}'"
         )),
         None => at.note("it reaches these hosts only if its provider permits them in runtime.reach"),

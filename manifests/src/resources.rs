@@ -45,7 +45,7 @@ impl Share {
         at.refuse_if(
             claims.as_ref().is_some_and(|claims| !claims.is_empty()),
             "claims",
-            "claims of devices are not supported: write a limit such as 'nvidia.com/gpu: 1'",
+            "device claims are not supported: write a limit such as 'nvidia.com/gpu: 1'",
         );
         Self {
             limits: amounts(limits.as_ref(), &at.field("limits"), gpu_resources),

@@ -73,7 +73,7 @@ pub(crate) fn read(context: Option<&SecurityContext>, inherited: Inherited, cont
     } = context;
     check_profiles(app_armor_profile.as_ref(), se_linux_options.as_ref(), seccomp_profile.as_ref(), at);
     at.refuse_if(windows_options.is_some(), "windowsOptions", WINDOWS);
-    at.refuse_if(*privileged == Some(true), "privileged", "containers cannot get all rights on a machine: remove it");
+    at.refuse_if(*privileged == Some(true), "privileged", "privileged containers are not supported: remove it");
     at.refuse_if(
         proc_mount.as_deref() == Some("Unmasked"),
         "procMount",
@@ -82,7 +82,7 @@ pub(crate) fn read(context: Option<&SecurityContext>, inherited: Inherited, cont
     at.note_if(
         *allow_privilege_escalation == Some(true),
         "allowPrivilegeEscalation",
-        "left out: programs cannot gain rights",
+        "left out: privilege escalation is never allowed",
     );
     container.user = id(*run_as_user, &at.field("runAsUser")).or(user);
     container.group = id(*run_as_group, &at.field("runAsGroup")).or(group);

@@ -34,7 +34,7 @@ pub(crate) fn read(container: &Container, at: &At, scope: &mut Scope<'_>) -> Vec
             }
             for (key, bytes) in data {
                 if !is_text(bytes) {
-                    at.note(format!("left out: the value of '{key}' is no text, so it cannot be a variable"));
+                    at.note(format!("left out: the value of '{key}' is not text, so it cannot be a variable"));
                     continue;
                 }
                 let name = format!("{}{key}", prefix.as_deref().unwrap_or_default());
@@ -76,7 +76,7 @@ fn key_of(kind: Kind, name: &str, key: &str, optional: Option<bool>, at: &At, sc
     match data.get(key) {
         Some(bytes) if is_text(bytes) => Some(scope.contents.add(bytes)),
         Some(_) => {
-            at.field("key").refuse(format!("the value of '{key}' is no text: mount it as a file"));
+            at.field("key").refuse(format!("the value of '{key}' is not text: mount it as a file"));
             None
         }
         None => {

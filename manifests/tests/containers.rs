@@ -90,7 +90,9 @@ fn containers_inherit_the_user_of_their_pod() {
 #[test]
 fn privileges_are_refused() {
     let context = |context: &str| refused(&deployment("", &format!("securityContext: {{ {context} }}")));
-    assert!(context("privileged: true").contains("securityContext.privileged: containers cannot get all rights"));
+    assert!(
+        context("privileged: true").contains("securityContext.privileged: privileged containers are not supported")
+    );
     assert!(context("capabilities: { add: [SYS_ADMIN] }").contains("containers cannot get SYS_ADMIN"));
     for field in ["hostPID", "hostIPC"] {
         assert!(refused(&deployment(&format!("{field}: true"), "")).contains(&format!("spec.template.spec.{field}: ")));

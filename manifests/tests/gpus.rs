@@ -103,7 +103,7 @@ fn labels_of_machines_are_conditions() {
 
 #[test]
 fn invalid_labels_are_refused_by_name() {
-    assert!(refused(&selecting("nvidia.com/gpu.memory: 24Gi")).contains("gpu.memory: '24Gi' is no whole number"));
+    assert!(refused(&selecting("nvidia.com/gpu.memory: 24Gi")).contains("gpu.memory: '24Gi' is not a whole number"));
     assert!(refused(&selecting("nvidia.com/gpu.family: volt")).contains("use one of kepler"));
     assert!(refused(&with_rule("key: nvidia.com/gpu.family, operator: In, values: [volta, hopper]")).contains("a gap"));
 }

@@ -25,6 +25,6 @@ fn annotation_narrows_or_removes_the_hosts() {
     assert_eq!(reach(&reaching("a.test, *.b.test:443")), ["a.test", "*.b.test:443"]);
     assert_eq!([reach(&reaching("none")), reach(&reaching(""))], [[NO_HOSTS]; 2]);
     for wrong in ["https://a.test", "192.0.2.1", "a.test:web", "none, a.test", "a*.test"] {
-        assert!(refused(&reaching(wrong)).contains("is no name of a host"), "{wrong}");
+        assert!(refused(&reaching(wrong)).contains("is not a host name"), "{wrong}");
     }
 }

@@ -62,9 +62,9 @@ fn whole_objects_become_variables_with_a_prefix() {
     assert_eq!(variable(&application, "DB_USER").as_deref(), Some("ann"));
     assert_eq!(variable(&application, "app.ini").as_deref(), Some("a=1"));
     assert_eq!(variable(&application, "logo"), None);
-    assert!(notes(&application).contains("left out: the value of 'logo' is no text"));
+    assert!(notes(&application).contains("left out: the value of 'logo' is not text"));
     let binary = with("", "env: [{ name: A, valueFrom: { configMapKeyRef: { name: settings, key: logo } } }]");
-    assert!(refused(&binary).contains("the value of 'logo' is no text: mount it as a file"));
+    assert!(refused(&binary).contains("the value of 'logo' is not text: mount it as a file"));
 }
 
 #[test]

@@ -322,7 +322,7 @@ enum Command {
         /// The backup that `tombolo backup` made
         #[arg(value_parser = paths())]
         dir: PathBuf,
-        /// Restore the node of the system's service, and start it; needs the package, and the rights of root
+        /// Restore the node of the system's service, and start it; needs the package and root privileges
         #[arg(long, conflicts_with = "data_dir")]
         system: bool,
     },

@@ -55,7 +55,7 @@ async fn remedies_outside_of_the_intent_are_named() {
     let first = submit(&pair.consumer, &page(&pair.sandbox, "first")).await;
     running(&pair.consumer, &first).await;
     let explanation = pair.consumer.expect(&["explain", &first]).await.unwrap();
-    assert!(explanation.contains("runs at home"), "{explanation}");
+    assert!(explanation.contains("runs on home"), "{explanation}");
 
     let second = submit(&pair.consumer, &pages(&pair.sandbox, "second", 1)).await;
     let wait = "wait: the intent starts when other workloads have released enough capacity of home";

@@ -44,7 +44,7 @@ async fn init_adds_containers_to_a_node_that_exists() {
     let sandbox = support::sandbox();
     let mut node = sandbox.node("node");
     node.expect(&["init", "--runtime", "wasm"]).await.unwrap();
-    for answer in ["from its next start on", "runs containers already"] {
+    for answer in ["after a restart", "already runs containers"] {
         let printed = node.expect(&["init", "--runtime", "docker"]).await.unwrap();
         assert!(printed.contains(answer), "{printed}");
     }

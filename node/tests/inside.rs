@@ -160,7 +160,7 @@ async fn restart_gives_a_new_container_under_the_same_contract() {
 async fn components_refuse_commands_and_copies() {
     let pair = Pair::new(&offer("4", "4Gi", 8), "").await;
     running(&pair.consumer, &submit(&pair.consumer, &page(&pair.sandbox, "box")).await).await;
-    refused(&shell(&pair.consumer, "true").await, 125, &["'web' is no container"]);
+    refused(&shell(&pair.consumer, "true").await, 125, &["'web' is not a container"]);
     let copy = ["cp", "box:/etc", pair.sandbox.path().to_str().unwrap()];
-    refused(&pair.consumer.command(&copy).await.unwrap(), 1, &["'web' is no container"]);
+    refused(&pair.consumer.command(&copy).await.unwrap(), 1, &["'web' is not a container"]);
 }

@@ -141,7 +141,7 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
     head.first(&["lend"]).await;
     let token = head.run(&["domain", "invite"]).await;
     assert!(member.first(&["join", &token]).await.0.contains("of domain head"));
-    refused(&mira.0.command(&["join", "tombolo-join-x"]).await.unwrap(), 2, &["no invitation"]);
+    refused(&mira.0.command(&["join", "tombolo-join-x"]).await.unwrap(), 2, &["not an invitation"]);
     assert_eq!(mira.0.command(&["lend", "--reach", "http://a.test/"]).await.unwrap().code, Some(2));
     assert!(!mira.0.dir().exists());
 
@@ -174,7 +174,7 @@ async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_mach
     let by_hand = "[runtime]\nreach = []\nshared-images = [\"own:1\"]\n[[discovery.expose]]\npartners = [\"*\"]";
     ben.0.configure(by_hand).unwrap();
     let terms = ben.0.command(&["lend"]).await.unwrap().stderr;
-    for part in ["no host of", "through zone everything", "discovery.expose"] {
+    for part in ["no hosts on", "through zone everything", "discovery.expose"] {
         assert!(terms.contains(part), "{part}: {terms}");
     }
     assert_eq!(terms.contains("own:1"), terms.contains("containers with images"), "{terms}");
@@ -196,7 +196,7 @@ async fn only_a_daemon_gets_a_signal_and_one_of_node_run_becomes_a_supernode() {
     mira.0.use_loopback().unwrap();
     mira.0.configure("[transport]\nmap-ports = false\nport-443 = false").unwrap();
     let lock = ledger::DirLock::take(mira.0.dir()).unwrap();
-    refused(&mira.0.command(&["node", "stop"]).await.unwrap(), 1, &["is no daemon"]);
+    refused(&mira.0.command(&["node", "stop"]).await.unwrap(), 1, &["is not a daemon"]);
     drop(lock);
 
     let mut plain = Command::new(env!("CARGO_BIN_EXE_tombolo"));

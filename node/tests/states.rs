@@ -14,7 +14,7 @@ async fn a_customer_sees_the_partner_its_events_and_its_use() {
 
     let events = all.c.get(&format!("/v1/intents/{id}/events")).await.unwrap();
     let texts: Vec<_> = rows(&events).iter().filter(|it| it["warning"] == false).map(|it| text(it, "text")).collect();
-    assert_eq!(texts, ["hello was submitted", "web got a place at beta", "web started"]);
+    assert_eq!(texts, ["hello was submitted", "web was placed on beta", "web started"]);
 
     let has_rate = |usage: &Value| usage["replicas"][0]["millicores"].is_u64();
     let usage = all.c.until(&format!("/v1/intents/{id}/usage"), has_rate).await.unwrap();

@@ -20,13 +20,13 @@ kernel::settings! {
         ///
         /// After a first loss, other nodes are usually left.
         pub first_retry: Span,
-        /// The longest wait between two searches for a place.
+        /// The longest wait between two searches for capacity.
         ///
         /// Users would accept this delay once capacity is back.
         pub longest_retry: Span,
         /// How long a replica must run before its earlier losses are forgotten.
         pub steady_after: Span,
-        /// How many places in a row a replica may lose before its intent fails, if the intent has never run and its
+        /// How many times in a row a replica may lose its provider before its intent fails, if the intent has never run and its
         /// time to wait for capacity is over.
         ///
         /// Users must learn that the intent can't start.

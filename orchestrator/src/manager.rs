@@ -183,7 +183,7 @@ impl Manager {
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
         let requests = intent.requests();
         if contract.is_some() && intent.port_words().contains(&crate::intent::UDP) {
-            let text = "a contract made by hand doesn't promise UDP: submit the intent without the contract";
+            let text = "a manually created contract doesn't promise UDP: submit the intent without the contract";
             return Err(Refusal::new(Code::Malformed, text));
         }
         if contract.is_some() && intent.job().is_some() {
@@ -194,7 +194,7 @@ impl Manager {
         }
         if contract.is_some() && requests != 1 {
             let text = format!(
-                "intent '{}' has {requests} replicas, but a contract made by hand runs only one; submit each by itself",
+                "intent '{}' has {requests} replicas, but a manually created contract runs only one; submit each by itself",
                 intent.name,
             );
             return Err(Refusal::new(Code::Malformed, text));

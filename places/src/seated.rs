@@ -31,7 +31,7 @@ impl<S: Unpin> Seated<S> {
         if self.displaced.as_mut().poll(cx).is_ready() {
             return Err(io::Error::new(
                 io::ErrorKind::ConnectionAborted,
-                "another client needed the connection's place",
+                "the connection was closed to make room for another client",
             ));
         }
         Ok(Pin::new(&mut self.stream))

@@ -15,7 +15,7 @@ use crate::offer::Offer;
 pub enum GpuShortage {
     #[error("has GPUs, but runs no containers, which alone can use them")]
     NoContainers,
-    #[error("has {0} GPUs, which is no whole number")]
+    #[error("has {0} GPUs, which is not a whole number")]
     NotWhole(Quantity),
     #[error("has GPUs, but this node can give none to a container")]
     NoDevices,

@@ -89,7 +89,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Read,
             "/v1/intents/{id}/usage",
             usage::of_intent,
-            "An intent's use of processors and memory, now and for an hour",
+            "An intent's current CPU and memory usage, and that of the last hour",
         )
         .get(Operate, "/v1/intents/{id}/logs", routes::logs, "Lines of a replica's log")
         .list(
@@ -106,7 +106,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .get(Operate, "/v1/intents/{id}/files", inside::read, "A file or a folder of a container, as a tar archive")
         .post(Operate, "/v1/intents/{id}/files", inside::write, "Unpacks a tar archive into a folder of a container")
-        .post(Operate, "/v1/intents/{id}/restart", inside::restart, "Restarts workloads in their places")
+        .post(Operate, "/v1/intents/{id}/restart", inside::restart, "Restarts workloads on their current providers")
         .get(Read, "/v1/intents/{id}/scale", scale::read, "The number of replicas of each workload")
         .post(Operate, "/v1/intents/{id}/scale", scale::change, "Changes numbers of replicas, and returns all of them")
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
@@ -123,7 +123,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "New output of a running task; waits up to a second for some",
         )
         .post(Operate, "/v1/intents/{id}/stop", jobs::stop, "Stops a job; its results stay")
-        .post(Operate, "/v1/intents/{id}/retry", jobs::retry, "Runs the tasks of a job again that have not succeeded")
+        .post(Operate, "/v1/intents/{id}/retry", jobs::retry, "Retries the tasks of a job that have not succeeded")
         .group("Offers and contracts")
         .list(Read, "/v1/flavours", routes::flavours, "This node's offers")
         .post(Operate, "/v1/flavours", routes::offer, "Offers capacity")
@@ -138,7 +138,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             "Reserves a part of an offer, and signs a contract unless `hold` is set",
         )
         .post(Operate, "/v1/reservations/{id}/purchase", routes::purchase, "Signs the contract of a reservation")
-        .list(Read, "/v1/contracts", routes::contracts, "Contracts, also ended ones")
+        .list(Read, "/v1/contracts", routes::contracts, "Contracts, including ended ones")
         .post(Operate, "/v1/contracts/{id}/renew", routes::renew, "Renews a contract")
         .post(
             Admin,
@@ -178,7 +178,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/partners/requests/{domain}/approve", operators::approve, "Accepts a request")
         .post(Admin, "/v1/partners/requests/{domain}/reject", operators::reject, "Rejects a request")
         .list(Read, "/v1/partners/known", operators::known, "Domains that partners have introduced")
-        .post(Admin, "/v1/partners/{name}/ping", operators::ping, "Measures the way to a partner")
+        .post(Admin, "/v1/partners/{name}/ping", operators::ping, "Measures the round-trip time to a partner")
         .post(Admin, "/v1/partners/{name}/register", operators::register_with, "Registers with a partner")
         .post(Admin, "/v1/partners/{name}/deregister", operators::deregister_from, "Ends a registration")
         .put(Admin, "/v1/partners/{name}/secret", operators::set_secret, "Changes the secret for a partner")
@@ -218,7 +218,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Admin, "/v1/zones", zones::create, "Creates a zone")
         .delete(Admin, "/v1/zones/{zone}", zones::delete, "Deletes a zone")
         .post(Admin, "/v1/zones/take-over/{node}", zones::take_over, "Takes over the zones of a lost supernode")
-        .post(Admin, "/v1/zones/share", zones::share_all, "Shares all zones with a partner, also later ones")
+        .post(Admin, "/v1/zones/share", zones::share_all, "Shares all current and future zones with a partner")
         .post(Admin, "/v1/zones/unshare", zones::unshare_all, "Stops sharing all zones with a partner")
         .post(Admin, "/v1/zones/{zone}/share", zones::share, "Shares a zone with a partner")
         .post(Admin, "/v1/zones/{zone}/unshare", zones::unshare, "Stops sharing a zone with a partner")
@@ -226,7 +226,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Admin,
             "/v1/zones/{zone}/federations/{which}",
             zones::share_with_federation,
-            "Shares a zone with the members of a federation, also later ones",
+            "Shares a zone with the current and future members of a federation",
         )
         .delete(
             Admin,

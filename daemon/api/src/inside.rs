@@ -116,7 +116,8 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
             containers.into_iter().chain(init_containers).map(|container| container.name).collect()
         }
         Image::Wasm { .. } | Image::Component { .. } | Image::Service { .. } => {
-            let text = format!("workload '{workload}' is no container: components and services have no shell or files");
+            let text =
+                format!("workload '{workload}' is not a container: components and services have no shell or files");
             return Err(Refusal::new(Code::Malformed, text));
         }
     };
@@ -224,7 +225,7 @@ pub(crate) async fn exec(
         return Err(Problem::malformed("the command exceeds 8 KiB: send a script as the input of `sh`"));
     }
     let command = serde_json::from_str::<Vec<String>>(&command).ok().filter(|words| !words.is_empty());
-    let command = command.ok_or_else(|| Problem::malformed("'command' must be a JSON array of one or more texts"))?;
+    let command = command.ok_or_else(|| Problem::malformed("'command' must be a JSON array of one or more strings"))?;
     let target = Target::find(&state, &id, workload, container).await?;
     let streams = Streams { stdin, stdout: true, stderr: !tty, tty };
     let action = PodAction::Exec { container: target.container.clone(), command, streams };

@@ -97,7 +97,7 @@ function Dialog({
         ${result.copy && html`<${Copy} text=${result.copy} />`}
         ${result.warning && html`<p class="problem">Warning: ${result.warning}</p>`}
         ${result.list && html`<ol>${result.list.map((item) => html`<li>${item}</li>`)}</ol>`}
-        ${line && !result.copy && html`<details><summary>The same as a command</summary><${Copy} text=${line} /></details>`}
+        ${line && !result.copy && html`<details><summary>Equivalent command</summary><${Copy} text=${line} /></details>`}
         <footer>
           <button type="button" onClick=${close}>${result.copy || result.isDone ? "Close" : "Cancel"}</button>
           ${extra && !result.isDone && html`<button type="button" disabled=${result.isBusy} onClick=${() => perform(extra.run)}>${extra.label}</button>`}
@@ -126,7 +126,7 @@ export function Act(action) {
   const isAllowed = may(needs);
   return html`
     <button type="button" class=${isDanger ? "danger" : isMain ? "main" : ""} disabled=${!isAllowed} onClick=${() => show(action)}
-      title=${isAllowed ? "" : `This link has too few rights: it needs ${needs}.`}>${label}</button>`;
+      title=${isAllowed ? "" : `This link lacks permission: it needs ${needs}.`}>${label}</button>`;
 }
 
 /** Waits for the answer of a call that concerns a partner, which may not have confirmed yet. */

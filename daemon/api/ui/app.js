@@ -42,8 +42,11 @@ function useConnection() {
     };
   }, []);
   if (connection.hasEnded)
-    return html`This session has ended. <code>tombolo ui</code> opens a new one, with which this page goes on, too.`;
-  return connection.lost && `Not connected for ${relative(connection.lost).replace(" ago", "")}: what you see is old.`;
+    return html`This session has ended. <code>tombolo ui</code> opens a new one, which also reconnects this page.`;
+  return (
+    connection.lost &&
+    `Not connected for ${relative(connection.lost).replace(" ago", "")}: this page may be out of date.`
+  );
 }
 
 const skip = (event) => {
@@ -99,7 +102,7 @@ function App() {
     </header>
     <p class="trouble" role="status">${trouble}</p>
     <main tabindex="-1" class=${`${isScreen() ? "screen" : ""} ${trouble ? "old" : ""}`}>
-      ${isReduced() && html`<p class="cause is-waiting">Read-only since the node restarted: <code>tombolo ui</code> gives your rights back.</p>`}
+      ${isReduced() && html`<p class="cause is-waiting">Read-only since the node restarted: <code>tombolo ui</code> restores your access.</p>`}
       ${Page !== Intent && html`<h1 class=${Page === Overview ? "hidden" : ""}>${title}</h1>`}
       ${node ? html`<${Page} key=${page + id} id=${id} node=${node} />` : html`<p class="soft">Loading…</p>`}
     </main>
@@ -110,7 +113,7 @@ const Closed = ({ why }) => html`
   <main class="closed">
     <h1>Tombolo</h1>
     ${why && html`<p><b>${why}</b></p>`}
-    <p>Run <code>tombolo ui</code> on the machine of this node. It opens this page with your rights.</p>
+    <p>Run <code>tombolo ui</code> on the machine of this node. It opens this page and logs you in.</p>
   </main>`;
 
 /** `/` goes to the search, as in many tools. */

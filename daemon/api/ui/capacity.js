@@ -47,7 +47,7 @@ export function Figures({ node }) {
   const passed = contracts.filter((it) => it.role === "forwarder" && it.seller === node.id).length;
   return html`
     <ul class="figures" aria-label="Capacity of this node">
-      ${reserved("Processor", "cpu", cores, CPU)}
+      ${reserved("CPU", "cpu", cores, CPU)}
       ${reserved("Memory", "memory", bytes, MEMORY)}
       ${flavours.some((it) => it.characteristics.gpu) && reserved("GPUs", "gpu", plain)}
       ${traded("Lent", "provider", "lent", passed ? `passes on ${count(passed, "contract")}` : "to other nodes")}

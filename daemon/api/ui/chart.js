@@ -4,7 +4,7 @@ import { bytes, cores, span } from "./values.js";
 import { html } from "./vendor/preact.js";
 
 /** The resources that charts show, each with its field in the API. */
-export const CPU = { title: "Processor", field: "millicores", write: (millis) => cores(millis / 1000), least: 10 };
+export const CPU = { title: "CPU", field: "millicores", write: (millis) => cores(millis / 1000), least: 10 };
 export const MEMORY = { title: "Memory", field: "memoryBytes", write: bytes, least: 2 ** 20 };
 
 const MINUTE = 60_000;

@@ -32,7 +32,7 @@ function Delete({ intent }) {
   const stops = `This stops ${count(intent.workloads.length, "workload")}, with the data${contracts ? `, and ends ${count(contracts, "contract")}` : ""}.`;
   return html`
     <${Act} label="Delete" title=${`Delete ${intent.name}?`} verb="Delete" isDanger
-      text=${hasEnded(intent) ? "Nothing of it runs any more. Its log is deleted, too." : stops}
+      text=${hasEnded(intent) ? "All its workloads are stopped. Its log is deleted, too." : stops}
       command=${() => `tombolo delete ${intent.id}`}
       run=${async () => {
         await call("DELETE", `/v1/intents/${intent.id}`);

@@ -55,7 +55,7 @@ export function Domain({ node }) {
   };
   const state = (it) => html`
     <${State} name=${it.revoked ? "removed" : it.connected ? "connected" : "not connected"} />
-    ${connections.get(it.node)?.punched && html` <small>through a hole in the routers</small>`}
+    ${connections.get(it.node)?.punched && html` <small>using hole punching</small>`}
     ${!it.self && !it.connected && it.lastHeardAt && html` <small>heard <${Age} at=${it.lastHeardAt} /></small>`}`;
   // Problems first.
   const rows = members.value?.toSorted(
@@ -63,7 +63,7 @@ export function Domain({ node }) {
       one.revoked - two.revoked || one.connected - two.connected || compare(nameOf(one.node), nameOf(two.node)),
   );
   return html`
-    ${isPartial && html`<p class="soft">These sums have only the offers that this node knows. The page of a supernode has all of them.</p>`}
+    ${isPartial && html`<p class="soft">These totals only include the offers that this node knows. A supernode's dashboard shows all of them.</p>`}
     <${Sums} domain=${domain} resources=${resources} />
     <${Section} title=${`Nodes of ${domain.name}`} actions=${node.issuer ? html`<${InviteNode} />` : html`<span class="soft">The node that created the domain invites and removes nodes.</span>`}>
       <${Table} data=${{ ...members, value: rows }} label="Nodes" id=${(it) => it.node} empty=""

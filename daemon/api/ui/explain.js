@@ -10,8 +10,8 @@ const QUESTIONS = { Running: "Why here?", Failed: "Why did it fail?" };
 
 const PATHS = {
   direct: (via) => `Traffic goes directly to ${via}.`,
-  punched: (via) => `Traffic goes directly to ${via}, through a hole in the routers.`,
-  supernode: (via) => `Traffic passes the supernode ${via}.`,
+  punched: (via) => `Traffic goes directly to ${via}, using hole punching.`,
+  supernode: (via) => `Traffic is relayed by the supernode ${via}.`,
 };
 
 /** The offers for one workload, or the nodes that made the best ones. */
@@ -70,7 +70,7 @@ export function Explanation({ intent, nameOf }) {
         : null;
   const { waitedS: waited, remainingS: remaining, workloads } = result;
   return html`
-    ${waited != null && html`<p>It has waited for ${span(waited)}, and ${remaining == null ? "goes on trying" : `gives up in ${span(remaining)}`}.</p>`}
+    ${waited != null && html`<p>It has waited for ${span(waited)}, and ${remaining == null ? "is still trying" : `gives up in ${span(remaining)}`}.</p>`}
     ${workloads.map((it) => html`<${Needs} workload=${it} nameOf=${nameOf} />`)}
     ${isWaiting && ask("Ask again")}`;
 }

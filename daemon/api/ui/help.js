@@ -35,7 +35,7 @@ export const Help = () => html`
   <div class="halves">
     <${Section} title="Commands"><${Pairs} all=${COMMANDS.map(([purpose, text]) => [purpose, html`<code>${text}</code>`])} /><//>
     <${Section} title="This dashboard">
-      <p>Pages update by themselves. Each dialog shows the command that does the same.</p>
+      <p>Pages update automatically. Each dialog shows the equivalent command.</p>
       <p>The key <kbd>/</kbd> goes to the search, and <kbd>Esc</kbd> closes a dialog.</p>
       <p>A bookmark works for 30 days in this browser, or until you log out. <code>tombolo ui</code> logs you in again.</p>
       <p>The manual is in <code>/usr/share/doc/tombolo</code>, and in the folder <code>docs</code> of the source. Programs use <a href="openapi.json" target="_blank">the same API</a> as this page.</p>

@@ -34,7 +34,7 @@ function Workloads({ intent, usage, nameOf }) {
     ],
     has((it) => it.restarts) && ["Restarts", (it) => it.restarts],
     has((it) => it.node) && ["Machine", (it) => nameOf(it.node)],
-    readings.size > 0 && ["Processor", use(CPU)],
+    readings.size > 0 && ["CPU", use(CPU)],
     readings.size > 0 && ["Memory", use(MEMORY)],
     has((it) => it.price) && ["Price", (it) => price(it.price)],
   ].filter(Boolean);
@@ -67,7 +67,7 @@ function Events({ id }) {
             <li><${Age} at=${it.at} /><span>${it.warning && html`<${Sign} path=${WARNING} /> `}<${Words} text=${it.text} />${it.count > 1 && html` <small>${it.count} times</small>`}</span></li>`,
           )}
           </ol></div>`
-          : html`<p class="soft">${error ?? (events ? "Nothing has happened since the start of this node." : "Loading…")}</p>`
+          : html`<p class="soft">${error ?? (events ? "Nothing has happened since this node started." : "Loading…")}</p>`
       }
     <//>`;
 }

@@ -25,8 +25,7 @@ export const InvitePartner = () => html`
     command=${({ name }) => `tombolo partner invite --name ${word(name)}`}
     run=${async ({ name }) => {
       const { command, warning } = await call("POST", "/v1/partners/invite", { name });
-      const text =
-        "Send this to the other operator over a channel that is safe for passwords. It works once, within an hour.";
+      const text = "Send this to the other operator securely, as you would a password. It works once, within an hour.";
       return { text, copy: command, warning };
     }} />`;
 

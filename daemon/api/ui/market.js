@@ -39,7 +39,7 @@ function Search({ nameOf }) {
     ["Why", (it) => it.text],
     ["Provider", (it) => html`${nameOf(it.provider)} <small>${it.domain}</small>`],
     ["Free", capacity],
-    ["Price of the whole", (it) => price(it.price)],
+    ["Total price", (it) => price(it.price)],
     ["", (it) => !it.isOut && it.rank && html`<${Reserve} offer=${it} search=${search} />`],
   ];
   return html`
@@ -56,13 +56,13 @@ function Search({ nameOf }) {
         <${Table} data=${{ value: rows }} columns=${columns} label="Offers" id=${(it) => it.id + it.provider} empty="No other node offers anything." />
         ${found.candidates.length > 1 && html`<p class="soft">The first offer has the least waste (unneeded capacity), price, latency and doubt (little experience with its provider).</p>`}`
       }
-      <details><summary>The same as a command</summary><${Copy} text=${`tombolo discover ${selector && `${word(selector)} `}--explain`} /></details>
+      <details><summary>Equivalent command</summary><${Copy} text=${`tombolo discover ${selector && `${word(selector)} `}--explain`} /></details>
     <//>`;
 }
 
 const Reserve = ({ offer, search }) => html`
   <${Act} label="Reserve" title=${`Reserve a part of ${offer.id.slice(0, 8)}`} verb="Sign the contract"
-    text="An intent reserves by itself. This is for capacity that you want to have before."
+    text="Intents reserve capacity automatically. Use this to reserve it in advance."
     fields=${[
       { name: "cpu", label: "cpu", value: "500m" },
       { name: "memory", label: "memory", value: "64Mi" },
@@ -82,7 +82,7 @@ const Reserve = ({ offer, search }) => html`
     }} />`;
 
 const Withdraw = ({ id }) => html`
-  <${Act} label="Withdraw" title="Withdraw this offer?" isDanger text="Existing contracts go on until they end."
+  <${Act} label="Withdraw" title="Withdraw this offer?" isDanger text="Existing contracts continue until they end."
     command=${() => `tombolo flavours withdraw ${id}`} run=${async () => void (await call("DELETE", `/v1/flavours/${id}`))} />`;
 
 const Release = ({ contract, other }) => html`
@@ -104,7 +104,7 @@ export function Market({ node }) {
           ["Offer", (it) => html`<code>${it.id.slice(0, 8)}</code>`],
           ["Kind", (it) => it.kind],
           ["Free", capacity],
-          ["Price of the whole", (it) => price(it.price)],
+          ["Total price", (it) => price(it.price)],
           ["", (it) => html`<${Withdraw} id=${it.id} />`],
         ]} />
     <//>
@@ -126,7 +126,7 @@ export function Market({ node }) {
         ]} />
     <//>
     <${Section} title="Ratings">
-      <${Table} data=${ratings} label="Ratings" id=${(it) => it.peer} empty="This node has no experience with others yet."
+      <${Table} data=${ratings} label="Ratings" id=${(it) => it.peer} empty="This node hasn't rated any others yet."
         columns=${[
           ["Node", (it) => nameOf(it.peer)],
           ["Score", (it) => it.score.toFixed(2)],

@@ -54,7 +54,7 @@ function Tokens() {
         { name: "ttl", label: "Valid for", value: "90d" },
       ]}
       command=${({ name, ...rest }) => `tombolo token create ${word(name)}${options(rest)}`}
-      run=${async (values) => ({ text: "Nobody can read it again. Use it as TOMBOLO_TOKEN.", copy: (await call("POST", "/v1/tokens", values)).token })} />`;
+      run=${async (values) => ({ text: "It won't be shown again. Use it as TOMBOLO_TOKEN.", copy: (await call("POST", "/v1/tokens", values)).token })} />`;
   return html`
     <${Section} title="Tokens" actions=${create}>
       <${Table} data=${tokens} label="Tokens" id=${(it) => it.name} empty="Only the token of this node's user exists."

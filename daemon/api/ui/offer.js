@@ -47,7 +47,7 @@ export const Offer = ({ own }) => html`
       number("cores", "Cores", 1, 0.1, 0.1),
       number("memory", "Memory in GiB", 1, 0.25, 0.25),
       number("storage", "Disk in GiB", 0, 0, 1),
-      number("amount", "Price for an hour", 0, 0, "any"),
+      number("amount", "Price per hour", 0, 0, "any"),
       {
         name: "currency",
         label: "Currency",

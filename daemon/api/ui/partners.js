@@ -18,7 +18,7 @@ function PartnerActions({ it }) {
     <${Act} label="Ping" title=${`Ping ${it.name}`} needs="admin" command=${() => `tombolo partner ping ${name}`}
       run=${async () => ({ isDone: true, text: `${it.name} answered after ${(await call("POST", of(it.name, "/ping"))).roundTripMs} ms.` })} />
     <${Act} label=${isOn ? "Suspend" : "Resume"} title=${`${isOn ? "Suspend" : "Resume"} ${it.name}?`} needs="admin"
-      text=${isOn ? "It gets no new contracts here. Existing ones go on." : ""}
+      text=${isOn ? "It gets no new contracts here. Existing ones continue." : ""}
       command=${() => `tombolo partner ${isOn ? "suspend" : "resume"} ${name}`}
       run=${async () => void (await call("POST", of(it.name, isOn ? "/suspend" : "/resume")))} />
     <${Act} label="End" title=${`End the partnership with ${it.name}?`} verb="End it" needs="admin" isDanger
@@ -65,7 +65,7 @@ function ZoneActions({ it, partners }) {
     const verb = isRegistered ? "deregister" : "register";
     return html`
       <${Act} label=${isRegistered ? "Deregister" : "Register"} title=${`${isRegistered ? "Deregister from" : "Register for"} ${it.zone}?`} needs="admin"
-        text=${isRegistered ? "Its offers are then no longer found." : "Its offers are then found here."}
+        text=${isRegistered ? "Its offers will no longer appear in searches." : "Its offers will appear in this domain's searches."}
         command=${() => `tombolo zone ${verb} ${zone} --partner ${word(it.owner)}`} run=${() => change("POST", path(`/${verb}`), { partner: it.owner })} />`;
   }
   const shared = (it.partners ?? []).map((partner) => [partner.name, partner.name]);
@@ -91,14 +91,14 @@ const Share = ({ label, title, zone, partners, limit = {}, guaranteed = {} }) =>
         label: "Limit",
         value: writeAmounts(limit),
         placeholder: "cpu=500m,memory=256Mi",
-        hint: "Empty for no limit.",
+        hint: "Leave empty for no limit.",
       },
       {
         name: "guaranteed",
         label: "Guaranteed",
         value: writeAmounts(positive(guaranteed)),
         placeholder: "cpu=500m",
-        hint: "Other partners can't use this part. Empty for nothing.",
+        hint: "Other partners can't use this part. Leave empty for no guarantee.",
       },
     ]}
     command=${(all) => `tombolo zone share ${word(zone)}${options({ ...all, limit: all.limit || "none", guaranteed: all.guaranteed || "none" })}`}
@@ -169,7 +169,7 @@ function Federations({ partners, domain }) {
   const propose = html`
     <${Act} label="Propose a federation" needs="admin" verb="Propose"
       fields=${[
-        { name: "name", label: "Name: small letters, digits and hyphens", required: true },
+        { name: "name", label: "Name: lower-case letters, digits and hyphens", required: true },
         {
           name: "members",
           label: "Partners, separated by commas",

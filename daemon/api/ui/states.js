@@ -7,7 +7,7 @@ const RING = "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2";
 
 /** The states of the API, the most urgent first, each with its word, its sign as a path, and its meaning. */
 export const STATES = {
-  failed: ["failed", "M4 4l8 8M12 4l-8 8", "It has ended with an error, and doesn't try again."],
+  failed: ["failed", "M4 4l8 8M12 4l-8 8", "It ended with an error and won't be retried."],
   silent: [
     "not responding",
     "M5 5.5a3 3 0 1 1 4.5 2.6c-1 .6-1.5 1-1.5 2M8 13.5v.01",
@@ -18,7 +18,7 @@ export const STATES = {
     "M13 8a5 5 0 1 1-2-4l2 1.5M13.5 2v4h-4",
     "It has ended or can't start, and tries again after a pause.",
   ],
-  waiting: ["waiting for room", `${RING}M8 5v3l2 1.5`, "No known machine has the capacity that it needs."],
+  waiting: ["waiting for capacity", `${RING}M8 5v3l2 1.5`, "No known machine has the capacity that it needs."],
   starting: ["starting", "M5 3l8 5-8 5z", "It has a machine, and isn't ready yet."],
   running: ["running", "M3 8.5l3.5 3.5L13 4.5", "All its replicas are ready."],
   done: ["done", `${RING}M5.5 8l2 2 3-3.5`, "It has ended without an error."],

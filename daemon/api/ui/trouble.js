@@ -47,7 +47,7 @@ const WarningRow = ({ warning: { text, remedy } }) => html`
 
 function headline(troubled, live, warnings) {
   if (troubled.length === 1) return `${troubled[0].name} doesn't run`;
-  if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} intents don't run`;
+  if (troubled.length) return `${troubled.length} of ${troubled.length + live.length} intents aren't running`;
   if (warnings.length) return count(warnings.length, "warning");
   return live.length && live.every((it) => it.state === "running") ? "Everything runs" : "No problems";
 }

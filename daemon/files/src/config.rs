@@ -289,7 +289,7 @@ impl Config {
         }
         if !self.name.is_empty() && !federation::is_node_name(&self.name) {
             return Err(format!(
-                "name: '{}' is too long, or has others than letters, digits, '-', '_' and '.'",
+                "name: '{}' is too long, or contains characters other than letters, digits, '-', '_' and '.'",
                 self.name
             ));
         }

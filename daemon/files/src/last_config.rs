@@ -106,7 +106,7 @@ fn damage(bytes: &[u8], last: &str) -> Option<&'static str> {
     let text = text::normalised(decoded.into_owned());
     // UTF-16 has single zeros.
     if text.contains("\0\0\0\0") || bytes.starts_with(b"\0asm") {
-        return Some("it is no text");
+        return Some("it is not text");
     }
     if let Some(lost) = last.strip_prefix(text.as_str()).filter(|lost| !lost.trim().is_empty()) {
         // The operator may have removed the last lines, such as an offer, or shortened the very last one.

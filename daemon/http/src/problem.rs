@@ -52,7 +52,7 @@ impl Problem {
         );
         Self {
             status: StatusCode::FORBIDDEN,
-            title: "too few rights",
+            title: "insufficient permissions",
             detail,
             reason: "Forbidden",
             ..Self::unauthorised(false)

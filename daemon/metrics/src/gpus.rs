@@ -15,7 +15,7 @@ pub(super) fn add_to(to: &mut Registry, gpus: &[Gpu]) {
         }
         add(to, name, help, family);
     };
-    gauge("gpu_busy_ratio", "The part of the last moments in which a GPU computed", |it| {
+    gauge("gpu_busy_ratio", "The fraction of time that a GPU was recently busy", |it| {
         Some(f64::from(it.readings.busy_percent?) / 100.0)
     });
     gauge("gpu_memory_bytes", "All memory of a GPU", |it| Some(it.readings.memory_bytes? as f64));

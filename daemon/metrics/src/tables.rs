@@ -106,7 +106,7 @@ impl Sums {
         add(
             to,
             "capacity_cpu_cores",
-            "Offered processor cores: `free`, `held` for contracts that are not in use yet, or `allocated`",
+            "Offered CPU cores: `free`, `held` for contracts that are not in use yet, or `allocated`",
             cores,
         );
         add(to, "capacity_memory_bytes", "Offered memory, by its use", capacity(|it| it.memory.to_units() as f64));

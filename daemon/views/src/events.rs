@@ -21,19 +21,19 @@ pub fn of_intent(managers: &Managers, now: Time, id: &IntentId) -> Vec<IntentEve
         };
         let (kind, warning, text) = match change {
             Change::Submitted => ("submitted", false, format!("{name} was submitted")),
-            Change::Resumed => ("resumed", false, "this node started again; earlier events are gone".to_owned()),
+            Change::Resumed => ("resumed", false, "this node restarted; earlier events were not kept".to_owned()),
             Change::Changed => ("changed", false, format!("{name} was changed")),
             Change::Waiting(text) => ("waiting", true, text.clone()),
-            Change::Placed(node) => ("placed", false, format!("{name} got a place at {}", provider(node))),
+            Change::Placed(node) => ("placed", false, format!("{name} was placed on {}", provider(node))),
             Change::Moved(node) => ("moved", false, format!("{name} moved to {}", provider(node))),
             Change::Started => ("started", false, format!("{name} started")),
             Change::Ended(text) => ("ended", true, text.clone()),
-            Change::Done => ("done", false, format!("{name} ended with success")),
+            Change::Done => ("done", false, format!("{name} finished successfully")),
             Change::Lost(text) => ("lost", true, text.clone()),
             Change::Silent(node) => {
                 ("silent", true, format!("{}, which runs {name}, does not respond", provider(node)))
             }
-            Change::Heard => ("heard", false, format!("the provider of {name} responds again")),
+            Change::Heard => ("heard", false, format!("the provider of {name} is reachable again")),
             Change::Failed(text) => ("failed", true, format!("{name} failed: {text}")),
             Change::Deleted => ("deleted", false, format!("{name} was deleted")),
         };

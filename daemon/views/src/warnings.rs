@@ -53,7 +53,7 @@ fn data_at_risk(managers: &Managers, now: Time) -> impl Iterator<Item = Warning>
         (
             DataRisk::Overdue,
             "is overdue, so its provider may delete it",
-            "run the application again; `tombolo intents show` tells more",
+            "run the application again; see `tombolo intents show` for details",
         ),
         (
             DataRisk::NotKept,
@@ -136,7 +136,7 @@ fn intents(managers: &Managers, now: Time) -> Option<Warning> {
         ([name], true) => format!("intent {name} waits for capacity"),
         ([name], false) => format!("intent {name} doesn't run"),
         (_, true) => format!("{} intents wait for capacity: {}", names.len(), listed(&names)),
-        (_, false) => format!("{} intents don't run: {}", names.len(), listed(&names)),
+        (_, false) => format!("{} intents aren't running: {}", names.len(), listed(&names)),
     };
     Some(Warning::new(WarningKind::Intents, text, format!("`tombolo explain {}` says why", names[0])))
 }
@@ -157,8 +157,8 @@ fn silence(managers: &Managers, now: Time) -> Option<Warning> {
     let names: Vec<_> = long_silent(managers, now).map(|id| name(managers, &id)).collect();
     let text = match &names[..] {
         [] => return None,
-        [name] => format!("a provider of intent {name} has long been silent"),
-        _ => format!("providers of {} intents have long been silent: {}", names.len(), listed(&names)),
+        [name] => format!("a provider of intent {name} has been unreachable for a long time"),
+        _ => format!("providers of {} intents have been unreachable for a long time: {}", names.len(), listed(&names)),
     };
     Some(Warning::new(
         WarningKind::Silence,

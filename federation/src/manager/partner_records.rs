@@ -99,7 +99,7 @@ impl Manager {
         if !is_label || name.starts_with('-') || name.ends_with('-') {
             let shown: String = name.chars().take(MAX_LABEL).collect();
             return malformed(format!(
-                "'{shown}' is not a valid partner name: use up to {MAX_LABEL} small letters, digits and inner hyphens"
+                "'{shown}' is not a valid partner name: use up to {MAX_LABEL} lower-case letters, digits and inner hyphens"
             ));
         }
         if self.trust.as_ref().is_some_and(|trust| trust.domain().name == name) {

@@ -217,7 +217,7 @@ fn between<T: PartialEq>(low: T, high: T) -> Bounds<T> {
 fn family(name: &str) -> Result<u32, String> {
     let found = (0..).zip(FAMILIES).find(|(_, (known, ..))| known.eq_ignore_ascii_case(name));
     let all = || FAMILIES.map(|(name, ..)| name).join(", ");
-    found.map(|(number, _)| number).ok_or_else(|| format!("'{name}' is no family of GPUs: use one of {}", all()))
+    found.map(|(number, _)| number).ok_or_else(|| format!("'{name}' is not a GPU family: use one of {}", all()))
 }
 
 /// Returns the name of the generation with a compute capability.
@@ -228,7 +228,7 @@ pub fn gpu_family(compute: &Version) -> Option<&'static str> {
 }
 
 fn number(text: &str) -> Result<u32, String> {
-    text.parse().map_err(|_| format!("'{text}' is no whole number: this label has no unit"))
+    text.parse().map_err(|_| format!("'{text}' is not a whole number: this label has no unit"))
 }
 
 fn version(text: &str) -> Result<Version, String> {

@@ -44,7 +44,7 @@ impl Started {
                 "runs as a service while you are logged in, or always after `loginctl enable-linger`\n`{stop}` stops it"
             ),
             Self::Detached => format!(
-                "runs in the background, with its log in {}\n`{stop}` stops it\n`{}` starts it, also after a reboot",
+                "runs in the background, with its log in {}\n`{stop}` stops it\n`{}` starts it again, for example after a reboot",
                 global.own_data_dir().log().display(),
                 global.command("tombolo node start"),
             ),
@@ -63,7 +63,7 @@ pub(super) async fn start_command(global: &Global) -> anyhow::Result<()> {
 /// Runs `tombolo node stop`.
 pub(super) async fn stop_command(global: &Global) -> anyhow::Result<()> {
     let Some(process) = find(&own_node(global, "stop")?)? else {
-        return Ok(terminal::print_line("the daemon does not run")?);
+        return Ok(terminal::print_line("the daemon is not running")?);
     };
     stop(&global.own_data_dir(), process).await?;
     Ok(terminal::print_line("the daemon has stopped")?)
@@ -187,7 +187,7 @@ fn find(data: &DataDir) -> anyhow::Result<Option<Pid>> {
     // `init` and the commands for maintenance take the same lock.
     ensure!(
         fs::read(about(process, "cmdline"))?.split(|byte| *byte == 0).any(|word| word == b"run"),
-        "process {} uses {}, and is no daemon: wait until it has ended",
+        "process {} uses {}, and is not a daemon: wait until it has ended",
         process.as_raw_pid(),
         folder.display()
     );

@@ -231,7 +231,7 @@ impl Client {
         let part = tempfile::NamedTempFile::new_in(folder).with_context(cannot)?;
         let mut target = tokio::fs::File::from_std(part.reopen().with_context(cannot)?);
         let bar = terminal::transfer(&file.display().to_string(), response.content_length().unwrap_or_default());
-        while let Some(bytes) = response.chunk().await.context("the daemon's response broke")? {
+        while let Some(bytes) = response.chunk().await.context("the daemon's response was cut off")? {
             target.write_all(&bytes).await.with_context(cannot)?;
             bar.inc(bytes.len() as u64);
         }

@@ -27,7 +27,7 @@ const STOP_TIMEOUT: Span = Span::secs(660);
 
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// The intents: for each, its id, the start of that, or its name
+    /// The intents: their names, ids or id prefixes
     #[arg(add = complete::intents(), required = true, value_name = "ID")]
     ids: Vec<String>,
     /// Wait until all their resources are released
@@ -49,7 +49,7 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     for name in &args.ids {
         let Intent { id, kept, .. } = client.read(path(name)?).await?;
         if args.delete_data && !kept.is_empty() && !global.json() {
-            terminal::eprint_line("note: the data goes once this node can place an order at its provider");
+            terminal::eprint_line("note: the data will be deleted once this node can place an order at its provider");
         }
         ids.extend((!ids.contains(&id)).then_some(id));
     }

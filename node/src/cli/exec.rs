@@ -35,7 +35,7 @@ pub(crate) struct ExecArgs {
     id: String,
     #[command(flatten)]
     replica: ReplicaArgs,
-    /// Pass on standard input; the default, unless it is a terminal and the output is none
+    /// Pass on standard input; the default, unless it is a terminal and the output is redirected
     #[arg(short = 'i', long)]
     stdin: bool,
     /// Give the command no input

@@ -32,7 +32,7 @@ fn lines(explanation: &Explanation) -> Vec<String> {
     if let Some(waited) = waited_s.map(Span::secs) {
         lines.push(match remaining_s.map(Span::secs) {
             Some(remaining) => format!("It has waited for {waited}, and gives up in {remaining}."),
-            None => format!("It has waited for {waited}, and goes on trying."),
+            None => format!("It has waited for {waited}, and is still trying."),
         });
     }
     lines.extend(position.as_ref().map(|it| format!("It is {}.", super::cells::position(it))));
@@ -43,7 +43,10 @@ fn lines(explanation: &Explanation) -> Vec<String> {
         lines.extend(workload_lines(workload, has_ended));
     }
     if !has_ended && workloads.iter().any(|workload| !workload.remedies.is_empty()) {
-        lines.push("`tombolo submit --replace FILE` changes the intent.".to_owned());
+        lines.push(
+            "To change the request, use `tombolo submit --replace`, or delete it and start again if it is a job."
+                .to_owned(),
+        );
     }
     lines
 }
@@ -64,12 +67,12 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> 
         let verb = match (has_ended, is_placed) {
             (true, _) => "ran",
             (false, true) => "runs",
-            (false, false) => "runs in part",
+            (false, false) => "partly runs",
         };
-        lines.push(format!("  {verb} at {}", nodes.join(", ")));
+        lines.push(format!("  {verb} on {}", nodes.join(", ")));
         lines.extend(paths.iter().map(|path| match (&*path.kind, name_of(&path.via)) {
-            ("supernode", via) => format!("  traffic passes the supernode {via}"),
-            ("punched", via) => format!("  traffic goes directly to {via}, through a hole in the routers"),
+            ("supernode", via) => format!("  traffic is relayed by the supernode {via}"),
+            ("punched", via) => format!("  traffic goes directly to {via}, using hole punching"),
             (_, via) => format!("  traffic goes directly to {via}"),
         }));
         let lost: BTreeSet<_> = disconnected.iter().map(name_of).collect();
@@ -79,7 +82,7 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> 
         (0, _) if is_placed => "  no other offer matches now".to_owned(),
         (0, 0) => "  no node offers anything of this kind".to_owned(),
         (0, 1) => "  the only offer does not match".to_owned(),
-        (0, offers) => format!("  none of {offers} offers matches"),
+        (0, offers) => format!("  none of the {offers} offers match"),
         _ => "  offers that match now, best first:".to_owned(),
     });
     for offer in matching {
@@ -89,7 +92,7 @@ fn workload_lines(workload: &ExplainedWorkload, has_ended: bool) -> Vec<String> 
         return lines;
     }
     for condition in failed {
-        let verb = if condition.offers == 1 { "fails" } else { "fail" };
+        let verb = if condition.offers == 1 { "offer doesn't meet" } else { "offers don't meet" };
         lines.push(format!("    {} {verb} {}", condition.offers, condition.condition.cell()));
     }
     if !remedies.is_empty() {

@@ -73,7 +73,7 @@ pub(crate) enum FederationCommand {
 pub(crate) enum ProposeCommand {
     /// Propose a new federation of this domain and some of its partners; each of them must agree
     Create {
-        /// The federation's name: small letters, digits and hyphens
+        /// The federation's name: lower-case letters, digits and hyphens
         name: String,
         /// The other members, by their partner names here
         #[arg(long, value_delimiter = ',', required = true, value_name = "PARTNERS")]
@@ -135,7 +135,7 @@ pub(crate) enum ProposeCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct NetworkArgs {
-    /// The network's name: small letters, digits and hyphens
+    /// The network's name: lower-case letters, digits and hyphens
     name: String,
     /// Create it with these members of the federation, each of which must agree; this domain is always one
     #[arg(long, value_delimiter = ',', required_unless_present_any = ["dissolve", "leave"], value_name = "MEMBERS")]

@@ -23,7 +23,7 @@ const HABITS: [(&[&str], &str); 17] = [
         &["describe", "inspect", "show", "events", "alloc"],
         "`tombolo intents show NAME` shows an intent with its events",
     ),
-    (&["top", "stats"], "`tombolo intents show NAME` shows an intent's use of processor and memory"),
+    (&["top", "stats"], "`tombolo intents show NAME` shows an intent's CPU and memory usage"),
     (
         &["port", "port-forward", "expose"],
         "each port of a workload is open on this machine: `tombolo intents show NAME` prints the addresses",

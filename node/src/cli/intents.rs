@@ -32,7 +32,7 @@ pub(crate) struct IntentsArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IntentsCommand {
-    /// Show one intent: the places, use and addresses of its workloads, and its latest events
+    /// Show one intent: the placement, resource usage and addresses of its workloads, and its latest events
     Show {
         /// The intent's name, id, or a prefix of its id
         #[arg(add = complete::intents())]

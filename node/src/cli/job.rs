@@ -53,7 +53,7 @@ use super::{
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
-    /// Run a program elsewhere: print its output, fetch its files, and end with its exit code
+    /// Run a program elsewhere: print its output, fetch its files, and exit with its exit code
     Run(Box<run::RunArgs>),
     /// List the jobs with tasks
     List {
@@ -81,17 +81,17 @@ pub(crate) enum JobCommand {
         /// The job, or some of its tasks: render-1/17,230-240
         #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]
         selection: Selection,
-        /// Go on until the job has ended
+        /// Keep printing output until the job ends
         #[arg(short, long)]
         follow: bool,
     },
-    /// Wait until a job has ended, and end with its exit code
+    /// Wait until a job has ended, and exit with its exit code
     Wait {
         /// The job
         #[arg(add = complete::intents())]
         name: String,
     },
-    /// Write the results that are there into the present folder
+    /// Write the results so far to the current folder
     Fetch {
         /// The job, or some of its tasks: render-1/17,230-240
         #[arg(value_name = "NAME[/TASKS]", add = complete::intents())]

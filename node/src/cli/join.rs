@@ -54,8 +54,7 @@ pub(crate) async fn join(global: &Global, args: JoinArgs) -> anyhow::Result<()> 
         (Ok(token), _) => borrow(global, &token, args).await,
         (_, Ok(token)) => become_member(global, token, &args).await,
         (Err(_), Err(_)) => {
-            let text =
-                "this is no invitation: copy the whole text, which begins with 'tombolo-partner-' or 'tombolo-join-'";
+            let text = "this is not an invitation: copy the whole text, which begins with 'tombolo-partner-' or 'tombolo-join-'";
             Err(WrongUsage(text.to_owned()).into())
         }
     }

@@ -159,7 +159,9 @@ fn print_invitation(Lent { token, warning, .. }: Lent, ttl: Span) -> anyhow::Res
     if !io::stdout().is_terminal() {
         return Ok(terminal::print_line(&token)?);
     }
-    terminal::eprint_line(&format!("\nSend this command as safely as a password. It works once, within {ttl}:"));
+    terminal::eprint_line(&format!(
+        "\nSend this command to the borrower, and treat it like a password. It works once, within {ttl}:"
+    ));
     Ok(terminal::print_line(&format!("tombolo join {token}"))?)
 }
 

@@ -40,7 +40,7 @@ pub(crate) enum LibraryCommand {
         #[command(flatten)]
         about: AboutArgs,
     },
-    /// Let a partner copy all released revisions of an item, also later ones
+    /// Let a partner copy all current and future releases of an item
     Share {
         /// The item, such as heart
         item: String,

@@ -32,7 +32,7 @@ pub(crate) struct LogsArgs {
     /// Keep printing new lines until the workload ends
     #[arg(short, long)]
     follow: bool,
-    /// Begin with the last lines, this number of them
+    /// Start this many lines from the end of the log
     #[arg(long, value_name = "LINES")]
     tail: Option<u64>,
 }
@@ -131,7 +131,7 @@ impl Source<'_> {
             }
             self.intent = read(&self.client.get(path(&self.intent.id.to_string())?).await?)?;
             if self.expects_lines() && !std::mem::replace(&mut is_waiting, true) {
-                note("the replica has no place, or its provider doesn't answer: waiting for it");
+                note("the replica hasn't been placed, or its provider is unreachable: waiting for it");
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }

@@ -36,7 +36,7 @@ use super::{
 
 #[derive(Debug, Args)]
 pub(crate) struct InitArgs {
-    /// Create a domain with this name, with this node as its first issuer [default: home]
+    /// Create a domain with this name, with this node as its first member [default: home]
     #[arg(long, value_name = "NAME", conflicts_with = "join", value_parser = domain::name)]
     domain: Option<String>,
     /// Join a domain with a token from `tombolo domain invite`
@@ -48,7 +48,7 @@ pub(crate) struct InitArgs {
     /// Do nothing if the data directory has a node already, so that a script can be repeated
     #[arg(long)]
     if_missing: bool,
-    /// Create the node of the system's service, and start it; needs the package, and the rights of root
+    /// Create the node of the system's service, and start it; needs the package and root privileges
     #[arg(long, conflicts_with = "data_dir")]
     system: bool,
     /// Offer nothing, and skip measuring this machine's free capacity
@@ -157,10 +157,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     }
     let in_cluster = runtimes.contains(&RuntimeArg::Kubernetes);
     if in_cluster && runtimes.contains(&RuntimeArg::Docker) {
-        return Err(WrongUsage(
-            "--runtime: choose docker or kubernetes; a node runs all containers in one place".into(),
-        )
-        .into());
+        return Err(WrongUsage("--runtime: choose docker or kubernetes; a node can only use one of them".into()).into());
     }
     let in_engine = runtimes.contains(&RuntimeArg::Docker);
     let gpus =
@@ -191,7 +188,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     terminal::print_line(&format!("config  {}", data.config().display()))?;
     if created.founded {
         terminal::print_line(&format!(
-            "key     {} (only signs the list of issuers; may be kept offline)",
+            "key     {} (the domain's root key; you can store it offline)",
             data.domain_key().display()
         ))?;
     }
@@ -256,7 +253,7 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
     runtime::check_engine().await?;
     let is_new = init::add_containers(data)?;
     let text =
-        if is_new { "this node runs containers from its next start on" } else { "this node runs containers already" };
+        if is_new { "this node will run containers after a restart" } else { "this node already runs containers" };
     terminal::print_line(text)?;
     let is_system = data.path() == std::path::Path::new(daemon::system::DATA);
     if is_new && !is_system {

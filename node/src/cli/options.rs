@@ -21,7 +21,7 @@ pub(super) struct Variables {
     /// An environment variable; without a value, that of this shell
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
-    /// A file with such a variable in each line
+    /// A file of environment variables, one per line
     #[arg(long, value_name = "FILE", value_parser = paths())]
     env_file: Vec<PathBuf>,
 }

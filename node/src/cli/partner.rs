@@ -24,7 +24,7 @@ use super::{
 pub(crate) enum PartnerCommand {
     /// Print a token that lets another domain become a partner; it works once
     Invite {
-        /// The other domain's name here: small letters, digits and hyphens
+        /// The other domain's name here: lower-case letters, digits and hyphens
         #[arg(long, value_name = "NAME")]
         name: String,
         /// The token's lifetime
@@ -35,7 +35,7 @@ pub(crate) enum PartnerCommand {
     Accept {
         /// The token
         token: String,
-        /// The other domain's name here: small letters, digits and hyphens
+        /// The other domain's name here: lower-case letters, digits and hyphens
         #[arg(long, value_name = "NAME")]
         name: String,
     },

@@ -48,7 +48,7 @@ pub struct SimArgs {
     /// Submit only these intents, by number, such as 0-12,40; or none
     #[arg(long, value_name = "LIST")]
     pub arrivals: Option<String>,
-    /// The number of parallel runs, with --seeds and when shrinking a failure [default: one per processor]
+    /// The number of parallel runs, with --seeds and when shrinking a failure [default: one per CPU]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub threads: Option<u16>,
     /// Don't shrink a failure to a smaller run

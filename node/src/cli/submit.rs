@@ -47,7 +47,7 @@ pub(crate) struct SubmitArgs {
     /// Compose files, Kubernetes manifests or intents, or folders with them; `-` reads standard input
     #[arg(required_unless_present = "image", value_name = "FILE", value_hint = ValueHint::AnyPath)]
     words: Vec<OsString>,
-    /// Wait until the intents run, and print their places, prices and addresses; with -v, each step of the protocol
+    /// Wait until the intents run, and print their providers, prices and addresses; with -v, each step of the protocol
     #[arg(long)]
     wait: bool,
     /// How long to wait [default: 1m, or 5s longer than the intent waits for capacity, plus its grace period; with --image, 10m]

@@ -35,7 +35,9 @@ pub(crate) fn init(needs_docker: bool) -> anyhow::Result<()> {
         ensure!(has_group, "there is no group 'docker': install Docker first");
         fs::create_dir_all(Path::new(WITH_DOCKER).parent().unwrap_or(Path::new("/")))?;
         fs::write(WITH_DOCKER, "[Service]\nSupplementaryGroups=docker\n").context("cannot change the service")?;
-        terminal::eprint_line("the service belongs to the group docker from now on, which has the rights of root");
+        terminal::eprint_line(
+            "the service belongs to the group docker from now on, which is equivalent to root access",
+        );
         command.args(["-g", USER, "-G", "docker"]);
     }
     let arguments = std::env::args().skip(1).filter(|argument| argument != "--system");
@@ -51,7 +53,7 @@ pub(crate) fn take_over() -> anyhow::Result<()> {
 
 /// Creates the folder of the system's node.
 pub(crate) fn create_folder() -> anyhow::Result<()> {
-    ensure!(rustix::process::geteuid().is_root(), "--system needs the rights of root: repeat this command with `sudo`");
+    ensure!(rustix::process::geteuid().is_root(), "--system needs root privileges: repeat this command with `sudo`");
     let is_installed = Command::new("id").arg(USER).output().is_ok_and(|id| id.status.success());
     ensure!(is_installed, "there is no user '{USER}': install the package of Tombolo first");
     run(Command::new("install").args(["-d", "-o", USER, "-g", USER, "-m", "700", DATA]))

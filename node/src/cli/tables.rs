@@ -94,7 +94,7 @@ pub(crate) async fn show_some<T: DeserializeOwned + 'static>(
         path = path.with_query("limit", &limit.to_string())?;
     }
     let print_rows = async |value: &Value| match response::read::<Vec<T>>(value)?.as_slice() {
-        [] if state.is_some() => Ok(terminal::print_line("no row is in this state")?),
+        [] if state.is_some() => Ok(terminal::print_line("nothing matches this --state")?),
         [] => Ok(terminal::print_line(&table.empty.message(global, &client).await?)?),
         rows => print(table, rows),
     };

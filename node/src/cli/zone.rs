@@ -72,13 +72,13 @@ pub(crate) enum ZoneCommand {
         /// The zone's name
         #[arg(add = complete::zones(), required_unless_present = "all")]
         zone: Option<String>,
-        /// Share all zones, also those that are created later; the limit applies to each
+        /// Share all current and future zones; the limit applies to each
         #[arg(long, conflicts_with_all = ["zone", "guaranteed"])]
         all: bool,
         /// The partner's name
         #[arg(add = complete::partners(), long, value_name = "NAME", required_unless_present = "federation")]
         partner: Option<String>,
-        /// Share it with all members of this federation that are partners, also later ones; they need not register it, and
+        /// Share it with all current and future members of this federation that are partners; they need not register it, and
         /// the limit applies to each
         #[arg(add = complete::federations(), long, value_name = "NAME", conflicts_with_all = ["partner", "all", "guaranteed"])]
         federation: Option<String>,
@@ -95,7 +95,7 @@ pub(crate) enum ZoneCommand {
         /// The zone's name
         #[arg(add = complete::zones(), required_unless_present = "all")]
         zone: Option<String>,
-        /// Stop sharing all zones, also later ones
+        /// Stop sharing all current and future zones
         #[arg(long, conflicts_with = "zone")]
         all: bool,
         /// The partner's name
@@ -249,7 +249,7 @@ fn path_or_all(zone: Option<&str>) -> Result<ApiPath, ApiError> {
 }
 
 fn name_or_all(zone: Option<&str>) -> String {
-    zone.map_or_else(|| "all present and later zones".to_owned(), |zone| format!("zone {zone}"))
+    zone.map_or_else(|| "all current and future zones".to_owned(), |zone| format!("zone {zone}"))
 }
 
 /// Posts a request that concerns a zone and a partner.

@@ -33,7 +33,10 @@ impl Intent {
                     return wrong(path(at), format!("there is no workload '{}'", name.escape_debug()));
                 };
                 if component.tasks.is_some() || first.tasks.is_some() {
-                    return wrong(path(at), "a workload with tasks or files has no place in an order: remove 'after'");
+                    return wrong(
+                        path(at),
+                        "a workload with tasks or files can't be part of a startup order: remove 'after'",
+                    );
                 }
                 if *condition == Condition::Succeeded && first.workload.restart == Restart::Always {
                     let why =

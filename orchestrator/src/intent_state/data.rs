@@ -194,9 +194,13 @@ impl IntentState {
             self.lose_data(context, index);
         } else {
             // A relay of an earlier version doesn't pass on the key to the data.
-            let why = format!("waits for its data on node {}: no path led to it. {EMPTY_START}", data.node);
+            let why = format!("waits for its data on node {}: it could not be reached. {EMPTY_START}", data.node);
             self.reason = Some(self.about(index, &why).into());
-            self.note_trouble(context.now, index, Trouble::Data("waits for its data: no path led to it".to_owned()));
+            self.note_trouble(
+                context.now,
+                index,
+                Trouble::Data("waits for its data: it could not be reached".to_owned()),
+            );
             self.search_later(context, index);
         }
         true

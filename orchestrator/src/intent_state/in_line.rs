@@ -101,8 +101,8 @@ impl IntentState {
         context.timers.cancel(&self.timer(TimerKind::Replica(index)));
         self.replicas[index].state = State::Waiting { until: Time::MAX };
         if rank.claim != Claim::MoreSlots {
-            let refusal =
-                refusal.unwrap_or_else(|| Refusal::new(Code::Unavailable, "an earlier intent gets the next place"));
+            let refusal = refusal
+                .unwrap_or_else(|| Refusal::new(Code::Unavailable, "an earlier intent is ahead of it in the queue"));
             let obstacle = Some(Obstacle::Refused(refusal.code()));
             self.reason = Some(Why { text: self.about(index, &refusal), obstacle });
             self.note_trouble(context.now, index, super::standing::Trouble::Refused(refusal));

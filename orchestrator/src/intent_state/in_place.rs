@@ -66,7 +66,7 @@ impl IntentState {
         let has_left_data =
             replica.failure().is_some() && self.idle.iter().any(|idle| idle.is_of(replica) && !idle.is_of_containers());
         if is_moved && !is_of_image && (has_volumes || replica.has_data_to_find() || has_left_data) {
-            return refuse("its data can't follow it to another place. Leave `where` as it is");
+            return refuse("its data can't be moved to another provider. Leave `where` as it is");
         }
         if !has_volumes {
             return Ok(None);
@@ -82,7 +82,7 @@ impl IntentState {
         let needs_contract =
             selector(&replica.workload, &self.intent.place, &[]) != selector(&next.workload, &self.intent.place, &[]);
         let why = if is_moved {
-            "can't follow it to another place. Leave `where` as it is"
+            "can't be moved to another provider. Leave `where` as it is"
         } else if turns_ephemeral {
             "is only kept while it isn't ephemeral. Leave that as it is"
         } else if self.is_silent(index) && replica.workload != next.workload {

@@ -180,7 +180,7 @@ impl IntentState {
         }
         match trouble {
             Trouble::Ended(reason) => replica.ending(reason, None),
-            Trouble::Lost(why) => format!("{name} lost its place: {}", cut(why)),
+            Trouble::Lost(why) => format!("{name} lost its provider: {}", cut(why)),
             Trouble::Data(text) => format!("{name} {text}"),
             Trouble::Port(_, text) => text.clone(),
             Trouble::Refused(refusal) if replica.is_service() || self.contract.is_some() => cut(&refusal.text()),
@@ -196,10 +196,10 @@ impl IntentState {
                 }
                 Code::PriceTooLow => format!("the offers for {name} cost more than its highest price"),
                 Code::QuotaExceeded => {
-                    format!("the quota at the provider is used up, so {name} gets no place: {}", cut(&refusal.text()))
+                    format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
                 }
                 Code::Timeout => format!("the providers that have room for {name} do not respond"),
-                code => format!("{name} gets no place: {}", code.sentence()),
+                code => format!("{name} can't be placed: {}", code.sentence()),
             },
         }
     }

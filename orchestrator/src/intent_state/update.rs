@@ -101,7 +101,7 @@ impl IntentState {
             return Err(Refusal::new(Code::Closed, format!("intent '{}' has ended or is ending", self.intent.name)));
         }
         if self.contract.is_some() {
-            let text = "an intent on a contract made by hand can't be changed: delete it, and submit it again";
+            let text = "an intent on a manually created contract can't be changed: delete it, and submit it again";
             return Err(Refusal::new(Code::Malformed, text));
         }
         if self.intent.within.is_some() || self.buys_capacity() || intent.within.is_some() {

@@ -47,8 +47,9 @@ impl Capacity {
             Consumer::Local { .. } => None,
         };
         let displaced = self.unused.displaced(&flavour, available, part, buyer).ok_or_else(|| {
-            let text =
-                format!("flavour {flavour}: the buyer's own unused reservations take the room: use or release them");
+            let text = format!(
+                "flavour {flavour}: the capacity is held by the buyer's own unused reservations: use or release them"
+            );
             Refusal::new(Code::Unavailable, text)
         })?;
         for (allocation, _) in displaced {

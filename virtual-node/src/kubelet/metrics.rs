@@ -76,7 +76,7 @@ pub(super) async fn read(context: &Context, node: Option<&str>) -> String {
 async fn usage(context: &Context, remote: &RemotePod) -> Option<PodUsage> {
     let call = PodCall { action: PodAction::Usage, upgrade: None };
     let called = context.pool.call(remote.contract, &remote.id.workload(), call).await;
-    let (_, stream) = called.inspect_err(|refusal| tracing::debug!(%refusal, "a provider tells no usage")).ok()?;
+    let (_, stream) = called.inspect_err(|refusal| tracing::debug!(%refusal, "a provider reports no usage")).ok()?;
     let mut text = Vec::new();
     stream.take(MAX_USAGE).read_to_end(&mut text).await.ok()?;
     serde_json::from_slice(&text).ok()

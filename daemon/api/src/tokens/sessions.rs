@@ -174,7 +174,7 @@ impl Tokens {
         let code = stored.iter().find(|token| Some(&token.name) == caller.name.as_ref()).and_then(|token| token.code);
         drop(stored);
         let first = code.and_then(|code| self.login_with(code));
-        let text = "this token is no session of a browser: `tombolo token revoke` ends other tokens";
+        let text = "this token is not a browser session: `tombolo token revoke` ends other tokens";
         let name = first.ok_or_else(|| Refusal::new(Code::Closed, text))?;
         self.revoke(&name)?;
         Ok(name)

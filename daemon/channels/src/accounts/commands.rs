@@ -53,7 +53,7 @@ pub(super) async fn run(program: &Path, contract: ContractId) -> Result<String, 
         Ok(Err(error)) => Err(format!("can't be followed: {error}")),
         Ok(Ok(status)) if !status.success() => Err(format!("failed ({status}); run it by hand to see its messages")),
         Ok(Ok(_)) if output.len() > MAX_ACCOUNT => Err(format!("printed more than {MAX_ACCOUNT} bytes")),
-        Ok(Ok(_)) => String::from_utf8(output).map_err(|_| "printed something else than text".to_owned()),
+        Ok(Ok(_)) => String::from_utf8(output).map_err(|_| "printed something other than text".to_owned()),
     }
 }
 
@@ -127,8 +127,11 @@ pub fn check(source: &AccountSource, folder: &Path) -> Result<(), String> {
 
 fn unreadable(file: &str, error: &io::Error) -> String {
     let is_home = file.starts_with("/home/") || file.starts_with("/root/");
-    let remedy =
-        if is_home { ": put it in another folder, such as /etc/tombolo, since services can't see homes" } else { "" };
+    let remedy = if is_home {
+        ": put it in another folder, such as /etc/tombolo, since services can't access home directories"
+    } else {
+        ""
+    };
     format!("this node's user can't read {file} ({error}){remedy}")
 }
 
@@ -145,7 +148,7 @@ fn check_program(program: &str, folder: &Path) -> Result<(), String> {
     let line = interpreter.split(|byte| *byte == b'\n').next().unwrap_or_default();
     if line.ends_with(b"\r") {
         return Err(format!(
-            "{program} has the line ends of Windows, with which it can't start: save it with those of Unix"
+            "{program} can't start because it has Windows line endings: save it with Unix line endings"
         ));
     }
     let line = String::from_utf8_lossy(line);
@@ -205,7 +208,7 @@ mod tests {
             (file("bad.env"), "bad.env has no NAME=value in line 2"),
             (file("none.env"), "can't read none.env"),
             (command("/home/nobody/add.sh"), "such as /etc/tombolo"),
-            (command("windows.sh"), "line ends of Windows"),
+            (command("windows.sh"), "Windows line endings"),
             (command("foreign.sh"), "needs /no/such/shell"),
             (command("text.sh"), "chmod +x text.sh"),
         ] {

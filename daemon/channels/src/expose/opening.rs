@@ -116,7 +116,7 @@ fn explain(port: u16, error: &io::Error, is_own: bool) -> String {
             format!("another program uses port {port} of this machine: stop it, or choose another port")
         }
         io::ErrorKind::PermissionDenied => {
-            format!("this node has no permission to listen on port {port}: choose a port from 1024 on")
+            format!("this node has no permission to listen on port {port}: choose port 1024 or higher")
         }
         _ => error.to_string(),
     }

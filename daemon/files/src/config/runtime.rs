@@ -21,7 +21,7 @@ kernel::settings! {
         ///
         /// The compiler needs about 15 times the size of an ordinary component.
         pub compile_memory_mib: u64,
-        /// Processor time for compiling one component; one that needs more fails.
+        /// CPU time for compiling one component; one that needs more fails.
         ///
         /// The compiler needs about 2 s for each MiB.
         pub compile_time: Span,

@@ -88,7 +88,9 @@ impl VirtualNodes {
             .split_once('-')
             .and_then(|(first, last)| Some((first.trim().parse::<u16>().ok()?, last.trim().parse::<u16>().ok()?)));
         let range = ends.filter(|(first, last)| *first > 0 && first <= last).map(|(first, last)| first..=last);
-        range.map(Some).ok_or_else(|| format!("virtual-nodes.service-ports: '{text}' is no range such as 20000-20999"))
+        range
+            .map(Some)
+            .ok_or_else(|| format!("virtual-nodes.service-ports: '{text}' is not a range such as 20000-20999"))
     }
 
     /// Returns the address for FLUIDOS.
@@ -106,7 +108,7 @@ impl VirtualNodes {
                     .to_owned())
             }
             text => (text.parse().map(Some))
-                .map_err(|_| format!("virtual-nodes.fluidos: '{text}' is no address such as [::]:3004")),
+                .map_err(|_| format!("virtual-nodes.fluidos: '{text}' is not an address such as [::]:3004")),
         }
     }
 
@@ -158,7 +160,7 @@ mod tests {
         assert!(unpriced(true, "[::]:3004").fluidos().is_err_and(|why| why.contains("set virtual-nodes.max-price")));
         assert_eq!(VirtualNodes::default().fluidos(), Ok(None));
         assert_eq!(address(true, "127.0.0.1:3004"), Ok(Some(([127, 0, 0, 1], 3004).into())));
-        assert!(address(true, "3004").is_err_and(|why| why.contains("no address")));
+        assert!(address(true, "3004").is_err_and(|why| why.contains("not an address")));
         assert!(address(false, "[::]:3004").is_err_and(|why| why.contains("virtual-nodes.enabled")));
     }
 

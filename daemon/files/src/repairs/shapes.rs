@@ -32,7 +32,7 @@ fn keep_if_shaped(file: &SmallFile, is_folder: bool) -> bool {
     // A link without a target may lead to a disk that isn't mounted, so it stays.
     let Ok(found) = fs::metadata(file.path()) else { return false };
     if found.is_dir() != is_folder {
-        file.set_aside(if is_folder { "it is no folder" } else { "it is a folder" });
+        file.set_aside(if is_folder { "it is not a folder" } else { "it is a folder" });
     }
     found.is_dir() == is_folder
 }

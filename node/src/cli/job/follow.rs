@@ -135,7 +135,7 @@ impl Follow {
                     terminal::eprint_line(&format!("{name}: stopped; {}", stop::next_steps(&name)));
                 }
             } else {
-                terminal::eprint_line(&format!("{name}: it runs on; `tombolo job attach {name}` follows it"));
+                terminal::eprint_line(&format!("{name}: still running; `tombolo job attach {name}` follows it"));
             }
             Err(JobFailed(INTERRUPTED).into())
         })

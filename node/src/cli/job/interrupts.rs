@@ -70,7 +70,7 @@ impl Signals {
 /// Asks whether to stop the job; a second Ctrl-C says yes.
 pub(super) async fn ask(name: &str) -> bool {
     loop {
-        eprint!("\nstop {name}, or detach and let it run on? [s/d] ");
+        eprint!("\nstop {name}, or detach and leave it running? [s/d] ");
         let (sender, answer) = tokio::sync::oneshot::channel();
         // The thread ends with the program: nothing else interrupts its wait.
         std::thread::spawn(move || sender.send(io::stdin().lines().next().and_then(Result::ok)));

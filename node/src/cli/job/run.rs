@@ -69,37 +69,37 @@ pub(crate) struct RunArgs {
     /// The most tasks that run at once
     #[arg(long, value_name = "NUMBER", default_value_t = DEFAULT_SLOTS, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_SLOTS)))]
     at_once: u16,
-    /// How often a failed task runs again
+    /// How many times to retry a failed task
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     retries: u32,
-    /// Stop when more tasks than these have failed [default: when the first 10 have]
+    /// Stop when more than this many tasks have failed [default: when the first 10 have]
     #[arg(long, value_name = "NUMBER")]
     max_failures: Option<u32>,
-    /// A command for sh that runs once in each place, before its first task
+    /// A shell command that runs once in each of the job's containers, before its first task
     #[arg(long, value_name = "COMMAND")]
     setup: Option<String>,
     /// Let each task see the files and daemons that earlier tasks have left in its container, instead of undoing their changes
     #[arg(long)]
     shared_folder: bool,
-    /// The longest time of a task; it then gets SIGTERM, and 30 seconds to exit
+    /// The time limit for each task; it then gets SIGTERM, and 30 seconds to exit
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     time: Option<Span>,
-    /// How long to wait for the first place [default: 1d]
+    /// How long to wait for capacity before the job starts [default: 1d]
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     wait: Option<Span>,
-    /// How long the tasks go on without this node [default: 3d]
+    /// How long the tasks keep running while this node is offline [default: 3d]
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     away: Option<Span>,
     /// low, normal or high, among the waiting intents of this node
     #[arg(long, default_value = "normal")]
     priority: Priority,
-    /// Conditions on the place, such as 'domain=ben, gpu-memory>=24Gi'
+    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'
     #[arg(long = "where", value_name = "SELECTOR")]
     place: Option<Selector>,
-    /// The highest price of each place, such as 0.5EUR/h
+    /// The maximum price of each of the job's containers, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]
     max_price: Option<Rate>,
-    /// Hosts of the internet that the tasks may open, if their provider permits it
+    /// Internet hosts that the tasks may connect to, if their provider permits it
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     reach: Vec<String>,
     /// A port of the program to open on this machine

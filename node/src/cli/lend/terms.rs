@@ -66,7 +66,7 @@ pub(super) fn zones(names: &[String]) -> String {
 fn hosts(runtime: Option<&Runtime>) -> String {
     let Some(runtime) = runtime else { return "the hosts in the machine's `runtime.reach`".to_owned() };
     if runtime.reach.is_empty() {
-        return "no host of the internet or of your network; --reach permits some".to_owned();
+        return "no hosts on the internet or your network; use --reach to allow some".to_owned();
     }
     let hosts = runtime.reach.iter().map(|host| if host == "*" { "the whole web" } else { host.as_str() });
     format!("{}, and no other host", hosts.collect::<Vec<_>>().join(", ").cell())

@@ -55,7 +55,7 @@ impl ComposeArgs {
         }
         let is_other = |text: &str| !compose::is_compose(text) && text.contains("apiVersion");
         if let Some(other) = sources.iter().find(|source| is_other(&source.text)) {
-            bail!("{} is no compose file: submit it apart from the compose files", other.name);
+            bail!("{} is not a compose file: submit it separately from the compose files", other.name);
         }
         check_folders(named)?;
         let located: Vec<_> = files.iter().map(|file| located(file)).collect();

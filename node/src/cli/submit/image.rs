@@ -40,7 +40,7 @@ pub(super) struct ImageArgs {
     /// The most that each replica may write; it reserves nothing
     #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES")]
     disk: Quantity,
-    /// Start from the image each time, also in its volumes, so that it can move to another provider
+    /// Reset its files and volumes at each start, so that it can move to another provider
     #[arg(long)]
     ephemeral: bool,
     /// The GPUs of each replica
@@ -51,13 +51,13 @@ pub(super) struct ImageArgs {
     replicas: u16,
     #[command(flatten)]
     variables: Variables,
-    /// Conditions on the place, such as 'domain=ben, gpu-memory>=24Gi'
+    /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'
     #[arg(long = "where", value_name = "SELECTOR")]
     place: Option<Selector>,
     /// The highest price of each replica, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]
     max_price: Option<Rate>,
-    /// The only hosts of the internet that it may open [default: all that its provider permits]
+    /// Restrict its internet access to these hosts [default: all that its provider permits]
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     reach: Vec<String>,
     /// Print only the id, and don't wait
@@ -199,7 +199,7 @@ impl Document {
     pub(super) fn described(&self) -> anyhow::Result<Described> {
         let parsed = parse::parse(&serde_json::to_string(self)?);
         let parsed = parsed.map_err(|error| anyhow!("{}: {}", option_of(&error.path), error.why))?;
-        let intent = parsed.resolve(|path| Err(anyhow!("{path} is no image")))?;
+        let intent = parsed.resolve(|path| Err(anyhow!("{path} is not an image")))?;
         Ok(Described::new(intent, Origin::Intent))
     }
 

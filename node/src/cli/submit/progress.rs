@@ -199,9 +199,10 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     match &*intent.phase {
         "Deleted" => {}
         "Failed" => terminal::eprint_line(&format!("{DIM}{help}{DIM:#}")),
-        _ => {
-            terminal::eprint_line(&format!("{DIM}{help}; the node goes on trying until `{}`{DIM:#}", command("delete")))
-        }
+        _ => terminal::eprint_line(&format!(
+            "{DIM}{help}; the node keeps trying until you run `{}`{DIM:#}",
+            command("delete")
+        )),
     }
 }
 

@@ -47,7 +47,7 @@ impl IntentState {
     /// If the intent has no tasks.
     pub(crate) fn stop_tasks(&mut self) -> Result<(), Refusal> {
         self.job_mut()?;
-        self.begin_stop("its user stopped it".into());
+        self.begin_stop("it was stopped by the user".into());
         Ok(())
     }
 

@@ -275,7 +275,7 @@ fn an_application_is_not_moved_away_from_its_account() {
     let (mut harness, mut application) = jobs_with_an_account();
     application.place.domains = vec!["elsewhere".into()];
     let out = requests_in(&harness.handle(Input::Update { ticket: Ticket(2), id: ID, intent: application }));
-    assert!(out.len() == 1 && out[0].contains("cannot change 'db': its data can't follow it"), "{out:?}");
+    assert!(out.len() == 1 && out[0].contains("cannot change 'db': its data can't be moved"), "{out:?}");
 }
 
 #[test]

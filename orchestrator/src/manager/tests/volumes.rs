@@ -177,7 +177,7 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
         (|it| it.workloads[0].workload.name = "other".into(), "Keep the workload"),
         (|it| it.workloads[0].workload.resources.cpu = Quantity::units(2), "Keep these resources"),
         (|it| it.workloads[0].workload.restart = Restart::Never, "it is a job"),
-        (|it| it.place.domains = vec!["elsewhere".into()], "another place"),
+        (|it| it.place.domains = vec!["elsewhere".into()], "another provider"),
         (|it| pod_of(it).volumes[0].source = VolumeSource::Kept { size: 2 }, "same persistent volumes"),
         (|it| pod_of(it).volumes.insert(0, scratch()), "same persistent volumes"),
         (|it| pod_of(it).containers[0].mounts[0].sub_path = Some("new".into()), "same persistent volumes"),

@@ -76,7 +76,7 @@ fn pod_with_annotations_for_another_place_does_not_start() {
     let mut elsewhere = pod("Always");
     elsewhere["metadata"]["annotations"] = json!({"tombolo.io/selector": "location=IT"});
     let actions = Harness::new(elsewhere).settle();
-    assert!(actions.len() == 2 && actions[1].contains("ask for another place"), "{actions:?}");
+    assert!(actions.len() == 2 && actions[1].contains("ask for a placement"), "{actions:?}");
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn pod_of_a_daemon_set_that_needs_a_machine_seems_to_run_and_starts_nowhere() {
     let mut harness = Harness::new(daemon_pod());
     let actions = harness.settle();
     assert!(actions.len() == 2 && actions[0] == "publish Running" && actions[1].contains("hostNetwork"), "{actions:?}");
-    assert!(crate::objects::is_ready(&harness.pod), "its DaemonSet goes on");
+    assert!(crate::objects::is_ready(&harness.pod), "not to block its DaemonSet");
     assert!(!harness.manager.is_started() && harness.progress.is_none());
     assert_eq!(harness.after(3600), [""; 0], "its owner knows the reason");
     harness.restart();

@@ -58,7 +58,7 @@ fn stop_goes_on_after_a_restart() {
     batch.report(1, SlotNews::Connected { connection: 2, progress });
     assert!(!batch.has_ended() && batch.plan(1).is_empty());
     interrupt(&mut batch, 1, 1);
-    assert_eq!(batch.reason(), "workload 'a' failed: its user stopped it");
+    assert_eq!(batch.reason(), "workload 'a' failed: it was stopped by the user");
 }
 
 #[test]
