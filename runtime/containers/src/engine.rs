@@ -48,6 +48,8 @@ pub(super) struct Engine {
     pub(super) folder: PathBuf,
     /// Whether it is Docker, and not Podman.
     pub(super) is_docker: bool,
+    /// Whether each stop of a container has an event. Podman 4 can omit it.
+    pub(super) reports_stops: bool,
     pub(super) processors: Processors,
     /// Whether namespaces start without the engine's network ([`has_slow_network`]).
     pub(super) skips_network: AtomicBool,
@@ -76,7 +78,9 @@ impl Engine {
         // Containers that keep their files are recognised by their mounts, among other things.
         let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
         let is_docker = finding::is_docker(&info);
-        Ok(Self { docker, images, disk, owner, folder, is_docker, processors: Processors::read(&info), skips_network })
+        let reports_stops = is_docker || major_version(&info).is_none_or(|version| version > 4);
+        let processors = Processors::read(&info);
+        Ok(Self { docker, images, disk, owner, folder, is_docker, reports_stops, processors, skips_network })
     }
 
     /// Returns the start of the names of a workload's containers and volumes. It is unique on this machine, also if
@@ -276,8 +280,11 @@ pub(super) fn label<'a>(container: &'a ContainerInspectResponse, name: &str) -> 
 /// Returns whether an engine takes longer for the network `none` than for the rest of a container. The runtime creates the same
 /// namespace without it, but the engine then has no statistics of the containers in there.
 fn has_slow_network(info: &SystemInfo) -> bool {
-    let version = info.server_version.as_deref().and_then(|version| version.split('.').next()?.parse::<u32>().ok());
-    finding::is_docker_with_runc(info) && version.is_some_and(|version| version < FAST_NETWORK)
+    finding::is_docker_with_runc(info) && major_version(info).is_some_and(|version| version < FAST_NETWORK)
+}
+
+fn major_version(info: &SystemInfo) -> Option<u32> {
+    info.server_version.as_deref()?.split('.').next()?.parse().ok()
 }
 
 /// Reads a response about containers again if it has a status that only Podman knows: a container is `stopped` until

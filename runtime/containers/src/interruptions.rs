@@ -14,6 +14,8 @@ use super::workload::Workload;
 
 /// Least and most milliseconds after the end of a container whose events count. The engine responds only when they have passed.
 const EVENTS_AFTER: (i64, i64) = (50, 2000);
+/// Milliseconds to wait for Podman 4 to clean up. It also returns no events at all for a period that has already ended.
+const CLEANUP_TIME: i64 = 1500;
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// SIGHUP makes servers read their settings again, and SIGXFSZ tells a worker about its disk limit.
 const NO_STOPS: [&str; 2] = ["1", "25"];
@@ -29,18 +31,25 @@ impl Workload {
         let events = self.events(name, run).await.unwrap_or_default();
         // An engine remembers only its latest events. Without them, a server is unlikely to have ended by itself.
         let is_likely = is_unseen && events.is_empty() && !self.spec.ports.is_empty();
+        // Podman cleans up after every exit, and a second time as part of a stop.
+        let cleanups = events.iter().filter(|event| event.action.as_deref() == Some("cleanup")).count();
+        let has_stop = events.iter().any(is_stop) || !self.engine.reports_stops && cleanups > 1;
         // A restart of the engine leaves no events, but ends the namespace too.
-        events.iter().any(is_stop) || is_likely || !self.engine.runs(&self.namespace()).await
+        has_stop || is_likely || !self.engine.runs(&self.namespace()).await
     }
 
     async fn events(&self, name: &str, run: Option<(Timestamp, Timestamp)>) -> Option<Vec<EventMessage>> {
         let (start, end) = run?;
         let now = self.clock.as_ref().and_then(|clock| i64::try_from(clock()).ok()).unwrap_or_default();
-        let until = now.clamp(end.as_millisecond() + EVENTS_AFTER.0, end.as_millisecond() + EVENTS_AFTER.1);
+        let until = if self.engine.reports_stops {
+            now.clamp(end.as_millisecond() + EVENTS_AFTER.0, end.as_millisecond() + EVENTS_AFTER.1)
+        } else {
+            now.max(end.as_millisecond()) + CLEANUP_TIME
+        };
         let text = |time: Timestamp| format!("{}.{:09}", time.as_second(), time.subsec_nanosecond());
         let options =
             EventsOptionsBuilder::default().since(&text(start)).until(&text(Timestamp::from_millisecond(until).ok()?));
-        let filters = HashMap::from([("container", vec![name]), ("event", vec!["kill", "stop", "die"])]);
+        let filters = HashMap::from([("container", vec![name]), ("event", vec!["kill", "stop", "die", "cleanup"])]);
         let events = self.engine.docker.events(Some(options.filters(&filters).build()));
         events.take_until(tokio::time::sleep(EVENTS_TIMEOUT)).try_collect().await.ok()
     }
