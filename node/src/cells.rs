@@ -259,8 +259,8 @@ pub(crate) fn places_of_kept(Intent { kept, .. }: &Intent) -> Vec<String> {
         let (workload, node) = (workload.cell(), short_node_id(node));
         match (becomes_overdue, *until <= now) {
             (true, true) => format!("the data of {workload} on {node} is overdue: its provider may delete it"),
-            (true, false) => format!("the data of {workload} stays on {node}, and becomes overdue in {left}"),
-            (false, _) => format!("the data of {workload} stays on {node} for {left}"),
+            (true, false) => format!("the data of {workload} was left on {node}, and becomes overdue in {left}"),
+            (false, _) => format!("the data of {workload} was left on {node}, and expires in {left}"),
         }
     };
     kept.iter().map(place).collect()

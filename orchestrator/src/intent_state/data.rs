@@ -316,11 +316,14 @@ impl IntentState {
             return true;
         }
         let left = until.map(|until| context.now.until(until)).filter(|left| *left > Span::ZERO);
-        let left = left.map_or_else(String::new, |left| format!(", which keeps it for {}", left.rounded()));
+        let left = left.map_or_else(String::new, |left| {
+            format!(", which keeps it for {} unless its administrator deletes it", left.rounded())
+        });
         let left = if data.is_overdue(context.now) { ", where it is overdue".to_owned() } else { left };
         let (cause, obstacle) = match refusal.code() {
             Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
             Code::Unavailable => ("it is offline, drained or full", refusal.to_string()),
+            Code::NotFound => ("its offer is no longer available, as when a loan has ended", refusal.to_string()),
             code => (code.sentence(), refusal.to_string()),
         };
         let replica = &self.replicas[index];

@@ -55,7 +55,8 @@ impl IdleData {
     /// Returns whether its key is of no further use. A provider that was off has wanted data for longer than it has said.
     fn is_over(&self) -> bool {
         let is_settled = self.notice == Notice::Confirmed || self.notice == Notice::Due && !self.needs_order();
-        let is_too_late = self.is_late && (!self.becomes_overdue() || self.is_of_containers());
+        let is_too_late =
+            self.is_late && (!self.becomes_overdue() || self.is_of_containers() && self.failures > PROMPT_ORDERS);
         self.keep != Keep::Wanted && (self.is_given_up() && is_settled || self.data.is_gone || is_too_late)
     }
 
@@ -83,18 +84,26 @@ impl IntentState {
             let idle = &mut self.idle[at];
             let is_late = idle.data.until.is_some_and(|until| until <= context.now);
             self.changed |= std::mem::replace(&mut idle.is_late, is_late) != is_late;
+            let idle = &self.idle[at];
             if idle.is_over() {
                 self.take_idle(context, at);
-            } else if idle.needs_order() && idle.next_order <= context.now {
+            } else if self.is_to_order(idle) && idle.next_order <= context.now {
                 self.order_for(context, at);
             }
         }
         let ends = self.idle.iter().filter(|it| !it.is_late).filter_map(|it| it.data.until);
-        let orders = self.idle.iter().filter(|it| it.needs_order()).map(|it| it.next_order);
+        let orders = self.idle.iter().filter(|it| self.is_to_order(it)).map(|it| it.next_order);
         match ends.chain(orders).min() {
             Some(next) => context.timers.set(self.timer(TimerKind::IdleData), next),
             None => context.timers.cancel(&self.timer(TimerKind::IdleData)),
         }
+    }
+
+    /// Returns whether to tell the provider about idle data. That would remove the old files of a container that has moved, which
+    /// nobody has asked for, so it waits for the stated time.
+    fn is_to_order(&self, idle: &IdleData) -> bool {
+        let is_left_behind = idle.is_of_containers() && idle.keep == Keep::Data && !self.is_deleting();
+        idle.needs_order() && (idle.is_late || !is_left_behind)
     }
 
     fn order_for(&mut self, context: &mut Context<'_>, at: usize) {

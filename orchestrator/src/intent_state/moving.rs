@@ -1,7 +1,7 @@
 //! Replicas that move although they leave something behind: their containers' files, or their own copy of an image's volume.
 //!
 //! ```text
-//!  it loses its place ──► it searches everywhere, and its data is idle ──┬─ it runs elsewhere ──► the data is given up
+//!  it loses its place ──► it searches everywhere, and its data is idle ──┬─ it runs elsewhere ──► the data expires
 //!                                                                        └─ its provider is back first ──► it returns to the data
 //! ```
 
@@ -76,12 +76,12 @@ impl IntentState {
         true
     }
 
-    /// Gives up the data that a replica has left, now that it has run elsewhere.
+    /// Lets the data that a replica has left expire, now that it has run elsewhere.
     pub(super) fn note_move(&mut self, now: Time, index: usize) {
         while let Some(at) = self.idle.iter().position(|idle| idle.awaits(&self.replicas[index])) {
             let keep = self.keep(index, Stop::Removal);
             self.idle[at].lower(keep);
-            self.note_fresh_start(now, index, "it had at its previous provider");
+            self.note_fresh_start(now, index, "it left with its previous provider");
         }
     }
 

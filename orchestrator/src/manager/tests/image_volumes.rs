@@ -134,14 +134,15 @@ fn the_way_back_to_its_files_survives_a_restart_and_is_tried_only_once() {
 }
 
 #[test]
-fn a_container_that_has_moved_says_so_and_gives_up_its_files() {
+fn a_container_that_has_moved_says_so_and_leaves_its_files_for_the_stated_time() {
     let mut harness = running(service());
     terms(&mut harness, Some(LONG));
     send(&mut harness, drain());
     assert_eq!(asked(&send(&mut harness, ToOrchestrator::Released { request: RequestId(1) })), None);
     place(&mut harness, 2, 6);
-    assert_eq!(asked(&status(&mut harness, 2, Status::Running)), Some((RequestId(3), 5)));
+    assert_eq!(asked(&status(&mut harness, 2, Status::Running)), None);
     assert!(has_told(&harness, "without the files"));
+    assert_eq!((0..9).find_map(|_| asked(&harness.wake())), Some((RequestId(3), 5)));
     assert_eq!(keeps(&sell(&mut harness, 3, 5)), [Keep::Data]);
     assert_eq!(harness.view().kept, []);
 }
