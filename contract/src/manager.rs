@@ -206,6 +206,7 @@ impl Manager {
             Some(Purpose::Buy(key)) => self.handle_order_response(cx, key, request_id, answer),
             Some(Purpose::Renew(contract)) => self.handle_renew_response(cx, contract, request_id, answer),
             Some(Purpose::Release(name)) => self.handle_release_response(cx, name, request_id, &answer),
+            Some(Purpose::Vacate(name)) => self.handle_vacate_response(cx, name, &answer),
             Some(Purpose::Keepalive { sent, contracts }) => {
                 self.handle_keepalive_response(cx, sent, &contracts, answer);
             }
@@ -247,6 +248,7 @@ impl Manager {
             Task::Renew(contract) => self.renew_due(cx, contract),
             Task::Keepalive(node) => self.send_keepalive(cx, node),
             Task::AnswerRelease(name) => self.finish_sale(cx, name),
+            Task::Evict(name) => self.end_sale(cx, name, EndReason::Released, Notify::Yes, None),
         }
     }
 
@@ -273,6 +275,7 @@ impl Manager {
             ToContract::Granted { allocation, price, epoch: _ } => self.granted(cx, allocation, price),
             ToContract::Denied { allocation, refusal } => self.denied(cx, allocation, refusal),
             ToContract::Evict { allocation } => self.evict(cx, allocation),
+            ToContract::Vacate { allocation } => self.vacate(cx, allocation),
             ToContract::Freed { allocation } => self.freed(cx, allocation),
             ToContract::LookUp { inquiry, contract, customer, trace } => {
                 self.look_up(cx, inquiry, contract, &customer, trace);

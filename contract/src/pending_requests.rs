@@ -22,6 +22,8 @@ pub(crate) enum Purpose {
     Renew(ContractId),
     /// RELEASE for this order.
     Release(OrderName),
+    /// RELEASE that asks the next hop to vacate what backs this sale.
+    Vacate(OrderName),
     /// KEEPALIVE.
     Keepalive { sent: Time, contracts: Vec<ContractId> },
 }
@@ -32,7 +34,7 @@ impl Rebase for Purpose {
     fn rebase(&mut self, set: &ClockCorrection) {
         match self {
             Self::Keepalive { sent, .. } => sent.rebase(set),
-            Self::Buy(_) | Self::Renew(_) | Self::Release(_) => {}
+            Self::Buy(_) | Self::Renew(_) | Self::Release(_) | Self::Vacate(_) => {}
         }
     }
 }

@@ -17,6 +17,8 @@ pub(crate) enum Task {
     Keepalive(NodeId),
     /// Answer a RELEASE even though its capacity is not free yet.
     AnswerRelease(OrderName),
+    /// End a sale whose provider is taking too long to vacate it.
+    Evict(OrderName),
 }
 
 /// A limit that runs out at a time.
@@ -44,6 +46,7 @@ impl TimerKey for Task {
             Self::Renew(_) => "contract to renew",
             Self::Keepalive(_) => "keepalive",
             Self::AnswerRelease(_) => "RELEASE to answer",
+            Self::Evict(_) => "time to vacate",
         }
     }
 }

@@ -285,6 +285,7 @@ impl Manager {
             }
             ToRear::Bind { allocation, contract } => self.bind(cx, allocation, contract),
             ToRear::Close { allocation, reason: _ } => self.close(cx, allocation),
+            ToRear::Vacate { allocation } => self.vacate(cx, allocation),
 
             ToRear::Forward { allocation, buyer, seller, resources } => {
                 self.forward(cx, allocation, buyer, seller, resources);

@@ -79,6 +79,7 @@ impl Manager {
     /// Returns a sale's capacity to REAR, and closes its key.
     pub(crate) fn return_capacity(&mut self, cx: &mut Context<'_>, name: OrderName, reason: EndReason) {
         self.sales.end(&name);
+        self.tasks.cancel(&Task::Evict(name));
         self.note_unused_end(cx, &name);
         let Some(&Sale { order, allocation, relay, .. }) = self.sales.get(&name) else { return };
         let until = cx.now + self.config.keys_kept;

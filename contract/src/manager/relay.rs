@@ -10,6 +10,7 @@ mod front;
 mod purchase;
 mod renew;
 mod restore;
+mod vacate;
 
 use kernel::{Span, Time};
 use rear_proto::contract::LATEST_START;

@@ -3,6 +3,7 @@
 use kernel::{NodeId, OutgoingRequestId, Ticket, Time};
 use rear_proto::{
     Code, Extensions, Refusal, Request, Response, Trace,
+    extensions::{Extended as _, release::VACATE},
     flavour::Party,
     message::{EndReason, Release},
 };
@@ -154,6 +155,13 @@ impl Manager {
             self.finish_release(cx, &name);
         }
         if buyer == from && buyer != self.me {
+            if release.get(VACATE).is_some() && self.vacates_for_relay(cx, &name) {
+                return refuse(
+                    cx,
+                    ticket,
+                    Refusal::new(Code::Unavailable, "the contract ends once its workers have saved their tasks"),
+                );
+            }
             if self.sales.get(&name).is_some() {
                 return self.end_sale(cx, name, reason, Notify::No, Some(ticket));
             }

@@ -54,6 +54,26 @@ fn any_node_can_end_the_whole_chain() {
 }
 
 #[test]
+fn vacated_chain_lasts_until_its_provider_ends_it_or_the_time_is_over() {
+    for is_obeyed in [true, false] {
+        let mut world = chain();
+        buy_through_chain(&mut world, 1, Mode::Direct);
+        world.activate_chain();
+        let [forwarded, sold] = [SP, P4].map(|node| *world.nodes[node].grants.keys().next().unwrap());
+        world.input(SP, Input::Manager(ToContract::Vacate { allocation: forwarded }));
+        world.run(Span::secs(50));
+        assert_eq!(live_counts(&world), [1, 2, 2, 1]);
+        if is_obeyed {
+            world.input(P4, Input::Manager(ToContract::Evict { allocation: sold }));
+        }
+        world.run(Span::secs(if is_obeyed { 1 } else { 20 }));
+        assert_eq!(world.ends(1), [EndReason::Released]);
+        assert_eq!(live_counts(&world), [0; 4]);
+        world.check_chain();
+    }
+}
+
+#[test]
 fn chain_without_peering_expires_at_every_hop() {
     let mut world = chain();
     buy_through_chain(&mut world, 1, Mode::Direct);

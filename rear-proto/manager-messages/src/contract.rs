@@ -64,6 +64,11 @@ pub enum ToContract {
         /// The allocation.
         allocation: AllocationId,
     },
+    /// As `Evict`, at a relay: the provider's workers save their tasks first.
+    Vacate {
+        /// The allocation of type Forwarding.
+        allocation: AllocationId,
+    },
     /// The capacity of an allocation is free again.
     Freed {
         /// The allocation.

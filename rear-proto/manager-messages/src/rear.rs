@@ -152,6 +152,11 @@ pub enum ToRear {
         /// The reason.
         reason: EndReason,
     },
+    /// The relay that bought an allocation wants it evicted, once its workers have saved their tasks.
+    Vacate {
+        /// The allocation.
+        allocation: AllocationId,
+    },
     // -- from Contract, as a relay -------------------------------------------------------------------
     /// This relay has a hold or a contract to forward: create an allocation of type Forwarding, inactive and without
     /// capacity. `Bind` and `Close` apply to it as to any other.

@@ -22,7 +22,7 @@ use crate::{
     fabric::{FabricRequestMessage, FabricResponseMessage},
     flavour::{Domain, Epoch, Party},
     membership::Certificate,
-    message::{Accept, GovernanceSync, Hello, Joined, List, PurchaseRequest, Reserve},
+    message::{Accept, GovernanceSync, Hello, Joined, List, PurchaseRequest, Release, Reserve},
     operator::{Description, ManagedState, Quota, Statement, ZoneId},
     signed::Signed,
     wire::extensions::Extensions,
@@ -43,7 +43,7 @@ pub struct TunnelAnswer;
 #[non_exhaustive]
 pub struct TunnelServices;
 
-extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List);
+extended!(Hello, Joined, Accept, Statement, ManagedState, GovernanceSync, List, Release);
 extended!(Reserve, PurchaseRequest, Order, Reserved, Contract, FabricRequestMessage, FabricResponseMessage);
 
 extensions! {
@@ -124,6 +124,11 @@ extensions! {
     purchase: PurchaseRequest, "PURCHASE" {
         /// In a repeat: milliseconds since the first try, 8 bytes.
         AGE: Span = 1, MILLIS;
+    }
+    release: Release, "RELEASE" {
+        /// Empty, from a relay: let the contract's workers save their tasks first. The seller refuses with `Unavailable`, and sends
+        /// its own RELEASE when they are done.
+        VACATE: () = 1, FLAG;
     }
     order: Order, "an order" {
         /// The time without contact (*away*) that the buyer wants, in milliseconds, 8 bytes.

@@ -41,6 +41,12 @@ impl Manager {
         }
         if self.is_in_use(id) {
             cx.emit(Effect::Vacate { allocation: id });
+        } else if self
+            .capacity
+            .allocation(&id)
+            .is_some_and(|it| matches!(it.role, Role::Forwarding { .. }) && it.status == Status::Active)
+        {
+            cx.emit(Effect::Contract(ToContract::Vacate { allocation: id }));
         } else {
             self.vacated(cx, id);
         }

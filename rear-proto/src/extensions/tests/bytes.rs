@@ -89,6 +89,7 @@ fn every_extension_keeps_its_number_and_bytes() {
     pin!(list_flavours::ONLY, FlavourId([0xfe; 16]), 1, &id);
     pin!(reserve::AGE, Span(0x0102), 1, "0201000000000000");
     pin!(purchase::AGE, Span(0x0102), 1, "0201000000000000");
+    pin!(release::VACATE, (), 1, "");
     pin!(order::AWAY, Span(0x0102), 1, "0201000000000000");
     pin!(order::CHANNEL, Key([0xfe; 16]), 2, &id);
     pin!(order::RENEWAL, Span(0x0102), 3, "0201000000000000");
