@@ -1,4 +1,6 @@
 //! Detects damage to a stored checkpoint. Its digest follows the end of the archive, where readers of tar ignore it.
+//!
+//! A result is named by its digest, so a seal can vouch for it. A checkpoint is replaced under one name, and has to carry its own.
 
 use std::{
     fs::{File, OpenOptions},
@@ -8,7 +10,6 @@ use std::{
 };
 
 use kernel::Digest;
-use worker::archive::Hashing;
 
 /// The length of a tar archive is a multiple of this, so any remainder is the digest.
 const BLOCK: u64 = 512;
@@ -26,9 +27,7 @@ pub(crate) fn is_intact(checkpoint: &Path) -> io::Result<bool> {
         return Ok(length == end);
     }
     file.read_exact_at(&mut digest, end)?;
-    let mut hashing = Hashing::new(io::sink());
-    io::copy(&mut file.take(end), &mut hashing)?;
-    Ok(hashing.finish()?.digest == Digest(digest))
+    Ok(Digest::of_content(file.take(end))? == Digest(digest))
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use rustix::fs::{Access, access};
 use crate::{
     archive::{self, Fidelity},
     clock, family,
-    folder::{self, Listing, Stamp, Written},
+    folder::{self, Folder, Listing, Stamp, Written},
     messages::{self, Packed},
     parcel::Item,
     process::{Cut, note},
@@ -85,8 +85,9 @@ fn has_shrunk(packed: &Listing, name: &Path, size: u64) -> bool {
     packed.get(name).is_some_and(|old| size < old.size)
 }
 
-/// Returns the files of the checkpoint folder, and the outputs.
-fn items(shared: &Shared, listing: &Listing, written: &Written) -> Vec<Item> {
+/// Returns the files of the checkpoint folder, the outputs, and the list of deleted files.
+fn items(shared: &Shared, listing: &Listing, work: Option<&Folder>, written: &Written) -> io::Result<Vec<Item>> {
+    let deletions = resuming::deletions(shared, work, written)?;
     let (folder, work) = (shared.path("checkpoint"), shared.path("work"));
     let saved = listing.iter().map(|(name, it)| Item {
         path: folder.join(name),
@@ -105,7 +106,7 @@ fn items(shared: &Shared, listing: &Listing, written: &Written) -> Vec<Item> {
             may_move: *may_move,
         })
     });
-    saved.chain(outputs).collect()
+    Ok(saved.chain(outputs).chain(deletions).collect())
 }
 
 fn list(folder: &Path) -> Listing {
@@ -152,7 +153,8 @@ fn copy(
     open: &BTreeSet<PathBuf>,
 ) -> io::Result<(File, Packed)> {
     let (folder, work) = (shared.path("checkpoint"), shared.lock().folder.clone());
-    let mut items = items(shared, &history.seen, &work.map(|it| it.written(false)).unwrap_or_default());
+    let mut items =
+        items(shared, &history.seen, work.as_deref(), &work.as_ref().map(|it| it.written(false)).unwrap_or_default())?;
     let is_output = |item: &Item| !item.path.starts_with(&folder);
     let is_patient = history.behind < OUTPUT_PATIENCE;
     if is_patient && items.iter().any(|it| is_output(it) && it.size > LOG_GROWTH && open.contains(&it.path)) {
@@ -176,7 +178,12 @@ fn copy(
 }
 
 /// Packs what a stopped task has left, unless a signal has stopped it in the middle of saving.
-pub(crate) fn last(shared: &Shared, cut: &Cut, written: &Written) -> io::Result<Option<(u64, Packed)>> {
+pub(crate) fn last(
+    shared: &Shared,
+    cut: &Cut,
+    work: Option<&Folder>,
+    written: &Written,
+) -> io::Result<Option<(u64, Packed)>> {
     let (folder, id) = (shared.path("checkpoint"), messages::new_id());
     let (listing, (packed, logs)) = (list(&folder), shared.lock().saved.clone());
     for (name, stamp) in &listing {
@@ -188,7 +195,7 @@ pub(crate) fn last(shared: &Shared, cut: &Cut, written: &Written) -> io::Result<
         }
     }
     let (parcel, items) =
-        (shared.parcel(id), if listing.is_empty() { Vec::new() } else { items(shared, &listing, written) });
+        (shared.parcel(id), if listing.is_empty() { Vec::new() } else { items(shared, &listing, work, written)? });
     Ok(parcel.pack(&items, Fidelity::Input).inspect_err(|_| parcel.remove())?.map(|packed| (id, packed)))
 }
 

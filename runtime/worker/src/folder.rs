@@ -7,6 +7,7 @@ use std::{
     io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use globset::{Glob, GlobMatcher};
@@ -95,6 +96,8 @@ pub(crate) struct Folder {
     pub(crate) unpacked: Listing,
     /// The wanted files before the task.
     before: Listing,
+    /// All files before the first task, except the contents of hidden folders and caches.
+    pub(crate) initial: Option<Arc<Listing>>,
 }
 
 impl Folder {
@@ -112,7 +115,8 @@ impl Folder {
         // New files are never lost, even if nobody has asked for them.
         wanted.extend(out.is_empty().then_some(Wanted::All));
         let created = created.into_iter().flatten().collect();
-        let folder = Self { path, archives, wanted, created, unpacked: Listing::new(), before: Listing::new() };
+        let folder =
+            Self { path, archives, wanted, created, unpacked: Listing::new(), before: Listing::new(), initial: None };
         Ok(Some(Self { unpacked: folder.list(), ..folder }))
     }
 
@@ -130,14 +134,23 @@ impl Folder {
             }
         }
         self.before = self.list();
+        if self.initial.is_none() {
+            self.initial = Some(Arc::new(self.list_all()));
+        }
         Ok(())
+    }
+
+    pub(crate) fn list_all(&self) -> Listing {
+        let mut listing = Listing::new();
+        list(&self.path, Path::new(""), &|path| self.is_hidden(path), &mut listing);
+        listing
     }
 
     fn list(&self) -> Listing {
         let mut listing = Listing::new();
         let has_patterns = self.wanted.iter().any(|wanted| !matches!(wanted, Wanted::Path(_)));
         if has_patterns {
-            list(&self.path, Path::new(""), &|path| self.is_hidden(path), &mut listing);
+            listing = self.list_all();
             listing.retain(|path, stamp| {
                 self.wanted.iter().any(|wanted| match wanted {
                     Wanted::All => true,

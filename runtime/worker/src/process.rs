@@ -86,7 +86,7 @@ pub(crate) struct Ended {
     /// `None` unless the worker has stopped it: an error or a crash may have come in the middle of any write.
     pub(crate) cut: Option<Cut>,
     /// How it has differed from a local run.
-    pub(crate) notes: Vec<&'static str>,
+    pub(crate) notes: Vec<String>,
 }
 
 /// The files that a program was writing when the worker signalled it.
@@ -218,7 +218,8 @@ impl Process<'_> {
             peak_memory,
             cut: is_orderly.then_some(watched.cut),
             notes: Vec::from_iter(
-                (!cut_off.is_empty()).then_some("leftover processes were killed, so results may be incomplete"),
+                (!cut_off.is_empty())
+                    .then(|| "leftover processes were killed, so results may be incomplete".to_owned()),
             ),
         })
     }

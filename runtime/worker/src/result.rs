@@ -98,7 +98,7 @@ fn shorten(stream: &Item, head: u64) -> io::Result<()> {
     file.write_all(&tail)
 }
 
-fn name_some(paths: &[PathBuf]) -> Option<String> {
+pub(crate) fn name_some(paths: &[PathBuf]) -> Option<String> {
     let names = Vec::from_iter(paths.iter().take(MAX_NAMED).map(|path| path.to_string_lossy())).join(", ");
     match paths.len() {
         0 => None,

@@ -187,7 +187,7 @@ impl Runner<'_> {
 
     fn run_task(&self, task: &Task<'_>, attempt: u32) -> io::Result<Ended> {
         let checkpoint = self.shared.path("checkpoint");
-        let resumes = resuming::restore(self.shared, task.number, self.folder.as_ref().map(|it| &it.unpacked))?;
+        let resumed = resuming::restore(self.shared, task.number, self.folder.as_deref())?;
         let mut invocation = task.invocation(&self.shared.settings.command)?;
         let variables = [
             (TASK_VARIABLE, task.number.to_string()),
@@ -204,10 +204,7 @@ impl Runner<'_> {
         };
         mark(true);
         let mut ended = self.start(invocation, false).inspect(|_| mark(false))?;
-        ended.notes.extend(
-            resumes
-                .then_some("resumed from a checkpoint, with its earlier outputs and a fresh copy of all other files"),
-        );
+        ended.notes.extend(resumed);
         Ok(ended)
     }
 
@@ -235,7 +232,7 @@ impl Runner<'_> {
             .cut
             .as_ref()
             .filter(|_| is_fetched)
-            .map_or(Ok(None), |cut| checkpoints::last(self.shared, cut, written));
+            .map_or(Ok(None), |cut| checkpoints::last(self.shared, cut, self.folder.as_deref(), written));
         let checkpoint = last.or_else(|error| {
             note(&self.shared.path("output"), &format!("the checkpoint was not updated: {error}")).map(|()| None)
         })?;
@@ -246,7 +243,7 @@ impl Runner<'_> {
             is_interrupted: ended.failure == Some(Cause::Lost),
             checkpoint,
             peak_memory: ended.peak_memory,
-            notes: skipped.into_iter().chain(ended.notes.iter().map(ToString::to_string)).collect(),
+            notes: skipped.into_iter().chain(ended.notes.iter().cloned()).collect(),
         })
     }
 

@@ -74,7 +74,7 @@ fn file_that_a_signal_has_cut_does_not_become_a_checkpoint() {
     let worker = Worker::start("true");
     let model = worker.shared.path("checkpoint/model");
     fs::write(&model, "half").unwrap();
-    let last = |cut| checkpoints::last(&worker.shared, &cut, &folder::Written::default());
+    let last = |cut| checkpoints::last(&worker.shared, &cut, None, &folder::Written::default());
     assert!(last(process::Cut { open: [model.clone()].into(), killed: [].into() }).unwrap().is_some());
     assert!(
         last(process::Cut { open: [model.clone()].into(), killed: [model].into() })

@@ -51,8 +51,8 @@ fn named_paths_are_literal_and_include_the_files_of_the_setup() {
     assert_eq!(files_in(&bytes), files(&[("files/x/[1]", ""), ("files/v0.1/b", ""), ("files/v0.2/a", "")]));
 }
 
-#[test]
-fn resumed_task_keeps_its_edits_unless_the_input_file_has_changed() {
+/// Interrupts a task after its first script, and returns the output and notes of its second, in a slot with other settings.
+fn resume(out: &str, [before, after]: [&str; 2], settings: &str) -> (String, String) {
     let start = |settings: &str| {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| folder.path().join(name);
@@ -61,10 +61,11 @@ fn resumed_task_keeps_its_edits_unless_the_input_file_has_changed() {
         fs::File::create(at("log")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
         archive::pack(["settings", "log"].map(|it| (at(it), it)), fs::File::create(at("input/1.tar")).unwrap())
             .unwrap();
-        let script = "cat $TOMBOLO_CHECKPOINT/a && exec cat settings log; touch $TOMBOLO_CHECKPOINT/a; \
-                      echo edit >>settings; echo edit >>log; echo ready; exec sleep 600";
-        let worker = Worker::start_in(folder, script.to_owned());
-        (worker.connect(brief(&["."])).0, worker)
+        let script = format!(
+            "cat $TOMBOLO_CHECKPOINT/a && exec {after}; touch $TOMBOLO_CHECKPOINT/a; {before}; echo ready; exec sleep 600"
+        );
+        let worker = Worker::start_in(folder, script);
+        (worker.connect(brief(&[out])).0, worker)
     };
     let (mut customer, first) = start("old");
     customer.plan(&[1], Share::default());
@@ -72,8 +73,22 @@ fn resumed_task_keeps_its_edits_unless_the_input_file_has_changed() {
     first.shared.change(state::State::leave);
     let checkpoint = first.fetch(customer.result().0.details.checkpoint.unwrap().0, 0);
 
-    let (mut customer, second) = start("corrected\n");
+    let (mut customer, second) = start(settings);
     fs::write(second.shared.restored(1), checkpoint).unwrap();
     customer.plan(&[1], Share::default());
-    assert_eq!(customer.result().1["stdout"], "corrected\nedit\n");
+    let (outcome, files) = customer.result();
+    (files["stdout"].clone(), outcome.details.notes.concat())
+}
+
+#[test]
+fn resumed_task_keeps_its_edits_unless_the_input_file_has_changed() {
+    let scripts = ["echo edit >>settings; echo edit >>log", "cat settings log"];
+    assert_eq!(resume(".", scripts, "corrected\n").0, "corrected\nedit\n");
+}
+
+#[test]
+fn resumed_task_gets_deleted_files_back_only_if_it_may_need_them() {
+    assert_eq!(resume("done", ["mv settings done; rm log", "find . -type f"], "old").0, "./done/settings\n");
+    let (files, notes) = resume("done", ["mv settings unpacked", "ls"], "old");
+    assert!(files == "done\nlog\nsettings\n" && notes.contains("deleted (settings)"), "{files} {notes}");
 }
