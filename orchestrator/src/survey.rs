@@ -131,14 +131,23 @@ impl Offer {
         })
     }
 
-    fn check(&self, selector: &Selector) -> Result<(), Obstacle> {
+    /// Returns the share that a workload would get if nothing else ran there; `None` if it can never fit.
+    pub fn share_when_idle(&self, selector: &Selector) -> Option<Resources> {
+        self.check_idle(selector).ok()
+    }
+
+    fn check_idle(&self, selector: &Selector) -> Result<Resources, Obstacle> {
         self.mismatch(selector).map_or(Ok(()), Err)?;
         let idle = Flavour { available: self.flavour.base, ..self.flavour.clone() };
         let fit = selector.fit(&idle, self.round_trip_ms);
         let need = fit.as_ref().map_or_else(|| selector.need(), |fit| fit.partition);
         self.limit.map_or(Ok(()), |limit| limit.holds(&need)).map_err(Obstacle::OverLimit)?;
         idle.base.holds(&need).map_err(Obstacle::TooSmall)?;
-        fit.ok_or(Obstacle::Excluded)?;
+        fit.map(|_| need).ok_or(Obstacle::Excluded)
+    }
+
+    fn check(&self, selector: &Selector) -> Result<(), Obstacle> {
+        let need = self.check_idle(selector)?;
         self.flavour.available.holds(&need).map_err(|Shortage { resource, .. }| Obstacle::Full {
             resource,
             may_be_limit: self.limit.is_none_or(|limit| limit.of(resource) != Quota::UNLIMITED),

@@ -142,10 +142,12 @@ async fn workload(
     let surveyed = state.0.agent.read(daemon_views::survey::others).await?.into_iter().flat_map(|it| it.offers);
     let limits: BTreeMap<_, _> = surveyed.filter_map(|it| Some((it.flavour.id, it.limit?))).collect();
     let offers = all.map(|Candidate { flavour, .. }| Offer {
-        round_trip_ms: neighbours.latencies.get(&flavour.provider.node).copied(),
         place: neighbours.place(&flavour),
-        limit: limits.get(&flavour.id).copied(),
-        flavour,
+        terms: orchestrator::survey::Offer {
+            round_trip_ms: neighbours.latencies.get(&flavour.provider.node).copied(),
+            limit: limits.get(&flavour.id).copied(),
+            flavour,
+        },
     });
     let offers: Vec<_> = offers.filter(|offer| remedies::is_of_kind(&selector, offer)).collect();
     let replica_count =

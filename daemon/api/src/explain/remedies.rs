@@ -3,7 +3,10 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use kernel::{Quantity, Resource, Resources};
-use orchestrator::intent::{ALL_PORTS, UDP};
+use orchestrator::{
+    intent::{ALL_PORTS, UDP},
+    survey,
+};
 use rear_proto::{
     Code, Flavour, Selector,
     selector::{Bounds, Field, Filter, SERVICE, WordTest},
@@ -16,18 +19,15 @@ const MAX_CHANGES: usize = 3;
 
 /// A known offer.
 pub(super) struct Offer {
-    pub(super) flavour: Flavour,
-    pub(super) round_trip_ms: Option<u32>,
+    pub(super) terms: survey::Offer,
     /// Its provider, in words.
     pub(super) place: String,
-    /// The most that this domain may use of it, if that is known.
-    pub(super) limit: Option<Resources>,
 }
 
 impl Offer {
     /// Returns the filters that the offer fails, except those on its price.
     fn failed<'a>(&self, selector: &'a Selector) -> Vec<&'a Filter> {
-        selector.failed(&self.flavour, self.round_trip_ms)
+        selector.failed(&self.terms.flavour, self.terms.round_trip_ms)
     }
 }
 
@@ -46,7 +46,7 @@ pub(super) fn failed(selector: &Selector, offers: &[Offer]) -> Vec<(String, usiz
     for offer in offers {
         let mut conditions: Vec<_> = offer.failed(selector).into_iter().map(Filter::to_string).collect();
         if conditions.is_empty() {
-            let mismatch = selector.check(&offer.flavour, offer.round_trip_ms).err();
+            let mismatch = selector.check(&offer.terms.flavour, offer.terms.round_trip_ms).err();
             conditions.extend(mismatch.map(|mismatch| mismatch.wanted));
         }
         for condition in conditions {
@@ -147,15 +147,15 @@ fn change(selector: &Selector, offer: &Offer, replicas: Replicas) -> Option<Chan
             relaxed.filters.push(filter.clone());
             continue;
         }
-        let (instead, part, step) = relax(filter, offer, replicas.placed + replicas.waiting)?;
+        let (instead, part, step) = relax(filter, &offer.terms, replicas.placed + replicas.waiting)?;
         relaxed.filters.extend(instead);
         conditions.push(filter.to_string());
         parts.push(part);
         distance = step;
     }
-    let fit = relaxed.check(&offer.flavour, offer.round_trip_ms).ok()?;
+    let fit = relaxed.check(&offer.terms.flavour, offer.terms.round_trip_ms).ok()?;
     let price = fit.price;
-    if capacity(&offer.flavour, &fit.partition) < replicas.waiting {
+    if capacity(&offer.terms.flavour, &fit.partition) < replicas.waiting {
         return None;
     }
     if let Some(ceiling) = selector.ceiling().filter(|ceiling| price.within(ceiling) != Some(true)) {
@@ -182,7 +182,7 @@ fn share(resource: Resource, amount: Quantity, count: usize) -> Quantity {
 /// if the offer can't run the program.
 fn relax(
     filter: &Filter,
-    Offer { flavour, round_trip_ms, .. }: &Offer,
+    survey::Offer { flavour, round_trip_ms, .. }: &survey::Offer,
     count: usize,
 ) -> Option<(Option<Filter>, String, u128)> {
     let leave_out = |key: &str, value: &str| Some((None, format!("leave out `where.{key}: {value}`"), 0));
@@ -218,12 +218,11 @@ fn relax(
 /// Returns the provider whose capacity suffices once others have released it.
 fn busy(selector: &Selector, offers: &[Offer], replicas: Replicas) -> Option<String> {
     let is_busy = |offer: &&Offer| {
-        let idle = Flavour { available: offer.flavour.base, ..offer.flavour.clone() };
-        selector.check(&offer.flavour, offer.round_trip_ms).is_err()
-            && selector.check(&idle, offer.round_trip_ms).is_ok_and(|fit| {
+        let idle = Flavour { available: offer.terms.flavour.base, ..offer.terms.flavour.clone() };
+        selector.check(&offer.terms.flavour, offer.terms.round_trip_ms).is_err()
+            && offer.terms.share_when_idle(selector).is_some_and(|share| {
                 // The capacity that the intent itself uses is no help.
-                capacity(&idle, &fit.partition) >= replicas.placed + replicas.waiting
-                    && offer.limit.is_none_or(|limit| limit.holds(&fit.partition).is_ok())
+                capacity(&idle, &share) >= replicas.placed + replicas.waiting
             })
     };
     let offer = offers.iter().find(is_busy)?;
