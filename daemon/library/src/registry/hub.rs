@@ -53,7 +53,7 @@ pub(super) fn has(path: &str) -> bool {
 pub(super) async fn respond(library: &Library, login: &Login, request: Request) -> Response {
     let sent = request.headers().get(header::AUTHORIZATION).and_then(|it| it.as_bytes().strip_prefix(b"Bearer "));
     let is_sent = |token: &str| daemon_http::secrets::same(sent.unwrap_or_default(), token.as_bytes());
-    if !is_sent(&login.hub_token()) && !is_sent(&login.token) {
+    if !is_sent(&login.hub_token()) && !is_sent(&login.hub_secret()) && !is_sent(&login.token) {
         let text = "the library needs its token in HF_TOKEN: `tombolo library login --hub` prints it";
         return Failure::new(StatusCode::UNAUTHORIZED, text).into_response();
     }
