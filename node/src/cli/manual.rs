@@ -6,7 +6,8 @@ use clap::error::ErrorKind;
 
 /// Returns the commands in a page's code blocks and code spans, each up to the first syntax of the shell or placeholder.
 fn commands(page: &str) -> Vec<String> {
-    let page = page.replace("\\\n", " ");
+    // `kubectl exec` runs the command after its `--`.
+    let page = page.replace("\\\n", " ").replace(" -- tombolo ", "; tombolo ");
     let code = page.split("```").enumerate().flat_map(|(number, part)| -> Vec<&str> {
         if number % 2 == 0 { part.split('`').skip(1).step_by(2).collect() } else { part.lines().collect() }
     });
