@@ -97,7 +97,7 @@ pub(crate) struct Folder {
     /// The wanted files before the task.
     before: Listing,
     /// All files before the first task, except the contents of hidden folders and caches.
-    pub(crate) initial: Option<Arc<Listing>>,
+    initial: Option<Arc<Listing>>,
 }
 
 impl Folder {
@@ -140,7 +140,13 @@ impl Folder {
         Ok(())
     }
 
-    pub(crate) fn list_all(&self) -> Listing {
+    /// Returns the files of the input and the setup that are no longer there.
+    pub(crate) fn deleted(&self) -> Vec<PathBuf> {
+        let initial = self.initial.iter().flat_map(|it| it.keys());
+        initial.filter(|name| self.path.join(name).symlink_metadata().is_err()).cloned().collect()
+    }
+
+    fn list_all(&self) -> Listing {
         let mut listing = Listing::new();
         list(&self.path, Path::new(""), &|path| self.is_hidden(path), &mut listing);
         listing

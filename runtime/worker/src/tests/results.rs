@@ -87,8 +87,7 @@ fn resumed_task_keeps_its_edits_unless_the_input_file_has_changed() {
 }
 
 #[test]
-fn resumed_task_gets_deleted_files_back_only_if_it_may_need_them() {
-    assert_eq!(resume("done", ["mv settings done; rm log", "find . -type f"], "old").0, "./done/settings\n");
-    let (files, notes) = resume("done", ["mv settings unpacked", "ls"], "old");
-    assert!(files == "done\nlog\nsettings\n" && notes.contains("deleted (settings)"), "{files} {notes}");
+fn resumed_task_gets_its_deleted_files_back_and_names_them() {
+    let (files, notes) = resume("done", ["mv settings done; rm log", "ls"], "old");
+    assert!(files == "done\nlog\nsettings\n" && notes.contains("moved (log, settings)"), "{files} {notes}");
 }
