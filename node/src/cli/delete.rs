@@ -47,10 +47,7 @@ pub(crate) async fn delete(global: &Global, args: &DeleteArgs) -> anyhow::Result
     // A mistake in one name must not leave the others half deleted.
     let mut ids = Vec::new();
     for name in &args.ids {
-        let Intent { id, kept, .. } = client.read(path(name)?).await?;
-        if args.delete_data && !kept.is_empty() && !global.json() {
-            terminal::eprint_line("note: the data will be deleted once this node can place an order at its provider");
-        }
+        let Intent { id, .. } = client.read(path(name)?).await?;
         ids.extend((!ids.contains(&id)).then_some(id));
     }
     let (watch, timeout) = (Stopwatch::start(), args.timeout.unwrap_or(TIMEOUT).to_std());
@@ -95,7 +92,9 @@ async fn print_deleted(global: &Global, client: &Client, id: IntentId, word: &st
     }
     terminal::print_line(&format!("{id} {word}"))?;
     client.learn_names().await;
-    let notes = deleted.as_ref().map(notes_of_kept).unwrap_or_default();
+    let mut notes = deleted.as_ref().map(notes_of_kept).unwrap_or_default();
+    // Its only possible problem is a deletion of data that is still pending.
+    notes.extend(deleted.filter(|it| it.phase == "Deleted").and_then(|it| it.problem));
     notes.iter().for_each(|note| terminal::eprint_line(&format!("note: {note}")));
     Ok(())
 }

@@ -322,7 +322,7 @@ impl IntentState {
         let left = if data.is_overdue(context.now) { ", where it is overdue".to_owned() } else { left };
         let (cause, obstacle) = match refusal.code() {
             Code::Timeout => (Code::Timeout.sentence(), "the node does not respond".to_owned()),
-            Code::Unavailable => ("it is offline, drained or full", refusal.to_string()),
+            Code::Unavailable => ("it is offline, drained or full, or its loan has ended", refusal.to_string()),
             Code::NotFound => ("its offer is no longer available, as when a loan has ended", refusal.to_string()),
             code => (code.sentence(), refusal.to_string()),
         };
