@@ -8,6 +8,7 @@ mod instances;
 mod introductions;
 mod moves;
 mod network;
+mod router;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -117,8 +118,7 @@ pub(crate) struct Driver {
     is_seen_in_public: bool,
     /// Ticks for the checks in `moves.rs`.
     checks: Interval,
-    /// Addresses that the router forwards to this node.
-    mapped: BTreeSet<Multiaddr>,
+    router: router::Router,
 }
 
 /// State of a peer that is connected or has waiting streams.
@@ -246,7 +246,7 @@ impl Driver {
             has_dialled_itself: false,
             is_seen_in_public: false,
             checks,
-            mapped: BTreeSet::new(),
+            router: router::Router::new(),
         }
     }
 
@@ -348,6 +348,8 @@ impl Driver {
     pub(crate) async fn run(mut self) {
         let shared = self.shared.clone();
         let _stopped = shared.stopped.clone().drop_guard();
+        // The first search is under way, and covers the addresses so far.
+        self.router.postpone();
         loop {
             let may_move = self.may_move();
             // The order is fixed, but no queue can starve the others: tokio's budget makes each one yield after a
@@ -362,6 +364,7 @@ impl Driver {
                 target = self.redials.next_due() => self.redial(target),
                 due = self.introductions.next_due() => self.handle_due(due),
                 _ = self.checks.tick(), if may_move => self.check_connections(),
+                () = &mut self.router.next_search, if shared.config.map_ports => self.search_router(),
                 Some(result) = self.query_results.1.recv() => self.handle_query_result(result),
                 () = shared.settings.changed() => self.apply_settings(),
                 command = self.commands.recv() => match command {
@@ -419,7 +422,7 @@ impl Driver {
                 let listener = self.listen_on(&address, &[], listen::probe);
                 let _ = response.send(listener.map(|listener| self.listeners.push(listener)));
             }
-            Command::Mapped { response } => drop(response.send(self.mapped.iter().map(Multiaddr::to_string).collect())),
+            Command::Mapped { response } => drop(response.send(self.router.mapped())),
             Command::Listening { response } => {
                 let mut addresses: Vec<&Multiaddr> =
                     self.swarm.listeners().filter(|address| listen::is_dialable(address)).collect();

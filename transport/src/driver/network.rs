@@ -13,7 +13,6 @@ use libp2p::{
     core::ConnectedPoint,
     identify, mdns, ping, relay,
     swarm::{ConnectionId, ListenError, SwarmEvent},
-    upnp,
 };
 use places::Origin;
 use tokio_util::{compat::FuturesAsyncReadCompatExt as _, sync::CancellationToken};
@@ -63,6 +62,7 @@ impl Driver {
                 tracing::debug!(from = %send_back_addr, %error, "inbound connection failed");
             }
             SwarmEvent::NewListenAddr { address, .. } if listen::is_dialable(&address) => {
+                self.router.search_soon();
                 self.outbox.send_event(Event::Listening { address: address.to_string() });
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } if self.listeners.contains(&listener_id) => {
@@ -126,24 +126,6 @@ impl Driver {
             if self.introductions.is_supernode(&peer) {
                 self.offer_candidates();
                 self.reserve(peer);
-            }
-        }
-    }
-
-    fn handle_mapping(&mut self, event: upnp::Event) {
-        match event {
-            upnp::Event::NewExternalAddr { external_addr, .. } => {
-                tracing::info!(address = %external_addr, "the router forwards a port to this node");
-                self.outbox.send_event(Event::Listening { address: external_addr.to_string() });
-                self.mapped.insert(external_addr);
-            }
-            upnp::Event::ExpiredExternalAddr { external_addr, .. } => {
-                tracing::warn!(address = %external_addr, "the router no longer forwards a port to this node");
-                self.mapped.remove(&external_addr);
-            }
-            upnp::Event::GatewayNotFound => tracing::debug!("no router offers UPnP"),
-            upnp::Event::NonRoutableGateway => {
-                tracing::info!("the router has no public address, so it can't forward a port")
             }
         }
     }
