@@ -4,6 +4,7 @@
 //! so it has the same ones after a restart of the node or of the engine. No other pod gets a device while that container runs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bollard::models::DeviceRequest;
@@ -95,6 +96,16 @@ fn choose(of_contract: &[String], before: &[String], taken: &BTreeSet<&String>, 
 pub(super) fn of_container(spec: &PodSpec, of_pod: &[String], number: usize) -> Vec<String> {
     let numbers = spec.pod.divide_gpus(of_pod.len() as u64).into_iter().nth(number).unwrap_or_default();
     numbers.filter_map(|number| of_pod.get(usize::try_from(number).ok()?).cloned()).collect()
+}
+
+/// Returns the groups that a user other than root needs to open these devices.
+pub(super) async fn groups(engine: &Engine, devices: &[String]) -> Vec<String> {
+    if devices.is_empty() {
+        return Vec::new();
+    }
+    let own = engine.docker.info().await.ok().and_then(|info| info.cdi_spec_dirs).into_iter().flatten();
+    let folders: Vec<_> = engine.cdi_dirs.get().into_iter().flatten().cloned().chain(own.map(PathBuf::from)).collect();
+    gpus::groups(&folders, devices).iter().map(ToString::to_string).collect()
 }
 
 /// Returns the only form of a request that both Docker and Podman follow.

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
@@ -12,7 +13,9 @@ use serde::Deserialize;
 use crate::Problem;
 
 /// The name of the device that stands for all others.
-const ALL: &str = "all";
+pub(crate) const ALL: &str = "all";
+/// The permission bits that let every user read and write a file.
+const OPEN_TO_ALL: u32 = 0o006;
 
 /// A GPU in a CDI file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,13 +27,18 @@ pub(crate) struct NamedGpu {
     pub(crate) aliases: Vec<String>,
     /// Its own device files, as a container sees them.
     pub(crate) nodes: BTreeSet<String>,
+    /// The groups that a user needs to open those files, and the ones that all cards share.
+    pub(crate) groups: BTreeSet<u32>,
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct File {
     kind: String,
     #[serde(default)]
     devices: Vec<Entry>,
+    #[serde(default)]
+    container_edits: Edits,
 }
 
 #[derive(Deserialize)]
@@ -46,11 +54,43 @@ struct Entry {
 struct Edits {
     #[serde(default)]
     device_nodes: Vec<Node>,
+    #[serde(default)]
+    additional_gids: Vec<u32>,
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Node {
     path: String,
+    host_path: Option<String>,
+    file_mode: Option<u32>,
+    gid: Option<u32>,
+}
+
+impl Edits {
+    fn groups(&self) -> impl Iterator<Item = u32> {
+        // Docker before 29.5 ignores `additionalGids`.
+        self.device_nodes
+            .iter()
+            .filter_map(Node::group)
+            .chain(self.additional_gids.iter().copied())
+            .filter(|gid| *gid != 0)
+    }
+}
+
+impl Node {
+    /// Returns its group, unless every user may open it.
+    fn group(&self) -> Option<u32> {
+        let file = fs::metadata(self.host_path.as_ref().unwrap_or(&self.path)).ok();
+        let mode = self.file_mode.or(file.as_ref().map(fs::Metadata::mode)).unwrap_or_default();
+        self.gid.or(file.map(|file| file.gid())).filter(|_| mode & OPEN_TO_ALL != OPEN_TO_ALL)
+    }
+}
+
+impl File {
+    fn vendor(&self) -> Option<Vendor> {
+        Vendor::ALL.into_iter().find(|vendor| kind(*vendor) == self.kind)
+    }
 }
 
 impl NamedGpu {
@@ -85,6 +125,9 @@ pub(crate) fn read(folders: &[PathBuf]) -> (Vec<NamedGpu>, Vec<Problem>) {
         };
         for path in paths.iter().filter(|path| path.extension().is_some_and(|it| it == "yaml" || it == "json")) {
             match parse(path) {
+                Ok(file) if file.vendor().is_some() && file.devices.is_empty() => {
+                    unreadable(path, "it lists no devices".to_owned())
+                }
                 Ok(file) => named.extend(gpus(file).map(|gpu| (gpu.full_name(), gpu))),
                 Err(reason) => unreadable(path, reason),
             }
@@ -102,15 +145,19 @@ fn parse(path: &Path) -> Result<File, String> {
 }
 
 fn gpus(file: File) -> impl Iterator<Item = NamedGpu> {
-    let vendor = Vendor::ALL.into_iter().find(|vendor| kind(*vendor) == file.kind);
-    file.devices.into_iter().filter(|entry| entry.name != ALL).filter_map(move |Entry { name, container_edits }| {
+    let vendor = file.vendor();
+    file.devices.into_iter().filter_map(move |Entry { name, container_edits }| {
+        let groups = container_edits.groups().chain(file.container_edits.groups()).collect();
         let nodes = container_edits.device_nodes.into_iter().map(|node| node.path).collect();
-        Some(NamedGpu { vendor: vendor?, name, aliases: Vec::new(), nodes })
+        Some(NamedGpu { vendor: vendor?, name, aliases: Vec::new(), nodes, groups })
     })
 }
 
 /// Keeps the longest name of each device: a UUID stays the same after a reboot, and an index doesn't.
 fn distinct(mut named: Vec<NamedGpu>) -> Vec<NamedGpu> {
+    // WSL 2 can't separate its cards, so `all` is its only device.
+    let separate: BTreeSet<_> = named.iter().filter(|gpu| gpu.name != ALL).map(|gpu| gpu.vendor).collect();
+    named.retain(|gpu| gpu.name != ALL || !separate.contains(&gpu.vendor));
     named.sort_by_key(|gpu| (gpu.vendor, gpu.nodes.clone(), std::cmp::Reverse(gpu.name.len())));
     named.dedup_by(|other, first| {
         let is_same = (other.vendor, &other.nodes) == (first.vendor, &first.nodes);

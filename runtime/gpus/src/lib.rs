@@ -88,6 +88,12 @@ impl Survey {
     }
 }
 
+/// Returns the groups that a container's user needs to open these devices of the CDI files in `folders`.
+pub fn groups(folders: &[PathBuf], devices: &[String]) -> BTreeSet<u32> {
+    let is_meant = |gpu: &cdi::NamedGpu| gpu.aliases.iter().chain([&gpu.full_name()]).any(|it| devices.contains(it));
+    cdi::read(folders).0.into_iter().filter(is_meant).flat_map(|gpu| gpu.groups).collect()
+}
+
 /// Returns the name of a model as offers may have it; `None` if it is empty.
 fn model(text: &str) -> Option<String> {
     /// Far more than the longest name of a card.

@@ -9,12 +9,16 @@ use rear_proto::gpu::{Description, Device, Fault, GpuUsage, Share, Vendor};
 
 use crate::{
     Sources,
-    cdi::NamedGpu,
+    cdi::{ALL, NamedGpu},
     smi::{self, Card, Slice},
 };
 
 /// The folder of the driver.
 const DRIVER: &str = "proc/driver/nvidia";
+/// Where WSL 2 has `nvidia-smi`. That folder isn't in the `PATH` of services.
+const WSL_PROGRAM: &str = "usr/lib/wsl/lib/nvidia-smi";
+/// A file that only a Jetson has.
+const JETSON_RELEASE: &str = "etc/nv_tegra_release";
 /// The start of the path of a card's device file.
 const CARD_FILE: &str = "/dev/nvidia";
 /// The folder of the device files that open slices.
@@ -30,7 +34,7 @@ struct Cards {
 }
 
 pub(crate) fn has_driver(root: &Path) -> bool {
-    !listed(root).is_empty()
+    !listed(root).is_empty() || [WSL_PROGRAM, JETSON_RELEASE].iter().any(|file| root.join(file).exists())
 }
 
 /// Describes the GPUs of CDI files.
@@ -43,9 +47,14 @@ pub(crate) async fn devices(sources: &Sources, named: &[&NamedGpu]) -> Vec<Devic
     if uuids.is_empty() {
         uuids.extend(named.iter().map(|gpu| gpu.name.as_str()).filter(|name| name.starts_with("GPU-")));
     }
-    let working = smi::cards(&sources.nvidia_smi, &uuids).await;
+    let program =
+        Some(sources.root.join(WSL_PROGRAM)).filter(|it| it.exists()).unwrap_or_else(|| sources.nvidia_smi.clone());
+    let mut working = smi::cards(&program, &uuids).await;
+    for card in working.iter_mut().flatten().filter(|card| card.shares_memory) {
+        card.description.memory = machine_memory(&sources.root);
+    }
     let has_slices = working.is_some() && named.iter().any(|gpu| is_slice(gpu));
-    let slices = if has_slices { smi::slices(&sources.nvidia_smi).await } else { None };
+    let slices = if has_slices { smi::slices(&program).await } else { None };
     let cards = Cards { listed, working, slices };
     let is_divided = |card: &NamedGpu| {
         let number = card.number(CARD_FILE);
@@ -66,8 +75,10 @@ impl Cards {
     /// Describes a card; `None` if it can't be used whole.
     fn whole(&self, gpu: &NamedGpu) -> Option<Device> {
         let by_file = || self.listed.iter().find(|(number, _)| number.is_some() && *number == gpu.number(CARD_FILE));
-        let by_index = || self.working.as_ref()?.get(gpu.name.trim_start_matches("gpu").parse::<usize>().ok()?);
-        let uuid = match gpu.name.starts_with("GPU-") {
+        let index = if gpu.name == ALL { Some(0) } else { gpu.name.trim_start_matches("gpu").parse::<usize>().ok() };
+        let by_index = || self.working.as_ref()?.get(index?);
+        let uuid = match gpu.name.starts_with("GPU-") || self.working.iter().flatten().any(|card| card.uuid == gpu.name)
+        {
             true => Some(&gpu.name),
             false => by_file().map(|(_, card)| card).or_else(by_index).map(|card| &card.uuid),
         };
@@ -106,6 +117,14 @@ impl Cards {
         card.description.vendor = Some(Vendor::Nvidia);
         Card { fault: (listed.is_none() || self.working.is_some()).then_some(Fault::Gone), ..card }
     }
+}
+
+/// Returns the memory of the machine in whole GiB. The exact amount changes with the kernel, and offers recognise cards by it.
+fn machine_memory(root: &Path) -> Option<Quantity> {
+    let text = fs::read_to_string(root.join("proc/meminfo")).ok()?;
+    let kib: u64 =
+        text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?.split_whitespace().next()?.parse().ok()?;
+    Some(Quantity::bytes((kib + (1 << 19)) >> 20 << 30))
 }
 
 /// Returns the memory in the name of a profile: `1g.5gb`, `1c.3g.20gb`, `1g.10gb+me`.

@@ -27,6 +27,8 @@ pub(crate) struct Card {
     pub(crate) description: Description,
     /// Whether it is divided into slices, and can't be used whole.
     pub(crate) is_sliced: bool,
+    /// Whether it uses the machine's memory, like a Jetson or a GB10.
+    pub(crate) shares_memory: bool,
     pub(crate) usage: GpuUsage,
     pub(crate) fault: Option<Fault>,
 }
@@ -100,10 +102,10 @@ async fn run(program: &Path, args: &[String]) -> Option<(Option<i32>, String)> {
     Some((output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned()))
 }
 
-/// Returns the lines about cards. Errors are in the same output.
+/// Returns the lines about cards. Errors are in the same output, and a Jetson's UUID lacks the prefix `GPU-`.
 fn rows(text: &str) -> impl Iterator<Item = [&str; 6]> {
-    let cards = text.lines().filter(|line| line.starts_with("GPU-"));
-    cards.filter_map(|line| line.split(',').map(str::trim).collect::<Vec<_>>().try_into().ok())
+    let rows = text.lines().filter_map(|line| line.split(',').map(str::trim).collect::<Vec<_>>().try_into().ok());
+    rows.filter(|[uuid, ..]: &[&str; 6]| !uuid.contains(' '))
 }
 
 /// A value that the card lacks is `[N/A]`, or another text in brackets.
@@ -124,7 +126,9 @@ fn card([uuid, name, memory, driver, compute, mig]: [&str; 6]) -> Card {
         compute: number(compute),
         ..Description::default()
     };
-    Card { uuid: uuid.to_owned(), description, is_sliced: mig == "Enabled", ..Card::default() }
+    let (is_sliced, shares_memory) =
+        (mig == "Enabled", matches!(memory.trim_matches(['[', ']']), "N/A" | "Not Supported"));
+    Card { uuid: uuid.to_owned(), description, is_sliced, shares_memory, ..Card::default() }
 }
 
 fn use_and_fault([_, busy, used, celsius, slowdown, errors]: [&str; 6]) -> (GpuUsage, Option<Fault>) {

@@ -194,3 +194,44 @@ async fn broken_file_is_named_and_other_kinds_of_device_are_left_alone() {
         matches!(&survey.problems[..], [Problem::UnreadableFile { path, .. }, Problem::NoCdiFile(Vendor::Nvidia)] if path.ends_with("nvidia.yaml"))
     );
 }
+
+#[tokio::test]
+async fn gpus_of_wsl_jetson_and_gb10_are_found_with_their_memory() {
+    for (names, row, expected) in [
+        ("all", "GPU-a, RTX 4090, 24576", "all: 1 × RTX 4090, 24 GiB"),
+        ("0 all", "12-ab, Orin, [N/A]", "0: 1 × Orin, 120 GiB"),
+        ("0 12-ab all", "12-ab, Orin, [N/A]", "12-ab: 1 × Orin, 120 GiB"),
+        ("0 GPU-a all", "GPU-a, GB10, [Not Supported]", "GPU-a: 1 × GB10, 120 GiB"),
+        ("GPU-a", "GPU-a, L4, [Insufficient Permissions]", "GPU-a: 1 × L4"),
+    ] {
+        let devices = Vec::from_iter(names.split(' ').map(|name| format!("{{name: '{name}'}}"))).join(", ");
+        let machine = Machine::new()
+            .with("cdi/nvidia.yaml", &format!("{{kind: nvidia.com/gpu, devices: [{devices}]}}"))
+            .with("proc/meminfo", "MemTotal:  125513944 kB\n")
+            .with_smi(&format!("*name*) echo {row}, 580.1, 8.7, [N/A];;"));
+        assert_eq!(lines(&machine.survey().await), [format!("nvidia.com/gpu={expected}")]);
+        assert_eq!(machine.faults().await, [None]);
+    }
+}
+
+#[tokio::test]
+async fn missing_or_empty_cdi_file_is_reported() {
+    for file in ["usr/lib/wsl/lib/nvidia-smi", "etc/nv_tegra_release"] {
+        assert_eq!(Machine::new().with(file, "").survey().await.problems, [Problem::NoCdiFile(Vendor::Nvidia)]);
+    }
+    let problems = Machine::new().with("cdi/amd.yaml", "kind: amd.com/gpu").survey().await.problems;
+    assert!(problems[0].to_string().ends_with("it lists no devices"));
+}
+
+#[test]
+fn container_gets_the_groups_of_its_own_restricted_devices() {
+    let file = r"
+kind: amd.com/gpu
+devices:
+  - { name: '0', containerEdits: { additionalGids: [7], deviceNodes: [{ path: /a, fileMode: 432, gid: 44 }, { path: /b, fileMode: 438, gid: 5 }] } }
+  - { name: '1', containerEdits: { deviceNodes: [{ path: /c, fileMode: 432, gid: 6 }] } }
+containerEdits: { deviceNodes: [{ path: /dev/kfd, fileMode: 432, gid: 992 }] }
+";
+    let machine = Machine::new().with("amd.yaml", file);
+    assert_eq!(groups(&[machine.0.path().into()], &["amd.com/gpu=0".to_owned()]), [7, 44, 992].into());
+}
