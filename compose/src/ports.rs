@@ -60,7 +60,7 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
         None => None,
     };
     if !address.starts_with("127.") && !matches!(address, "[::1]" | "::1") {
-        field.cx.note("ports", "they are open on this machine alone, not in its network");
+        field.cx.note("ports", "published ports can only be reached from this machine");
     }
     if protocol == Protocol::Udp {
         field.note("UDP works only at providers with the runtime udp; at others, the port stays closed");

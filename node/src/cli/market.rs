@@ -23,7 +23,7 @@ use super::{
     cells::Cell,
     client::Client,
     complete, paths,
-    response::read,
+    response::{print_response, read},
     tables::{self, CANDIDATES},
     terminal::{self, DIM},
 };
@@ -171,8 +171,8 @@ pub(crate) async fn renew(global: &Global, contract: &str) -> anyhow::Result<()>
 
 /// Ends a reservation, a contract or an allocation.
 pub(crate) async fn release(global: &Global, id: String, delete_data: bool) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post("/v1/release", &ReleaseBody { id, delete_data }).await?;
-    print_fields(global, &response)
+    let response = Client::find(global)?.post("/v1/release", &ReleaseBody { id: id.clone(), delete_data }).await?;
+    print_response(global, &response, |_: Value| format!("released {}", terminal::escape_controls(&id)))
 }
 
 /// Offers the flavour that a file describes.
