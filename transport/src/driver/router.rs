@@ -11,7 +11,7 @@ use libp2p::{
     swarm::{FromSwarm, NetworkBehaviour as _, NewListenAddr},
     upnp,
 };
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Sleep, sleep};
 
 use super::Driver;
 use crate::{event::Event, listen};
@@ -42,13 +42,13 @@ impl Router {
 
     /// Brings the next search forward, because the machine has a new address.
     pub(super) fn search_soon(&mut self) {
-        let at = self.next_search.deadline().min(Instant::now() + ROUTE_DELAY);
+        let at = self.next_search.deadline().min(sleep(ROUTE_DELAY).deadline());
         self.next_search.as_mut().reset(at);
         self.pause = FIRST_PAUSE;
     }
 
     pub(super) fn postpone(&mut self) {
-        self.next_search.as_mut().reset(Instant::now() + self.pause);
+        self.next_search.set(sleep(self.pause));
     }
 
     fn begin_search(&mut self) {
