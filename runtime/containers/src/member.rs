@@ -53,14 +53,19 @@ impl Member {
         let is_there = self.is_created.swap(false, Ordering::Relaxed)
             || workload.keeps_files() && engine.find(&self.name).await.map_err(refused)?.is_some();
         if !is_there {
-            if self.has_had_files(workload) {
+            let is_missed = self.has_had_files(workload)
+                || engine.saved(&self.name).is_some()
+                    && engine.saved_image(&self.name).await.map_err(refused)?.is_none();
+            if is_missed {
                 let name = &self.container.name;
                 logs.note(&format!(
                     "container '{name}' was removed at the provider, so its files outside of volumes are gone"
                 ));
             }
             let plan = self.plan(workload).map_err(Ended::Final)?;
-            engine.discard(&workload.spec.id, &self.name).await.map_err(refused)?;
+            if is_missed || !workload.keeps_files() {
+                engine.discard(&workload.spec.id, &self.name).await.map_err(refused)?;
+            }
             engine.create_container(&self.name, plan, volumes).await.map_err(refused)?;
         }
         if workload.keeps_files() {

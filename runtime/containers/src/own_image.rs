@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 
 use super::errors::{is_missing, message};
 use super::finding::connect;
-use super::program::Program;
+use super::program::{FOLDER, Program};
 use super::{EngineError, find_engine};
 
 /// Creates an image that runs this program with `args`.
@@ -60,8 +60,8 @@ fn pack(program: &Program) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     // Docker reads no sparse files.
     archive.sparse(false);
-    for (source, target) in program.files() {
-        archive.append_path_with_name(source, target.trim_start_matches('/'))?;
+    for (name, source) in program.files() {
+        archive.append_path_with_name(source, format!("{}/{name}", FOLDER.trim_start_matches('/')))?;
     }
     archive.into_inner()
 }

@@ -1,91 +1,176 @@
-//! Finds the files that this program needs to run in an empty container: itself and its shared libraries.
+//! The files that this program needs to run in any container: itself and its shared libraries.
+//!
+//! The originals may be moved, deleted or upgraded at any time, so containers mount a folder with the node's own copies.
 
-use std::collections::BTreeSet;
+mod copies;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
-use std::{env, fs, io};
+use std::sync::Arc;
 
-/// Path of the program in the container.
-const PROGRAM: &str = "/program";
-/// Folder of its shared libraries in the container.
-const LIBRARIES: &str = "/lib";
+use object::elf::{DT_SONAME, FileHeader32, FileHeader64};
+use object::read::elf::{Dyn as _, FileHeader};
+use object::{Endianness, ReadCache};
 
-/// The folder for both in the container of a job, whose image has files of its own.
-pub(super) const BESIDE_IMAGE: &str = "/.tombolo";
+/// The folder with all the files in a container.
+pub(super) const FOLDER: &str = "/.tombolo/bin";
+/// The name of the executable there, and of the folder with the copies.
+const PROGRAM: &str = "program";
+/// Linux appends this to the path of an open file that was removed or replaced.
+const DELETED: &str = " (deleted)";
+
 /// The arguments with which this program is the worker of a job; the job's command follows.
 pub(super) const WORKER_ARGS: [&str; 2] = ["run-tasks", "--"];
 
 /// The running program, to be mounted in a container.
 #[derive(Debug, Clone)]
 pub(super) struct Program {
-    executable: PathBuf,
-    libraries: BTreeSet<PathBuf>,
-    /// The folder of the container that has the files; empty for its root.
-    folder: &'static str,
+    /// The open originals, by the names that the dynamic loader asks for.
+    files: Arc<BTreeMap<String, File>>,
+    /// The folder with the copies. Without one, containers mount the originals.
+    copies: Option<PathBuf>,
 }
 
 impl Program {
     /// Returns the files of this process.
     pub(super) fn current() -> io::Result<Self> {
-        let executable = env::current_exe()?;
-        let libraries = libraries(&fs::read_to_string("/proc/self/maps")?);
-        Ok(Self { executable, libraries, folder: "" })
+        Self::open(Path::new("/proc/self/exe"), &String::from_utf8_lossy(&fs::read("/proc/self/maps")?))
     }
 
-    /// Returns the program with all its files in a folder of the container.
-    pub(super) fn below(&self, folder: &'static str) -> Self {
-        Self { folder, ..self.clone() }
+    fn open(executable: &Path, maps: &str) -> io::Result<Self> {
+        let mut files = BTreeMap::from([(PROGRAM.to_owned(), File::open(executable)?)]);
+        for (name, path) in libraries(maps) {
+            let file = File::open(path)?;
+            let wanted = soname::<FileHeader64<_>>(&file).or_else(|| soname::<FileHeader32<_>>(&file));
+            files.insert(wanted.unwrap_or_else(|| name.to_owned()), file);
+        }
+        Ok(Self { files: Arc::new(files), copies: None })
     }
 
-    fn library(&self, path: &Path) -> String {
-        format!("{}{LIBRARIES}/{}", self.folder, path.file_name().unwrap_or_default().to_string_lossy())
+    /// Returns the files of this process, and keeps copies in the driver's folder if they can run from there.
+    pub(super) fn install(folder: &Path) -> io::Result<Self> {
+        Ok(Self::current()?.with_copies(folder))
     }
 
-    /// Returns each file of this machine with its path in the container.
-    pub(super) fn files(&self) -> impl Iterator<Item = (&Path, String)> {
-        let libraries = self.libraries.iter().map(|path| (path.as_path(), self.library(path)));
-        libraries.chain([(self.executable.as_path(), format!("{}{PROGRAM}", self.folder))])
+    fn with_copies(self, folder: &Path) -> Self {
+        let folder = folder.join(PROGRAM);
+        let copied = self.files.iter().try_for_each(|(name, file)| copies::update(&open_path(file), &folder, name));
+        let copies = copied.and_then(|()| folder.canonicalize()).inspect_err(|error| {
+            let folder = folder.display();
+            tracing::warn!(%error, "cannot copy this program to {folder}: restart the node after deleting or upgrading the program");
+        });
+        Self { copies: copies.ok(), ..self }
+    }
+
+    /// Returns the name of each file in [`FOLDER`], and a path at which this process can read it.
+    pub(super) fn files(&self) -> impl Iterator<Item = (&str, PathBuf)> {
+        self.files.iter().map(|(name, file)| (name.as_str(), open_path(file)))
+    }
+
+    /// Returns the folder with the copies, after restoring any that have been removed.
+    pub(super) fn copies(&self) -> Option<&Path> {
+        let folder = self.copies.as_deref()?;
+        let mut missing = self.files().filter(|(name, _)| !folder.join(name).is_file());
+        missing.all(|(name, original)| copies::update(&original, folder, name).is_ok()).then_some(folder)
+    }
+
+    /// Returns the paths of this machine that a container must mount, each with its path there.
+    pub(super) fn mounts(&self) -> Vec<(String, String)> {
+        if let Some(folder) = self.copies() {
+            return vec![(folder.to_string_lossy().into_owned(), FOLDER.to_owned())];
+        }
+        let originals = self.files().filter_map(|(name, open)| {
+            let path = fs::read_link(open).ok()?;
+            Some((path.to_string_lossy().trim_end_matches(DELETED).to_owned(), format!("{FOLDER}/{name}")))
+        });
+        originals.collect()
     }
 
     /// Returns the command that runs the program in the container. The dynamic loader is named, since the place where
     /// the program expects it doesn't exist there.
     pub(super) fn command(&self, args: &[String]) -> Vec<String> {
-        let is_loader =
-            |path: &&PathBuf| path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"ld"));
-        let loader =
-            self.libraries.iter().find(is_loader).map(|loader| {
-                [self.library(loader), "--library-path".to_owned(), format!("{}{LIBRARIES}", self.folder)]
-            });
-        loader.into_iter().flatten().chain([format!("{}{PROGRAM}", self.folder)]).chain(args.iter().cloned()).collect()
+        let loader = self.files.keys().find(|name| name.starts_with("ld") || name.starts_with("libc.musl"));
+        let loader = loader.map(|name| [format!("{FOLDER}/{name}"), "--library-path".to_owned(), FOLDER.to_owned()]);
+        loader.into_iter().flatten().chain([format!("{FOLDER}/{PROGRAM}")]).chain(args.iter().cloned()).collect()
     }
 }
 
-/// Returns the shared libraries in a process's list of mapped files.
-fn libraries(maps: &str) -> BTreeSet<PathBuf> {
-    let files = maps.lines().filter_map(|line| line.find('/').map(|at| Path::new(&line[at..])));
-    let is_library = |path: &&Path| {
-        let name = path.file_name().map(|name| name.to_string_lossy()).unwrap_or_default();
-        name.ends_with(".so") || name.contains(".so.")
-    };
-    files.filter(is_library).map(Path::to_path_buf).collect()
+fn open_path(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+/// Returns the file names and paths of the shared libraries in a process's list of mapped files.
+fn libraries(maps: &str) -> BTreeSet<(&str, &str)> {
+    let paths = maps.lines().filter_map(|line| Some(line[line.find('/')?..].trim_end_matches(DELETED)));
+    let files = paths.filter_map(|path| Some((path.rsplit_once('/')?.1, path)));
+    files.filter(|(name, _)| name.ends_with(".so") || name.contains(".so.")).collect()
+}
+
+/// Returns the name by which programs ask for a library. On many systems, that is only a link to its file.
+fn soname<Elf: FileHeader<Endian = Endianness>>(library: &File) -> Option<String> {
+    let data = &ReadCache::new(library);
+    let header = Elf::parse(data).ok()?;
+    let endian = header.endian().ok()?;
+    let sections = header.sections(endian, data).ok()?;
+    let (entries, strings) = sections.dynamic(endian, data).ok()??;
+    let entry = entries.iter().find(|entry| entry.tag(endian) == DT_SONAME)?;
+    let name = entry.string(endian, sections.strings(endian, data, strings).ok()?).ok()?;
+    String::from_utf8(name.to_vec()).ok().filter(|name| !name.contains('/'))
 }
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+
     use super::*;
 
+    fn downloaded(folder: &Path, content: &str, mode: u32) -> Program {
+        let path = folder.join("download");
+        fs::write(&path, content).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(mode)).unwrap();
+        Program::open(&path, "").unwrap()
+    }
+
     #[test]
-    fn libraries_are_found_and_the_loader_starts_the_program() {
-        let maps = "55d0-55d1 r--p 00000000 fe:00 1     /usr/bin/tombolo\n\
-                    7f00-7f01 r--p 00000000 fe:00 2     /usr/lib/x86_64-linux-gnu/libc.so.6\n\
-                    7f01-7f02 r-xp 00001000 fe:00 2     /usr/lib/x86_64-linux-gnu/libc.so.6\n\
-                    7f03-7f04 r--p 00000000 fe:00 3     /usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2\n\
-                    7ffc-7ffd rw-p 00000000 00:00 0     [stack]\n";
-        let program = Program { executable: "/usr/bin/tombolo".into(), libraries: libraries(maps), folder: "" };
-        let inside: Vec<_> = program.files().map(|(_, inside)| inside).collect();
-        assert_eq!(inside, ["/lib/ld-linux-x86-64.so.2", "/lib/libc.so.6", "/program"]);
+    fn libraries_get_the_names_that_the_loader_asks_for() {
+        let (folder, own) = (tempfile::tempdir().unwrap(), Program::current().unwrap());
+        let maps = own.files().filter(|(name, _)| *name != PROGRAM).enumerate().map(|(number, (_, library))| {
+            let renamed = folder.path().join(format!("lib-2.{number}.so"));
+            fs::copy(library, &renamed).unwrap();
+            format!("7f00-7f01 r--p 00000000 fe:00 2     {}\n", renamed.display())
+        });
+        let program = Program::open(Path::new("/proc/self/exe"), &maps.collect::<String>()).unwrap();
+        assert!(program.files.keys().eq(own.files.keys()));
         let command = program.command(&["serve".to_owned()]);
-        assert_eq!(command, ["/lib/ld-linux-x86-64.so.2", "--library-path", "/lib", "/program", "serve"]);
-        let linked = Program { executable: "/usr/bin/tombolo".into(), libraries: BTreeSet::new(), folder: "" };
-        assert_eq!(linked.command(&["serve".to_owned()]), ["/program", "serve"]);
+        assert!(command[0].starts_with("/.tombolo/bin/ld"));
+        assert_eq!(command[1..], ["--library-path", FOLDER, "/.tombolo/bin/program", "serve"]);
+        assert_eq!(downloaded(folder.path(), "static", 0o755).command(&[]), ["/.tombolo/bin/program"]);
+    }
+
+    #[test]
+    fn copies_outlive_the_original_and_an_upgrade_leaves_running_ones_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let (folder, copy) = (folder.path(), folder.path().join("program/program"));
+        let old = downloaded(folder, "old", 0o755).with_copies(folder);
+        fs::remove_file(folder.join("download")).unwrap();
+        fs::remove_dir_all(folder.join("program")).unwrap();
+        let (mounts, running) = (old.mounts(), File::open(&copy).unwrap());
+        assert_eq!(downloaded(folder, "new", 0o700).with_copies(folder).mounts(), mounts);
+        assert_eq!([io::read_to_string(running).unwrap(), fs::read_to_string(&copy).unwrap()], ["old", "new"]);
+        let modes = [copy, folder.join("download")].map(|path| fs::metadata(path).unwrap().mode() & 0o777);
+        assert_eq!(modes, [0o755, 0o700]);
+    }
+
+    #[test]
+    fn without_copies_the_mounts_follow_a_moved_original() {
+        let folder = tempfile::tempdir().unwrap();
+        let program = downloaded(folder.path(), "", 0o755).with_copies(&folder.path().join("download"));
+        fs::rename(folder.path().join("download"), folder.path().join("moved")).unwrap();
+        assert!(program.mounts()[0].0.ends_with("/moved"));
     }
 }

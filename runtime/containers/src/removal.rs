@@ -49,7 +49,8 @@ impl Engine {
     /// Removes a container, so that the next start doesn't miss it.
     pub(super) async fn discard(&self, id: &str, name: &str) -> Result<(), Error> {
         let _ = tokio::fs::remove_file(self.pod_folder(id).join(name)).await;
-        self.remove(name).await
+        self.remove(name).await?;
+        self.remove_saved(name).await
     }
 
     /// Removes the volumes that are not persistent.

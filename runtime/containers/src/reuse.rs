@@ -1,7 +1,8 @@
 //! Decides which containers of a pod's last run can start again, and removes the others.
 //!
-//! A container refers to the id of the container that holds its namespace, so that one starts again too. If it can't, as when this
-//! program has moved, its successor gets that id as its name: Docker then finds it. With Podman, all containers are replaced.
+//! A container refers to the id of the container that holds its namespace, so that one starts again too. If it can't, as when its
+//! mounts have changed, its successor gets that id as its name: Docker then finds it. With Podman, the containers are replaced, and
+//! [take their files along](super::saved_files).
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -74,8 +75,9 @@ impl Workload {
         wanted: &ContainerCreateBody,
     ) -> Result<bool, Error> {
         let Self { spec, engine, logs, .. } = self;
+        let is_docker = engine.profile().is_docker;
         let namespace = match &parts.namespace {
-            Some(name) => engine.find(name).await?.filter(|found| has_settings(found, wanted)),
+            Some(name) => engine.find(name).await?.filter(|found| has_settings(found, wanted, is_docker)),
             None => None,
         };
         // The names by which containers reach the next namespace.
@@ -83,15 +85,25 @@ impl Workload {
             namespace.iter().flat_map(|it| it.id.iter().chain(&parts.namespace)).cloned().collect();
         let mut keeps_any = false;
         for name in &parts.members {
-            if let Some(member) = members.iter().find(|member| member.name == *name && self.keeps_files())
-                && let Some(found) = engine.find(name).await?
-            {
+            if let Some(member) = members.iter().find(|member| member.name == *name && self.keeps_files()) {
+                let Some(found) = engine.find(name).await? else {
+                    if !engine.saved(name).is_some_and(|it| it.digest == member.digest && it.image == member.image.id) {
+                        engine.discard(&spec.id, name).await?;
+                    }
+                    continue;
+                };
                 let joined = self.joined_by(&found, member);
-                if joinable.is_empty() && engine.is_docker {
+                if joinable.is_empty() && is_docker {
                     joinable.extend(joined.clone());
                 }
-                if joined.is_some_and(|joined| joinable.contains(&joined)) {
+                if joined.as_ref().is_some_and(|joined| joinable.contains(joined)) {
                     keeps_any = true;
+                    continue;
+                }
+                if joined.is_some() && !is_docker {
+                    // Without this mark, the next start doesn't miss the container.
+                    let _ = tokio::fs::remove_file(self.folder.join(name)).await;
+                    engine.save_files(name, &member.digest, &member.image.id).await?;
                     continue;
                 }
                 let name = &member.container.name;
@@ -114,20 +126,25 @@ impl Workload {
 
     /// Returns the namespace that a container joins; `None` if its settings or its image have changed.
     fn joined_by(&self, found: &ContainerInspectResponse, member: &Member) -> Option<String> {
-        let has_image =
-            found.image.as_ref()?.trim_start_matches("sha256:") == member.image.id.trim_start_matches("sha256:");
+        let image = self.engine.saved(&member.name).map(|saved| saved.image).or_else(|| found.image.clone())?;
+        let has_image = image.trim_start_matches("sha256:") == member.image.id.trim_start_matches("sha256:");
         let joined = found.host_config.as_ref()?.network_mode.as_ref()?.strip_prefix("container:")?;
         (has_image && is_unchanged(found, &self.spec, &member.digest, &member.gpus)).then(|| joined.to_owned())
     }
 }
 
-/// Returns whether the container of a namespace has the wanted host name, GPUs and mounts, which include this program.
-fn has_settings(found: &ContainerInspectResponse, wanted: &ContainerCreateBody) -> bool {
-    let present = found.mounts.iter().flatten().map(|mount| {
+/// Returns whether the container of a namespace has the wanted host name, GPUs and mounts. Its read-only mounts are this program.
+/// Unless it `is_replaceable`, these may be any files that still exist.
+fn has_settings(found: &ContainerInspectResponse, wanted: &ContainerCreateBody, is_replaceable: bool) -> bool {
+    let (present, program): (Vec<_>, Vec<_>) =
+        found.mounts.iter().flatten().partition(|mount| is_replaceable || mount.rw != Some(false));
+    let present = present.into_iter().map(|mount| {
         (mount.name.as_ref().filter(|name| !name.is_empty()).or(mount.source.as_ref()), &mount.destination)
     });
     let mounts = wanted.host_config.iter().flat_map(|host| host.mounts.iter().flatten());
-    found.config.as_ref().is_some_and(|config| config.hostname == wanted.hostname)
+    let mounts = mounts.filter(|mount| is_replaceable || mount.read_only != Some(true));
+    program.iter().flat_map(|mount| &mount.source).all(|source| Path::new(source).exists())
+        && found.config.as_ref().is_some_and(|config| config.hostname == wanted.hostname)
         && label(found, GPUS) == wanted.labels.as_ref().and_then(|labels| labels.get(GPUS)).map(String::as_str)
         && present.collect::<BTreeSet<_>>() == mounts.map(|mount| (mount.source.as_ref(), &mount.target)).collect()
 }

@@ -23,12 +23,12 @@ use super::labels::{KEPT, SETTINGS};
 use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
 use super::processors::billionths;
-use super::program::{BESIDE_IMAGE, Program, WORKER_ARGS};
+use super::program::{self, Program, WORKER_ARGS};
 use super::volumes::{PlannedMount, Source};
 
 /// The image of the containers that hold a namespace: an empty file system. No registry can have this name, so that no
 /// workload's image can take its place.
-const EMPTY_IMAGE: &str = "tombolo.invalid/empty";
+pub(super) const EMPTY_IMAGE: &str = "tombolo.invalid/empty";
 /// Folder in the namespace's container that the driver shares with it.
 const SHARED: &str = "/shared";
 /// The end of a tar archive, which is also an empty one.
@@ -36,6 +36,8 @@ const EMPTY_ARCHIVE: [u8; 1024] = [0; 1024];
 /// Capabilities of the program in the namespace: it adds packet rules there, and fills and measures volumes. Containers that
 /// share its processes lack the first one, so they cannot read its files and memory in `/proc`.
 const PROGRAM_CAPABILITIES: [&str; 4] = ["NET_ADMIN", "CHOWN", "FOWNER", "DAC_OVERRIDE"];
+/// The option that disables set-user-ID programs.
+const NO_NEW_PRIVILEGES: &str = "no-new-privileges";
 /// Most processes and threads of a container, for each of its cores and in all. Servers of models start several for each core.
 const PROCESSES_PER_CORE: u64 = 1024;
 const MAX_PROCESSES: u64 = 16_384;
@@ -75,13 +77,19 @@ pub(super) struct ContainerPlan<'a> {
 }
 
 impl Engine {
-    /// Creates a container that has no files except those of its mounts.
-    pub(super) async fn create_empty(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
+    /// Creates the image without files, unless it exists.
+    pub(super) async fn create_empty_image(&self) -> Result<(), Error> {
         if self.docker.inspect_image(EMPTY_IMAGE).await.is_err() {
             let options = CreateImageOptionsBuilder::default().from_src("-").repo(EMPTY_IMAGE).build();
             let archive = bollard::body_full(EMPTY_ARCHIVE.to_vec().into());
             self.docker.create_image(Some(options), Some(archive), None).try_for_each(|_| async { Ok(()) }).await?;
         }
+        Ok(())
+    }
+
+    /// Creates a container that has no files except those of its mounts.
+    pub(super) async fn create_empty(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
+        self.create_empty_image().await?;
         self.create(name, ContainerCreateBody { image: Some(EMPTY_IMAGE.to_owned()), stop_timeout: Some(0), ..body })
             .await
     }
@@ -96,8 +104,7 @@ impl Engine {
         ContainerCreateBody {
             hostname: Some(spec.hostname()),
             // Other runtimes than runc may rely on the engine's network.
-            network_disabled: (self.skips_network.load(Ordering::Relaxed) && spec.oci_runtime.is_none())
-                .then_some(true),
+            network_disabled: (self.skips_network() && spec.oci_runtime.is_none()).then_some(true),
             labels: Some(self.labels_with_gpus(&spec.id, &spec.digest(), gpus)),
             ..server
         }
@@ -144,8 +151,11 @@ impl Engine {
             if !command.is_empty() && !command.starts_with(&image.entry_point) {
                 variables.push(format!("{SKIPPED_ENTRYPOINT_VARIABLE}={}", image.entry_point.join(" ")));
             }
-            let program = program.below(BESIDE_IMAGE);
-            mounted.extend(program.files().map(|(source, target)| bound(&source.to_string_lossy(), target, true)));
+            match program.copies() {
+                Some(folder) => files.push((folder.to_owned(), program::FOLDER.to_owned())),
+                // The originals must keep their SELinux labels.
+                None => mounted.extend(mounts_of(program)),
+            }
             (program.command(&WORKER_ARGS.map(str::to_owned)), image.command_line(command, args))
         } else {
             (command, args)
@@ -160,7 +170,7 @@ impl Engine {
                 binds.push(format!("{source}:{target}:ro,z"));
             }
         }
-        let processors = self.processors.limit(limits);
+        let processors = self.profile().processors.limit(limits);
         let memory = i64::try_from(limits.memory_bytes).unwrap_or(i64::MAX);
         let log = HashMap::from([("max-size".to_owned(), ENGINE_LOG.to_owned())]);
         let keeps_files = options.lifetimes == Lifetimes::Docker;
@@ -174,12 +184,17 @@ impl Engine {
         // Only its contents count as memory. Manifests keep the 64 MiB that a cluster would give them.
         let has_large_shm = (container.worker || keeps_files || options.resumes)
             && mounts.iter().all(|mount| Path::new(&mount.path) != Path::new("/dev/shm"));
+        let groups = spec.pod.fs_group.iter().chain(&spec.pod.groups).map(ToString::to_string);
+        let device_groups = devices::groups(self, gpus).await;
+        let has_sudo = self.allows_sudo.load(Ordering::Relaxed) && container.wants_sudo();
+        let mut capabilities = capabilities(container);
+        capabilities.extend(container.wants_audit_write().then(|| Container::AUDIT_WRITE.to_owned()));
         let host = HostConfig {
             shm_size: has_large_shm.then_some(memory),
-            storage_opt: (self.disk.facts.has_quotas && has_fixed_limit).then(|| HashMap::from([quota])),
+            storage_opt: (self.disk.facts().has_quotas && has_fixed_limit).then(|| HashMap::from([quota])),
             network_mode: Some(format!("container:{namespace}")),
             pid_mode: spec.pod.share_processes.then(|| format!("container:{namespace}")),
-            nano_cpus: Some(billionths(self.processors.limit_at_start(limits, spec.oci_runtime.as_deref()))),
+            nano_cpus: Some(billionths(self.profile().processors.limit_at_start(limits, spec.oci_runtime.as_deref()))),
             memory: Some(memory),
             memory_swap: Some(memory),
             pids_limit: Some(
@@ -190,13 +205,14 @@ impl Engine {
             mounts: Some(mounted),
             binds: Some(binds),
             readonly_rootfs: Some(container.read_only),
-            group_add: Some(spec.pod.fs_group.iter().chain(&spec.pod.groups).map(ToString::to_string).collect()),
+            group_add: Some(groups.chain(device_groups).collect()),
             log_config: Some(HostConfigLogConfig { typ: Some("json-file".to_owned()), config: Some(log) }),
             runtime: spec.oci_runtime.clone(),
-            ..isolated(capabilities(container))
+            security_opt: (!has_sudo).then(|| vec![NO_NEW_PRIVILEGES.to_owned()]),
+            ..isolated(capabilities)
         };
         let body = ContainerCreateBody {
-            image: Some(image.id.clone()),
+            image: Some(self.saved_image(name).await?.unwrap_or_else(|| image.id.clone())),
             entrypoint: Some(command).filter(|command| !command.is_empty()),
             cmd: Some(args).filter(|args| !args.is_empty()),
             env: Some(variables),
@@ -230,12 +246,11 @@ impl Engine {
 
 /// Returns the settings of a container without a network, in which `program` serves the driver's requests in `folder`.
 pub(super) fn server(program: &Program, args: &[String], folder: &Path, volumes: &[String]) -> ContainerCreateBody {
-    let files = program.files().map(|(source, target)| bound(&source.to_string_lossy(), target, true));
     let volumes = volumes.iter().enumerate().map(|(number, name)| volume_at(name, format!("{VOLUMES}/{number}")));
     let shared = bound(&folder.to_string_lossy(), SHARED.to_owned(), false);
     let host = HostConfig {
         network_mode: Some("none".to_owned()),
-        mounts: Some(files.chain(volumes).chain([shared]).collect()),
+        mounts: Some(mounts_of(program).chain(volumes).chain([shared]).collect()),
         // Any user of the workload may listen on any port, as in Kubernetes.
         sysctls: Some(HashMap::from([("net.ipv4.ip_unprivileged_port_start".to_owned(), "0".to_owned())])),
         // The engine would copy this machine's name servers into the namespace's files.
@@ -244,7 +259,7 @@ pub(super) fn server(program: &Program, args: &[String], folder: &Path, volumes:
         readonly_rootfs: Some(true),
         pids_limit: Some(MAX_HELPERS),
         // SELinux hides this program's files from containers. Nothing else runs here.
-        security_opt: Some(vec!["no-new-privileges".to_owned(), "label=disable".to_owned()]),
+        security_opt: Some(vec![NO_NEW_PRIVILEGES.to_owned(), "label=disable".to_owned()]),
         log_config: Some(HostConfigLogConfig { typ: Some("none".to_owned()), config: None }),
         ..isolated(PROGRAM_CAPABILITIES.map(str::to_owned).to_vec())
     };
@@ -272,6 +287,10 @@ pub(super) fn user(container: &Container) -> Option<String> {
     ids.or_else(|| container.user_name.clone())
 }
 
+fn mounts_of(program: &Program) -> impl Iterator<Item = Mount> {
+    program.mounts().into_iter().map(|(source, target)| bound(&source, target, true))
+}
+
 fn bound(source: &str, target: String, read_only: bool) -> Mount {
     Mount {
         typ: Some(MountType::BIND),
@@ -282,12 +301,7 @@ fn bound(source: &str, target: String, read_only: bool) -> Mount {
     }
 }
 
-/// Returns settings with no more privileges than the given capabilities.
+/// Returns settings with only the given capabilities.
 fn isolated(capabilities: Vec<String>) -> HostConfig {
-    HostConfig {
-        cap_drop: Some(vec!["ALL".to_owned()]),
-        cap_add: Some(capabilities),
-        security_opt: Some(vec!["no-new-privileges".to_owned()]),
-        ..HostConfig::default()
-    }
+    HostConfig { cap_drop: Some(vec!["ALL".to_owned()]), cap_add: Some(capabilities), ..HostConfig::default() }
 }

@@ -106,7 +106,7 @@ impl Supervisor<'_> {
         self.workload.has_run.store(true, Ordering::Relaxed);
         let ended = CancellationToken::new();
         let running = async {
-            let mut exit = std::pin::pin!(engine.wait(name, started_at.as_deref()));
+            let mut exit = std::pin::pin!(self.workload.wait(name, started_at.as_deref()));
             let probed = tokio::select! {
                 exit = &mut exit => Ok(exit),
                 reason = self.probe(started) => Err(reason),
