@@ -154,3 +154,22 @@ async fn user_that_the_image_lacks_fails_the_pod() {
     assert!(text(&failed, "reason").contains("unable to find user nobody"), "{failed:#}");
     delete(pair, &id).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ports_of_other_workloads_refuse_until_a_program_listens() {
+    let Some(pair) = pair().await else { return };
+    let pod = |more| json!({ "containers": [container("idle", "busybox sleep 1d", more)], "openUnready": true });
+    let pods = [("db", json!({})), ("client", json!({ "addCapabilities": ["ALL"] }))];
+    let id = submit(&pair, &pods.map(|(name, more)| component(name, pod(more), json!({})))).await;
+    running(&pair.consumer, &id).await;
+    let probe = "for port in 80 81; do busybox nc db $port -e busybox true 2>&1 & done; wait";
+    assert_eq!(output(&pair, "client", probe).await.matches("Connection refused").count(), 2);
+    // This server accepts only once, so the check must not use a connection of its own.
+    output(&pair, "db", "busybox setsid busybox nc -l -p 81 -e busybox echo hello >/dev/null 2>&1 &").await;
+    assert_eq!(output(&pair, "client", "busybox nc db 81").await, "hello");
+
+    let privileges = "busybox awk '/^(CapBnd|NoNewPrivs)/ { print $2 }' /proc/self/status";
+    assert_eq!(output(&pair, "client", privileges).await, "00000000200404eb\n0");
+    assert_eq!(output(&pair, "db", privileges).await, "00000000200404eb\n1");
+    delete(pair, &id).await;
+}

@@ -12,13 +12,14 @@ use std::{fs, io};
 
 use driver::dns::{MAX_QUERY, MissedHosts};
 use driver::links::{MAX_CONNECTIONS, Target, carry, reachable, serve};
-use driver::logs::Logs;
+use driver::logs::{Logs, lock};
 use driver::network::{MorePorts, Name, NamedPort, Names, Network};
 use driver::patterns::is_pattern;
 use driver::pod::{POD_ADDRESS, PodSpec};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::handshakes::Handshakes;
 use super::more_ports::Carriers;
 use super::namespace::NAME_SERVER;
 use super::sockets::{self, Command, Listed, MISSED_NAMES, MorePublished, Published};
@@ -35,7 +36,9 @@ pub(super) const NAME_FILES: [&str; 3] = ["hosts", "resolv.conf", "hostname"];
 /// The names of one pod.
 pub(super) struct PodNames {
     spec: Arc<PodSpec>,
-    network: Arc<dyn Network>,
+    network: Arc<Handshakes>,
+    /// The task that decides on new connections, if the namespace can hold them, and the pod's address when it was started.
+    deciding: Option<(Option<AbortOnDropHandle<()>>, Option<Ipv4Addr>)>,
     /// Folder with the files and the socket of the pod.
     folder: PathBuf,
     names: watch::Receiver<Arc<Names>>,
@@ -56,10 +59,11 @@ pub(super) struct PodNames {
 impl PodNames {
     /// Waits until the names are known.
     pub(super) async fn new(spec: Arc<PodSpec>, network: Arc<dyn Network>, folder: PathBuf, logs: Arc<Logs>) -> Self {
+        let network = Arc::new(Handshakes::new(spec.id.clone(), network));
         let names = network.names(&spec.id).await;
         let connections = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         let (addresses, accepting) = (BTreeMap::new(), BTreeMap::new());
-        let carriers = Carriers::new(spec.id.clone(), Arc::clone(&network), Arc::clone(&connections));
+        let carriers = Carriers::new(spec.id.clone(), Arc::clone(&network) as _, Arc::clone(&connections));
         Self {
             spec,
             network,
@@ -67,6 +71,7 @@ impl PodNames {
             names,
             addresses,
             accepting,
+            deciding: None,
             listed: None,
             published: None,
             connections,
@@ -95,7 +100,7 @@ impl PodNames {
     pub(super) async fn publish(&mut self) -> io::Result<()> {
         let names = Arc::clone(&self.names.borrow_and_update());
         let all = reachable(&names, &self.spec.reach);
-        let (mut listed, mut all_ports) = (Listed::default(), BTreeSet::new());
+        let (mut listed, mut all_ports, mut workloads) = (Listed::default(), BTreeSet::new(), BTreeMap::new());
         let (mut published, mut more) = (Published::default(), MorePublished::default());
         let mut more_ports = self.more_ports(&names).await?;
         for (Name { forms, ports }, is_outside) in &all {
@@ -119,6 +124,7 @@ impl PodNames {
                     continue;
                 }
             }
+            workloads.extend((!is_outside).then(|| (address, first.clone())));
             // These are open without a replica, too: the kernel would go on refusing a sender that it has refused once.
             for port in udp.into_iter().take(MAX_UDP_PORTS - more.udp.len()) {
                 self.carriers.accept_udp(&self.folder, (address, port), first).await?;
@@ -132,6 +138,7 @@ impl PodNames {
                 published.open.push((address, *port));
             }
         }
+        self.hold_handshakes(workloads, more.own).await?;
         self.write_files(&published.names, more.own.unwrap_or(POD_ADDRESS))?;
         listed.udp.extend(&more.udp);
         let is_plain = more == MorePublished::default();
@@ -150,6 +157,33 @@ impl PodNames {
         }
         self.listed = Some(listed);
         sent
+    }
+
+    /// Makes new connections to these workloads wait until they are accepted there.
+    async fn hold_handshakes(
+        &mut self,
+        workloads: BTreeMap<Ipv4Addr, String>,
+        own: Option<Ipv4Addr>,
+    ) -> io::Result<()> {
+        let is_current = self.deciding.as_ref().map_or(workloads.is_empty(), |(_, known)| *known == own);
+        *lock(&self.network.workloads) = workloads;
+        if is_current {
+            return Ok(());
+        }
+        let serving = match sockets::hold_handshakes(&self.folder, own).await {
+            Ok(queue) => Some(Arc::clone(&self.network).serve(queue, Arc::clone(&self.connections))),
+            // The kernel can't queue packets, or an earlier version has started the pod.
+            Err(error) if error.kind() == io::ErrorKind::Other => {
+                tracing::info!(id = self.spec.id, %error, "cannot hold the connections of a pod");
+                self.logs.note(
+                    "ports of other workloads can look open to this pod before they are: wait for a response, not just a connection",
+                );
+                None
+            }
+            Err(error) => return Err(error),
+        };
+        self.deciding = Some((serving.map(|serving| AbortOnDropHandle::new(tokio::spawn(serving))), own));
+        Ok(())
     }
 
     /// Returns the further ports of names, by first form; none if an earlier version has started the pod.
@@ -258,7 +292,6 @@ mod tests {
     use std::sync::Mutex;
 
     use driver::Stream;
-    use driver::logs::lock;
     use rear_proto::pod::{Container, Pod};
     use tokio::sync::Notify;
 

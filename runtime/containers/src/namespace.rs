@@ -21,7 +21,8 @@ use driver::logs::lock;
 use driver::pod::POD_ADDRESS;
 use rustix::process::WaitOptions;
 
-use super::rules::{self, Protocol, Redirect};
+use super::packet_queue;
+use super::rules::{self, Protocol, REFUSED_MARK, Redirect};
 use super::sockets::{
     self, ALL_PORTS, Command, Listed, MISSED_NAMES, MorePublished, Preparation, Published, Reply, SOCKET,
 };
@@ -147,6 +148,7 @@ impl Namespace {
                 seed.fill(&root).map(|()| (0, None))
             }
             Command::Measure(volumes) => Ok((measure(volumes.into_iter().map(folder_of).collect()), None)),
+            Command::HoldHandshakes(own) => Ok((0, Some(packet_queue::start(&self.refusals(own))?))),
             Command::Reap => {
                 thread::Builder::new().spawn(reap)?;
                 Ok((0, None))
@@ -161,10 +163,19 @@ impl Namespace {
         connect(own).or_else(|error| if own == POD_ADDRESS { Err(error) } else { connect(POD_ADDRESS) })
     }
 
+    /// Returns rules that refuse the connections to all names. `own` is the pod's address among those with all ports.
+    fn refusals(&self, own: Option<Ipv4Addr>) -> Vec<Redirect> {
+        let all = |address, prefix| Redirect::all(Protocol::Tcp, address, prefix, self.closed_port);
+        let shared = own.map(|own| Redirect { except: Some([own, POD_ADDRESS]), ..all(own, SHARED_PREFIX) });
+        shared.into_iter().chain([all(NAME_SERVER, 16)]).collect()
+    }
+
     fn publish(&self, Published { names, open }: Published, more: Option<MorePublished>) -> io::Result<()> {
         let port = self.name_server.local_addr()?.port();
         let mut redirects =
             Vec::from([NAME_SERVER, DOCKER_NAME_SERVER].map(|server| Redirect::one(Protocol::Udp, (server, 53), port)));
+        let refusals = self.refusals(more.as_ref().and_then(|more| more.own));
+        redirects.extend(refusals.into_iter().map(|rule| Redirect { mark: Some(REFUSED_MARK), ..rule }));
         let listeners = lock(&self.listeners);
         for to in open {
             if let Some(listener) = listeners.get(&to) {

@@ -76,6 +76,8 @@ pub(super) enum Command {
     Retain(Listed),
     /// Give an empty volume its first files.
     Seed(Seed),
+    /// Pass a socket on which the daemon decides about new connections to names. The address is that of [`MorePublished`].
+    HoldHandshakes(Option<Ipv4Addr>),
 }
 
 /// The ports of names that may have a socket, also if they are not open now.
@@ -211,6 +213,13 @@ pub(super) async fn listen(folder: &Path, address: Ipv4Addr, port: u16) -> io::R
     // Its connections inherit this.
     rustix::net::sockopt::set_socket_send_buffer_size(&listener, SEND_BUFFER)?;
     tokio::net::TcpListener::from_std(listener)
+}
+
+/// Returns the socket of a new [queue](super::packet_queue) for the pod's connections to names.
+pub(super) async fn hold_handshakes(folder: &Path, own: Option<Ipv4Addr>) -> io::Result<tokio::net::UnixStream> {
+    let queue = UnixStream::from(passed(folder, Command::HoldHandshakes(own)).await?);
+    queue.set_nonblocking(true)?;
+    tokio::net::UnixStream::from_std(queue)
 }
 
 /// Returns a socket that is connected to a UDP port of the pod.
