@@ -56,7 +56,7 @@ pub(crate) fn read_pod(context: &PodSecurityContext, pod: &mut Pod, at: &At) -> 
 pub(crate) fn read(context: Option<&SecurityContext>, inherited: Inherited, container: &mut Container, at: &At) {
     let Inherited { user, group, non_root } = inherited;
     (container.user, container.group, container.non_root) = (user, group, non_root);
-    let Some(context) = context else { return };
+    let Some(context) = context else { return container.request_sudo(true) };
     let SecurityContext {
         allow_privilege_escalation,
         app_armor_profile,
@@ -82,17 +82,18 @@ pub(crate) fn read(context: Option<&SecurityContext>, inherited: Inherited, cont
     at.note_if(
         *allow_privilege_escalation == Some(true),
         "allowPrivilegeEscalation",
-        "left out: privilege escalation is never allowed",
+        "it only applies at providers that allow sudo, and if the container may be root and drops no capabilities",
     );
     container.user = id(*run_as_user, &at.field("runAsUser")).or(user);
     container.group = id(*run_as_group, &at.field("runAsGroup")).or(group);
     container.non_root = run_as_non_root.unwrap_or(non_root);
     container.read_only = *read_only_root_filesystem == Some(true);
-    let Some(Capabilities { add, drop }) = capabilities else { return };
+    let Capabilities { add, drop } = capabilities.clone().unwrap_or_default();
     let given = self::capabilities(add.as_deref().unwrap_or_default(), drop.as_deref().unwrap_or_default());
     given.note.into_iter().for_each(|text| at.field("capabilities.add").note(text));
     given.refusal.into_iter().for_each(|text| at.field("capabilities.add").refuse(text));
     (container.add_capabilities, container.drop_capabilities) = (given.added, given.dropped);
+    container.request_sudo(*allow_privilege_escalation != Some(false));
 }
 
 /// The capabilities that a container gets and loses.
@@ -110,12 +111,18 @@ pub struct GivenCapabilities {
 pub fn capabilities(add: &[String], drop: &[String]) -> GivenCapabilities {
     let name = |name: &String| name.to_uppercase().trim_start_matches("CAP_").to_owned();
     let is_known = |name: &String| CAPABILITIES.contains(&name.as_str());
-    let (added, others): (Vec<_>, Vec<_>) = add.iter().map(name).partition(is_known);
+    // Containers never have the others.
+    let dropped: Vec<_> = drop
+        .iter()
+        .map(name)
+        .filter(|name| name == "ALL" || name == Container::AUDIT_WRITE || is_known(name))
+        .collect();
+    let has_anyway = |name: &String| name == Container::AUDIT_WRITE && !dropped.iter().any(|name| name == "ALL");
+    let (added, others): (Vec<_>, Vec<_>) = add.iter().map(name).filter(|name| !has_anyway(name)).partition(is_known);
     let (optional, unknown): (Vec<_>, Vec<_>) = others.into_iter().partition(|name| OPTIONAL.contains(&name.as_str()));
     GivenCapabilities {
         added,
-        // Containers never have the others.
-        dropped: drop.iter().map(name).filter(|name| name == "ALL" || is_known(name)).collect(),
+        dropped,
         note: (!optional.is_empty())
             .then(|| format!("left out: {}, which programs can do without", optional.join(", "))),
         refusal: (!unknown.is_empty()).then(|| {

@@ -149,3 +149,17 @@ fn init_containers_that_set_the_kernel_are_left_out() {
     assert!(pod(&application, "web").init_containers.is_empty());
     assert!(notes(&application).contains("initContainers[0]: left out: it changes settings of the kernel"));
 }
+
+#[test]
+fn containers_want_sudo_unless_they_restrict_themselves() {
+    for (context, sudo, audit) in [
+        ("runAsUser: 7", true, true),
+        ("allowPrivilegeEscalation: false", false, true),
+        ("runAsNonRoot: true", false, true),
+        ("capabilities: { drop: [AUDIT_WRITE] }", false, false),
+        ("capabilities: { drop: [ALL], add: [SETUID] }", false, false),
+    ] {
+        let application = converted(&deployment("", &format!("securityContext: {{ {context} }}")));
+        assert_eq!((web(&application).wants_sudo(), web(&application).wants_audit_write()), (sudo, audit), "{context}");
+    }
+}

@@ -8,6 +8,7 @@ mod call;
 mod check;
 mod compose;
 mod gpus;
+mod privileges;
 mod report;
 mod usage;
 

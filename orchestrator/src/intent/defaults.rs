@@ -5,7 +5,7 @@ use rear_proto::{
     selector::WordTest,
 };
 
-use super::{Component, Constraints, Intent, Workload};
+use super::{Component, Constraints, Image, Intent, Workload};
 
 /// The entry of `reach` for all hosts that the provider permits. Released providers would refuse `*` if their own list had it.
 pub const PERMITTED_HOSTS: &str = "*:*";
@@ -13,6 +13,23 @@ pub const PERMITTED_HOSTS: &str = "*:*";
 pub const NO_HOSTS: &str = "none";
 
 impl Intent {
+    /// Removes the requests for privileges from each container that `stored` has without them and otherwise unchanged.
+    pub(crate) fn keep_stored_privileges(&mut self, stored: &Self) {
+        let scheduled = self.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+        for Component { workload, .. } in self.workloads.iter_mut().chain(scheduled) {
+            let known = stored.workloads.iter().chain(stored.schedules.iter().flat_map(|it| &it.workloads));
+            for known in known.map(|it| &it.workload).filter(|known| known.name == workload.name) {
+                let (Image::Pod(pod), Image::Pod(known)) = (&mut workload.image, &known.image) else { continue };
+                for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+                    let plain = container.clone().without_privilege_requests();
+                    if known.all_containers().any(|known| *known == plain) {
+                        *container = plain;
+                    }
+                }
+            }
+        }
+    }
+
     /// Removes these values from each workload that `stored` has without them and otherwise unchanged.
     #[must_use]
     pub(crate) fn without_new_defaults(mut self, stored: &Self) -> Self {

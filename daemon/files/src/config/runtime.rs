@@ -39,6 +39,9 @@ kernel::settings! {
         /// The OCI runtime for containers of other domains, by its name in the engine, such as "runsc" for gVisor.
         /// Without it, they use the engine's default. In a cluster, it is the name of a RuntimeClass.
         pub oci_runtime: String,
+        /// Whether `sudo` and other set-user-ID programs work in new containers of Docker or Podman. They give no more rights than
+        /// a container that starts as root has. `tombolo init` turns this on.
+        pub sudo: bool,
         /// The program that runs containers: "docker", also for Podman, or "kubernetes".
         pub containers: ContainerEngine,
         /// Maximum size of a container image that Docker or Podman pulls for a workload, compressed, in GiB.
@@ -122,6 +125,7 @@ impl Default for Runtime {
             registries: registries.map(str::to_owned).into(),
             shared_images: Vec::new(),
             oci_runtime: String::new(),
+            sudo: false,
             containers: ContainerEngine::default(),
             max_image_gib: 64,
             docker_stats: false,

@@ -126,6 +126,23 @@ fn workload_with_data_stays_when_its_udp_port_is_demanded() {
 }
 
 #[test]
+fn request_for_sudo_only_changes_a_container_that_was_stored_with_another_one() {
+    let requesting = |wish: Option<bool>| {
+        let mut intent = database().0;
+        let container = &mut intent.workloads[0].workload.make_pod().unwrap().containers[0];
+        wish.into_iter().for_each(|is_wanted| container.request_sudo(is_wanted));
+        intent
+    };
+    for stored in [None, Some(true), Some(false)] {
+        let mut harness = Harness::new();
+        harness.submit_intent(requesting(stored));
+        for wish in [Some(true), Some(false)] {
+            assert_eq!(harness.manager.is_submitted(&ID, &requesting(wish)), stored.is_none() || stored == wish);
+        }
+    }
+}
+
+#[test]
 fn default_hosts_alone_do_not_change_a_stored_workload() {
     let (plain, with_udp) = database();
     let reaching = |hosts: &str| {

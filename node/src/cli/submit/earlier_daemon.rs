@@ -1,0 +1,25 @@
+//! Adapts an intent to a daemon that hasn't been restarted since an upgrade.
+
+use orchestrator::intent::{Image, Intent};
+
+use crate::cli::client::Client;
+
+/// Removes the requests for privileges if the daemon would take them for a change, and replace the containers.
+pub(super) async fn adapt(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
+    let plain = without_privilege_requests(intent.clone());
+    // Daemons that know these requests also have this field.
+    if plain != *intent && client.get("/v1/status").await?.pointer("/0/engine").is_none() {
+        *intent = plain;
+    }
+    Ok(())
+}
+
+fn without_privilege_requests(mut intent: Intent) -> Intent {
+    for workload in intent.all_workloads_mut() {
+        let Image::Pod(pod) = &mut workload.image else { continue };
+        for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
+            *container = std::mem::take(container).without_privilege_requests();
+        }
+    }
+    intent
+}
