@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use bollard::models::SystemInfo;
 use driver::library::Folders;
 use driver::pod::{PodSpec, content, memory_of};
 use kernel::Quantity;
@@ -74,14 +75,16 @@ pub(super) enum Source {
 
 impl PlannedVolume {
     /// Returns the options of the engine's local driver.
-    pub(super) fn options(&self) -> Vec<(&'static str, String)> {
+    pub(super) fn options(&self, engine: &SystemInfo) -> Vec<(&'static str, String)> {
+        // Otherwise a volume in memory belongs to this machine's root, and containers can't change its permissions.
+        let owner = remapped_root(engine).map(|(user, group)| format!(",uid={user},gid={group}")).unwrap_or_default();
         match self.place {
             Storage::Disk | Storage::Kept => Vec::new(),
             Storage::Memory { bytes } => vec![
                 ("type", "tmpfs".to_owned()),
                 ("device", "tmpfs".to_owned()),
                 // Podman takes `size` for a quota of the disk, which most file systems lack.
-                ("o", format!("nr_blocks={},mode={MEMORY_MODE}", bytes.div_ceil(page_size() as u64))),
+                ("o", format!("nr_blocks={},mode={MEMORY_MODE}{owner}", bytes.div_ceil(page_size() as u64))),
             ],
         }
     }
@@ -218,4 +221,12 @@ impl Volumes {
 fn folders(pod: &Pod, volume: &str) -> u64 {
     let mounts = pod.all_containers().flat_map(|container| &container.mounts).filter(|mount| mount.volume == volume);
     mounts.map(|mount| &mount.sub_path).collect::<BTreeSet<_>>().len().max(1) as u64
+}
+
+/// Returns the ids that the root of containers has on this machine with Docker's `userns-remap`. Docker only reports them as the
+/// name of its folder.
+fn remapped_root(engine: &SystemInfo) -> Option<(u32, u32)> {
+    engine.security_options.as_ref()?.iter().find(|option| *option == "name=userns")?;
+    let (user, group) = engine.docker_root_dir.as_ref()?.rsplit('/').next()?.split_once('.')?;
+    Some((user.parse().ok()?, group.parse().ok()?))
 }

@@ -63,6 +63,10 @@ impl IntentState {
             {
                 self.slot_unstarted(context, index, &reason.clone());
             }
+            // In a sandbox such as gVisor, Linux can only kill the worker along with its task.
+            Some(Cause::OutOfMemory) if self.job.as_ref().is_some_and(super::Job::has_workers) => {
+                self.end_running(context, index, reason.cause, Vec::new());
+            }
             // The report of the restarted worker shows which task is lost.
             _ if self.job.as_ref().is_some_and(super::Job::has_workers) => {}
             _ => context.emit(Effect::Vfabric(ToVfabric::GiveUp { request: *request, reason: reason.clone() })),

@@ -269,7 +269,7 @@ impl IntentState {
         if self.slot(index).is_some_and(|slot| !slot.has_reported) {
             return self.slot_unstarted(context, index, reason);
         }
-        if reason.cause == Some(Cause::DiskLimit) {
+        if matches!(reason.cause, Some(Cause::DiskLimit | Cause::OutOfMemory)) {
             self.end_running(context, index, reason.cause, Vec::new());
         }
         self.replicas[index].data = None;

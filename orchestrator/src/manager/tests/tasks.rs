@@ -169,6 +169,19 @@ fn slots_get_the_tasks_in_order_and_close_when_none_is_left() {
 }
 
 #[test]
+fn task_fails_once_if_its_whole_container_runs_out_of_memory() {
+    let mut batch = Batch::new("count: 2, atOnce: 1");
+    batch.connect(0);
+    batch.begin(0, Some(1));
+    let reason = rear_proto::workload::Reason::new(Cause::OutOfMemory, "out of memory");
+    for status in [Status::BackingOff { reason, delay: Span::secs(1) }, Status::Running] {
+        batch.handle(Input::Manager(ToOrchestrator::Status { request: batch.slots[0], status }));
+    }
+    batch.connect(0);
+    assert_eq!((batch.counts(), batch.plan(0)), ((0, 1), &[2][..]));
+}
+
+#[test]
 fn repeated_and_late_results_count_once() {
     let mut batch = Batch::new("count: 9, atOnce: 2");
     (0..2).for_each(|slot| batch.connect(slot));
