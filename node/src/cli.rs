@@ -3,6 +3,7 @@
 mod api_path;
 mod archive;
 mod background;
+mod blob_writer;
 mod client;
 mod complete;
 mod cp;
@@ -25,6 +26,8 @@ mod job;
 mod join;
 mod lend;
 mod library;
+mod local_images;
+mod logins;
 mod logs;
 mod maintenance;
 #[cfg(test)]
@@ -349,6 +352,9 @@ pub fn main() -> ExitCode {
         && folder.as_encoded_bytes().starts_with(b"/")
     {
         return serve_sockets(folder.as_ref());
+    }
+    if arguments.iter().skip(1).eq(runtime::TRIAL_ARGS) {
+        return Exit::from_result(runtime::serve_trial().context("the trial pod has failed")).report();
     }
     let cli = match parse(&arguments) {
         Ok(cli) => cli,

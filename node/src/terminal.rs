@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 mod progress;
 mod table;
 
-pub(crate) use progress::transfer;
+pub(crate) use progress::{stream, transfer};
 pub(crate) use table::SHORT_ID;
 pub use table::{Narrowing, table};
 

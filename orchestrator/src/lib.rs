@@ -28,6 +28,7 @@ mod context;
 pub mod intent;
 mod intent_state;
 mod line;
+pub mod local_images;
 mod manager;
 pub mod messages;
 pub mod parse;

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::{
     access::{Route, Routes},
-    applications, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, manifests, openapi,
-    operators, overview, partners, reachability, routes, scale,
+    applications, doctor, events, explain, federations, gpus, inside, interconnect, jobs, library, local_images,
+    manifests, openapi, operators, overview, partners, reachability, routes, scale,
     schema::Scope,
     subscriptions,
     tokens::{self, sessions},
@@ -253,6 +253,13 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .get(Operate, "/v1/library/blobs/{digest}", library::download, "The bytes of a file")
         .post(Operate, "/v1/library/check", library::check, "Checks the names of a draft before its upload")
         .post(Operate, "/v1/library/revisions", library::publish, "Creates a draft of uploaded files")
+        .post(Operate, "/v1/library/images", library::import, "Creates a draft of an uploaded image")
+        .post(
+            Operate,
+            "/v1/local-images",
+            local_images::plan,
+            "Selects the client's images that an intent needs in the library",
+        )
         .post(Operate, "/v1/library/files", library::files, "The files of a revision")
         .post(
             Operate,

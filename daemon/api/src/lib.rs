@@ -22,6 +22,7 @@ mod jobs;
 mod library;
 mod list;
 mod loans;
+mod local_images;
 mod logs;
 mod manifests;
 mod naming;

@@ -26,8 +26,8 @@ use super::{
     answer::Answer,
     resolve,
     schema::{
-        CheckRevisionBody, Done, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription,
-        PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
+        CheckRevisionBody, Done, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin,
+        LibrarySubscription, PublishBody, Revision, RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
     },
 };
 
@@ -111,6 +111,12 @@ pub(crate) async fn publish(Extract(state): Extract<State>, Json(body): Json<Pub
     let (item, revision) = named(&item, &revision)?;
     let files = files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
     state.library()?.publish(NewRevision { item, revision, files }).await?;
+    Ok(axum::Json(DONE))
+}
+
+pub(crate) async fn import(Extract(state): Extract<State>, Json(body): Json<ImportBody>) -> Answer<Done> {
+    let (item, revision) = named(&body.item, &body.revision)?;
+    state.library()?.import(item, revision, body.manifest).await?;
     Ok(axum::Json(DONE))
 }
 

@@ -61,11 +61,15 @@ pub(super) async fn note_images(state: &State, intent: &mut Intent) -> Result<()
         if references.is_empty() {
             continue;
         }
-        // A hanging engine must not keep the user waiting: then a rebuilt image is no change.
-        let ids = tokio::time::timeout(ENGINE_TIMEOUT, runtime::image_ids(references)).await.ok().flatten();
-        workload.images = ids.map(|ids| Digest::of(ids.join(" ").as_bytes()));
+        workload.images = image_ids(references).await.map(|ids| Digest::of(ids.join(" ").as_bytes()));
     }
     Ok(())
+}
+
+/// Returns the ids of images in this node's engine, if it has all of them.
+pub(super) async fn image_ids(references: Vec<String>) -> Option<Vec<String>> {
+    // A hanging engine must not keep the user waiting: then a rebuilt image is no change.
+    tokio::time::timeout(ENGINE_TIMEOUT, runtime::image_ids(references)).await.ok().flatten()
 }
 
 /// Returns the references of images that can mean another image later.

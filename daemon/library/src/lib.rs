@@ -12,7 +12,10 @@
 //! | `domain.rs` | uses the libraries of this domain's supernodes |
 //! | `follow.rs` | asks the partners of subscriptions |
 //! | `publish.rs` | stores files as a revision |
+//! | `import.rs` | stores an uploaded image as a revision |
 //! | `pin.rs` | finds the revisions that intents name |
+//! | `platforms.rs` | finds the architectures that can run an image |
+//! | `logins.rs` | passes registry logins from customers to providers |
 //! | `workloads.rs` | gets images and files for the workloads on this node |
 //! | `allowances.rs` | limits the files of customers |
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
@@ -22,7 +25,10 @@ mod client;
 mod copy;
 mod domain;
 mod follow;
+mod import;
+mod logins;
 mod pin;
+mod platforms;
 mod proofs;
 mod publish;
 mod registry;
@@ -71,12 +77,17 @@ const BLOCK: usize = 256 << 10;
 
 /// The most bytes of a request or an answer.
 const MAX_MESSAGE: u32 = 8 << 20;
+/// Room for the pieces that other uploads are writing at the same moment, and for the manifest that follows.
+const HEADROOM: u64 = 4 << 20;
 /// Interval at which blobs that nothing needs are removed.
 const CLEAN_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The library of a node; cheap to clone.
 #[derive(Clone)]
 pub struct Library(Arc<Inner>);
+
+/// Returns the bytes of a stored bundle.
+type LoadBundle = dyn Fn(&Digest) -> Option<Arc<Vec<u8>>> + Send + Sync;
 
 struct Inner {
     store: Store,
@@ -86,6 +97,7 @@ struct Inner {
     /// For partners that use HTTP.
     identity: GatewayIdentity,
     login: OnceLock<Login>,
+    bundles: Box<LoadBundle>,
     turns: Turns,
     /// Held from the look at the needed blobs until the others are removed.
     cleaning: tokio::sync::Mutex<()>,
@@ -106,6 +118,7 @@ impl Library {
         transport: Handle,
         clock: Arc<Clock>,
         identity: GatewayIdentity,
+        bundles: Box<LoadBundle>,
     ) -> Self {
         Self(Arc::new(Inner {
             store,
@@ -114,6 +127,7 @@ impl Library {
             clock,
             identity,
             login: OnceLock::new(),
+            bundles,
             turns: Turns::default(),
             cleaning: tokio::sync::Mutex::default(),
             prover: proofs::Prover::default(),
@@ -188,6 +202,21 @@ impl Library {
         if self.0.store.lacks_room_for(size) {
             self.remove_unused(Store::make_room).await;
         }
+        self.make_room_now(size.unwrap_or(0)).await;
+    }
+
+    /// Drops all replaced revisions that no workload uses, if these bytes wouldn't fit otherwise.
+    async fn make_room_now(&self, bytes: u64) {
+        if !self.0.store.fits(bytes.saturating_add(HEADROOM)) {
+            self.remove_unused(Store::drop_replaced).await;
+        }
+    }
+
+    /// Waits for the next piece of an upload, and makes room for it: most clients announce no size. Blocks the thread.
+    fn next_piece<T>(&self, pieces: &mut tokio::sync::mpsc::Receiver<T>, length: impl Fn(&T) -> usize) -> Option<T> {
+        let piece = pieces.blocking_recv()?;
+        tokio::runtime::Handle::current().block_on(self.make_room_now(length(&piece) as u64));
+        Some(piece)
     }
 
     /// Begins or continues the copy of a blob from another node.

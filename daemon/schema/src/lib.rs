@@ -92,8 +92,8 @@ pub use jobs::{
     StoredResults, TaskOutput, TaskResult, Tasks,
 };
 pub use library::{
-    CheckRevisionBody, Fetched, FollowLibraryBody, LibraryFile, LibraryLogin, LibrarySubscription, PublishBody,
-    Revision, RevisionBody, ShareItemBody,
+    CheckRevisionBody, Fetched, FollowLibraryBody, ImportBody, LibraryFile, LibraryLogin, LibrarySubscription,
+    LocalImages, LocalImagesBody, PublishBody, Revision, RevisionBody, ShareItemBody,
 };
 pub use loans::{BorrowBody, EndLoanBody, Lent, Loan, LoanBody, LoanEnded};
 pub use logs::{LogLine, Logs};

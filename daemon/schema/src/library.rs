@@ -56,6 +56,43 @@ pub struct PublishBody {
     pub files: Vec<LibraryFile>,
 }
 
+/// The body of `POST /v1/library/images`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ImportBody {
+    /// The item's name.
+    pub item: String,
+    /// The revision's name.
+    pub revision: String,
+    /// The image's OCI manifest or index. Upload it and all its blobs first.
+    pub manifest: Digest,
+}
+
+/// The body of `POST /v1/local-images`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct LocalImagesBody {
+    /// The intent that the client is about to submit.
+    pub intent: serde_json::Value,
+    /// Whether it replaces the live intent of the same name.
+    pub replace: bool,
+    /// The names that it may have, as in `POST /v1/applications`.
+    pub names: Option<Vec<String>>,
+    /// The intent's images that the client's engine has built.
+    pub present: Vec<String>,
+    /// Those that the client can build.
+    pub buildable: Vec<String>,
+    /// Those that the client has looked for, but not found.
+    pub missing: Vec<String>,
+}
+
+/// The response to `POST /v1/local-images`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct LocalImages {
+    /// The images to import into the library. A missing one is listed if the live intent runs an imported copy of it.
+    pub import: Vec<String>,
+}
+
 /// The body of `POST /v1/library/check`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

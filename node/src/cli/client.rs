@@ -36,6 +36,7 @@ pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Unresponsive;
 
 /// Holds the daemon's address and API token.
+#[derive(Clone)]
 pub(crate) struct Client {
     http: reqwest::Client,
     base: Url,

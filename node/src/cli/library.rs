@@ -12,7 +12,8 @@ use daemon::api::schema::{
     RevisionBody, ShareItemBody, SubscriptionChanged, Uploaded,
 };
 use kernel::{Digest, Quantity, Span};
-use rear_proto::library::{ItemName, MAX_BLOBS, RevisionName};
+use orchestrator::local_images::{Source, library_name};
+use rear_proto::library::{ItemName, MAX_BLOBS, REGISTRY, RevisionName};
 
 use super::{
     Global, TableArgs,
@@ -20,6 +21,7 @@ use super::{
     cells::size,
     client::Client,
     complete,
+    local_images::{self, Input},
     response::{print_confirmation, print_response, read},
     tables, terminal,
 };
@@ -33,6 +35,14 @@ pub(crate) enum LibraryCommand {
     List(TableArgs),
     /// Store files or folders as a revision; it is a draft until its release
     Publish(PublishArgs),
+    /// Store a container image from your Docker or Podman, or from a `docker save` file, as a draft
+    Import {
+        /// The image's name, or a file such as ./app.tar; `-` reads standard input
+        image: String,
+        /// The revision, such as team/app:1; required for a file [default: the image's name and tag]
+        #[arg(long = "as", value_name = "REVISION")]
+        revision: Option<RevisionArg>,
+    },
     /// Sign a draft: it never changes again, and partners with whom the item is shared can copy it
     Release {
         /// The revision, such as heart:3
@@ -193,6 +203,7 @@ pub(crate) async fn library(global: &Global, command: LibraryCommand) -> anyhow:
     match command {
         LibraryCommand::List(table) => tables::show(global, &tables::LIBRARY, &table).await,
         LibraryCommand::Publish(args) => publish(global, &client, args).await,
+        LibraryCommand::Import { image, revision } => import(global, &client, &image, revision).await,
         LibraryCommand::Release { revision, about } => {
             let response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
             print_confirmation(global, &response, &format!("released {revision}"))
@@ -261,6 +272,21 @@ async fn login(global: &Global, client: &Client, is_for_hub: bool) -> anyhow::Re
         login
     };
     print_response(global, &response, |_: LibraryLogin| text)
+}
+
+async fn import(global: &Global, client: &Client, image: &str, revision: Option<RevisionArg>) -> anyhow::Result<()> {
+    let (input, name) = match Source::of(image) {
+        Source::Archive(path) | Source::Short(path @ "-") => (Input::File(path.into()), None),
+        Source::Engine(name) | Source::Short(name) => (Input::from_engine(name).await?, Some(name)),
+        Source::Registry => (Input::from_engine(image).await?, Some(image)),
+    };
+    let default = || name.map(library_name).and_then(|(item, tag)| format!("{item}:{tag}").parse().ok());
+    let revision =
+        revision.or_else(default).context("the image needs a name in the library: add `--as ITEM:REVISION`")?;
+    let imported = local_images::import(client, input, &revision.item, &revision.revision).await;
+    imported.with_context(|| format!("cannot import {image}"))?;
+    let done = serde_json::to_value(Done { done: true, reason: None, note: None })?;
+    print_confirmation(global, &done, &format!("{revision} stored as a draft; run it as {REGISTRY}/{revision}"))
 }
 
 fn release_body(revision: &RevisionArg, AboutArgs { licence, description }: AboutArgs) -> RevisionBody {

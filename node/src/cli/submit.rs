@@ -1,6 +1,7 @@
 //! `tombolo submit`: reads intents and Kubernetes manifests, and submits them.
 
 mod compose;
+mod earlier_daemon;
 mod image;
 mod plan;
 pub(super) mod progress;
@@ -38,6 +39,8 @@ use super::{
     client::Client,
     exit::AlreadyReported,
     intents, job,
+    local_images::{LocalImageArgs, Plan, Replaces},
+    logins::LoginArgs,
     response::read,
     terminal::{self, DIM},
 };
@@ -71,6 +74,10 @@ pub(crate) struct SubmitArgs {
     #[arg(long, value_name = "ID")]
     contract: Option<String>,
     #[command(flatten)]
+    local: LocalImageArgs,
+    #[command(flatten)]
+    logins: LoginArgs,
+    #[command(flatten)]
     image: ImageArgs,
     #[command(flatten)]
     compose: ComposeArgs,
@@ -92,6 +99,15 @@ impl SubmitArgs {
     /// Adds `--delete-data` to a call of the API.
     fn call(&self, path: ApiPath) -> anyhow::Result<ApiPath> {
         Ok(if self.delete_data { path.with_query("deleteData", "true")? } else { path })
+    }
+
+    fn replaces(&self, origin: &Origin) -> Replaces {
+        match origin {
+            _ if self.contract.is_some() => Replaces::Nothing,
+            Origin::Application { names } => names.clone().map_or(Replaces::SameName, Replaces::OneOf),
+            Origin::Intent | Origin::Job { .. } if self.replace || self.delete_data => Replaces::SameName,
+            Origin::Intent | Origin::Job { .. } => Replaces::Nothing,
+        }
     }
 
     const fn waits(&self) -> bool {
@@ -144,12 +160,22 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         Some(document) => (vec![document.described()?], Components::new()),
         None => read_all(args, &files)?,
     };
+    let folder = files.first().and_then(|file| file.parent()).unwrap_or(Path::new(""));
+    let mut images = Vec::new();
+    for Described { intent, sent, .. } in &intents {
+        images.push(Plan::of(intent, &sent.builds, folder, args.local).await?);
+    }
     if args.dry_run {
-        return intents.iter().try_for_each(|described| plan::show(global, described));
+        return intents.iter().zip(&images).try_for_each(|(described, images)| plan::show(global, described, images));
     }
     let client = Client::find(global)?;
     if document.is_some() && !args.replace && !args.delete_data {
         refuse_taken_names(&client, &intents).await?;
+    }
+    for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
+        images.apply(&client, intent, args.replaces(origin)).await?;
+        args.logins.attach(&client, intent).await;
+        earlier_daemon::adapt(&client, intent).await?;
     }
     for bytes in components.into_values() {
         client.upload("/v1/modules", bytes).await?;
@@ -302,7 +328,7 @@ fn read_all(args: &SubmitArgs, files: &[PathBuf]) -> anyhow::Result<(Vec<Describ
         components.insert(digest, bytes);
         Ok((digest, size))
     };
-    let read = match args.compose.read(args.name.as_deref(), &args.paths(), files, &sources).transpose() {
+    let read = match args.compose.read(args.name.as_deref(), &args.paths(), files, &sources, args.local).transpose() {
         Some(project) => project.map(|described| vec![described]),
         None => documents::read(sources, args.name.clone(), &default_name(&args.paths()), component),
     };

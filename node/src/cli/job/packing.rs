@@ -11,7 +11,7 @@ use std::{
 use daemon::api::schema::{InputBody, JobInput, LibraryFile, Uploaded};
 use kernel::{Digest, Quantity};
 use orchestrator::{intent::Intent, parse::JobFiles};
-use tokio::{sync::mpsc, task::spawn_blocking};
+use tokio::task::spawn_blocking;
 use worker::{
     archive::pack,
     values::{ARCHIVE_ENDING, STDIN_FILE, VALUES_FILE, Values},
@@ -23,6 +23,7 @@ use super::{
 };
 use crate::cli::{
     api_path::ApiPath,
+    blob_writer,
     cells::{count, size},
     client::Client,
     response::read,
@@ -127,7 +128,7 @@ impl Input {
         let mut files = Vec::new();
         if has_stdin {
             let mut file = spawn_blocking(stdin::save).await??;
-            let digest = upload_written(client, move |mut to| io::copy(&mut file, &mut to).map(drop)).await?;
+            let digest = upload_written(client, move |to| io::copy(&mut file, to).map(drop)).await?;
             files.push(LibraryFile { name: STDIN_FILE.to_owned(), digest });
         }
         if let Some(listing) = &listing {
@@ -193,28 +194,10 @@ async fn upload_archive(client: &Client, files: &[File]) -> anyhow::Result<Diges
 /// Uploads the bytes that a blocking function writes.
 async fn upload_written(
     client: &Client,
-    write: impl FnOnce(Pieces) -> io::Result<()> + Send + 'static,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static,
 ) -> anyhow::Result<Digest> {
-    let (sender, mut pieces) = mpsc::channel(4);
-    let packing = spawn_blocking(move || write(Pieces(sender)));
-    let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
-    let uploaded = client.upload_pieces("/v1/library/blobs", pieces).await;
-    let Uploaded { digest, .. } = read(&uploaded?)?;
-    packing.await??;
-    Ok(digest)
-}
-
-/// Passes bytes from a thread that may block to a request.
-struct Pieces(mpsc::Sender<Vec<u8>>);
-
-impl Write for Pieces {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(bytes.to_vec()).map(|()| bytes.len()).map_err(|_| io::Error::other("the upload has ended"))
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    let client = client.clone();
+    Ok(spawn_blocking(move || blob_writer::upload(&client, write)).await??.digest)
 }
 
 #[cfg(test)]

@@ -19,6 +19,8 @@ use crate::cli::{
     Global,
     api_path::ApiPath,
     client::Client,
+    local_images::{LocalImageArgs, Plan, Replaces},
+    logins::LoginArgs,
     options::{Variables, constraints, option_of},
     response::read,
     terminal,
@@ -26,9 +28,13 @@ use crate::cli::{
 
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
-    /// The container image [default: one for Python, R or Node.js if the command needs it, else Debian]
+    /// The container image: from a registry, built on this machine, or a `docker save` file [default: one for Python, R or Node.js if the command needs it, else Debian]
     #[arg(long)]
     image: Option<String>,
+    #[command(flatten)]
+    local: LocalImageArgs,
+    #[command(flatten)]
+    logins: LoginArgs,
     /// Pass the command to the image's entrypoint, as `docker run` does, instead of skipping the entrypoint
     #[arg(long)]
     use_entrypoint: bool,
@@ -148,9 +154,16 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
     input.notes.extend(args.unsent(component.is_none()));
     // Before anything is uploaded.
     intent.check().map_err(|invalid| anyhow::anyhow!("{}: {}", option_of(&invalid.path), invalid.why))?;
+    let images = match args.image {
+        Some(_) => Plan::of(&intent, &[], Path::new(""), args.local).await?,
+        None => Plan::default(),
+    };
     let Some(client) = client else {
+        input.notes.extend(images.preview());
         return preview::show(global, &intent, &input.values, &input.summary("would send"));
     };
+    images.apply(&client, &mut intent, Replaces::Nothing).await?;
+    args.logins.attach(&client, &mut intent).await;
     if let Some(bytes) = component {
         client.upload("/v1/modules", bytes).await?;
     }

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::bail;
 use clap::Args;
-use compose::{Found, Kind, Machine, Project, Sent};
+use compose::{Building, Found, Kind, Machine, Project, Sent};
 use daemon::{
     documents::{self, Described, Source},
     text,
@@ -17,7 +17,7 @@ use daemon::{
 use super::MAX_FILE;
 use crate::{
     cells::{self, Cell},
-    cli::paths,
+    cli::{local_images::LocalImageArgs, paths},
     terminal::{self, DIM},
 };
 
@@ -33,6 +33,9 @@ pub(super) struct ComposeArgs {
     /// Send the files at this path to providers, although it is outside of the compose file's folder
     #[arg(long, value_name = "PATH", value_parser = paths(), conflicts_with = "image")]
     allow: Vec<PathBuf>,
+    /// Build every service that has `build`, even if its `image` names a registry
+    #[arg(long, conflicts_with_all = ["image", "no_local_images"])]
+    build: bool,
 }
 
 /// The machine on which the command runs.
@@ -46,10 +49,11 @@ impl ComposeArgs {
         named: &[PathBuf],
         files: &[PathBuf],
         sources: &[Source],
+        local: LocalImageArgs,
     ) -> anyhow::Result<Option<Described>> {
         if !sources.iter().any(|source| compose::is_compose(&source.text)) {
-            if !(self.profile.is_empty() && self.without.is_empty() && self.allow.is_empty()) {
-                bail!("--profile, --without and --allow are for compose files: leave them out");
+            if self.build || !(self.profile.is_empty() && self.without.is_empty() && self.allow.is_empty()) {
+                bail!("--build, --profile, --without and --allow are for compose files: leave them out");
             }
             return Ok(None);
         }
@@ -68,6 +72,11 @@ impl ComposeArgs {
             profiles: self.profile.clone(),
             without: self.without.clone(),
             allowed: self.allow.iter().map(std::path::absolute).collect::<io::Result<_>>()?,
+            building: match (self.build, local.can_build()) {
+                (true, _) => Building::Always,
+                (false, false) => Building::Never,
+                (false, true) => Building::Unpublished,
+            },
             ..Project::new(located.into_iter().zip(sources).map(file).collect(), folder)
         };
         documents::read_compose(project, &Local).map(Some)
@@ -104,7 +113,7 @@ fn located(file: &Path) -> Option<PathBuf> {
 }
 
 /// Prints each file and each variable of the shell that would go to providers.
-pub(super) fn print_sent(Sent { files, variables }: &Sent) -> anyhow::Result<()> {
+pub(super) fn print_sent(Sent { files, variables, .. }: &Sent) -> anyhow::Result<()> {
     for (path, size) in files {
         terminal::print_line(&format!("  sends {} {DIM}({}){DIM:#}", path.cell(), cells::size(*size)))?;
     }
@@ -114,7 +123,7 @@ pub(super) fn print_sent(Sent { files, variables }: &Sent) -> anyhow::Result<()>
 }
 
 /// Prints one line on the files and variables that go to providers, if any do.
-pub(super) fn note_sent(Sent { files, variables }: &Sent) {
+pub(super) fn note_sent(Sent { files, variables, .. }: &Sent) {
     let files = (!files.is_empty()).then(|| cells::count(files.len(), "file"));
     let parts: Vec<_> = files.into_iter().chain(variables.iter().map(|name| format!("${name}"))).collect();
     if !parts.is_empty() {

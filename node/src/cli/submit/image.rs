@@ -8,6 +8,7 @@ use daemon::documents::{Described, Origin};
 use kernel::{Quantity, Span};
 use orchestrator::{
     intent::{Constraints, DEFAULT_WAIT, DataRules, MAX_REPLICAS, PERMITTED_HOSTS},
+    local_images::Source,
     parse,
 };
 use rear_proto::{Money, Rate, Selector, price::Currency};
@@ -25,7 +26,8 @@ const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
 #[command(next_help_heading = "Without a file")]
 #[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "ephemeral", "gpu", "replicas", "place", "max_price", "reach", "env", "env_file", "detach"])]
 pub(super) struct ImageArgs {
-    /// Run this container image, and wait until it runs; further words are the arguments of its program
+    /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it runs;
+    /// further words are the arguments of its program
     #[arg(long)]
     pub(super) image: Option<String>,
     /// A port of the program to open on this machine, such as 80, 8080:80 or 53/udp
@@ -218,6 +220,11 @@ fn fields(place: &Constraints) -> anyhow::Result<serde_json::Map<String, serde_j
 
 /// Returns the last part of an image's repository, as a valid name.
 fn name_of(image: &str) -> String {
+    let image = match Source::of(image) {
+        Source::Archive(path) => path.rsplit('/').next().and_then(|name| name.split('.').next()).unwrap_or_default(),
+        Source::Engine(name) => name,
+        Source::Short(_) | Source::Registry => image,
+    };
     let repository = image.split('@').next().and_then(|name| name.rsplit('/').next()).unwrap_or_default();
     super::valid_name(repository.split(':').next().unwrap_or_default())
 }

@@ -6,15 +6,15 @@ use serde_json::json;
 
 use crate::{
     cells::Cell,
-    cli::Global,
+    cli::{Global, local_images::Plan},
     terminal::{self, DIM, HEADING},
 };
 
 /// Prints an intent that is not submitted.
-pub(super) fn show(global: &Global, described: &Described) -> anyhow::Result<()> {
+pub(super) fn show(global: &Global, described: &Described, images: &Plan) -> anyhow::Result<()> {
     let Described { intent, notes, sent, .. } = described;
+    let notes: Vec<_> = notes.iter().map(ToString::to_string).chain(images.preview()).collect();
     if global.json() {
-        let notes: Vec<_> = notes.iter().map(ToString::to_string).collect();
         let plan = json!({ "intent": intent, "notes": notes, "files": sent.files, "variables": sent.variables });
         return Ok(terminal::print_line(&plan.to_string())?);
     }
@@ -42,7 +42,7 @@ pub(super) fn show(global: &Global, described: &Described) -> anyhow::Result<()>
     }
     intent.workloads.iter().try_for_each(print_relations)?;
     super::compose::print_sent(sent)?;
-    notes.iter().try_for_each(|note| Ok(terminal::print_line(&format!("note: {}", note.to_string().cell()))?))
+    notes.iter().try_for_each(|note| Ok(terminal::print_line(&format!("note: {}", note.cell()))?))
 }
 
 /// Prints a workload with its images and resources.

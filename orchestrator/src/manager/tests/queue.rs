@@ -49,7 +49,7 @@ fn absent(access: Access) -> Provider {
     Provider { name: "ben".to_owned(), access, ..Provider::default() }
 }
 
-fn offering(runtimes: &str, total: u64, free: u64, limit: Option<u64>) -> Provider {
+pub(super) fn offering(runtimes: &str, total: u64, free: u64, limit: Option<u64>) -> Provider {
     let flavour = Flavour {
         id: FlavourId([1; 16]),
         origin: FlavourId([1; 16]),

@@ -1,0 +1,39 @@
+//! Stores an uploaded image as a revision.
+
+use std::collections::BTreeSet;
+
+use blob_store::manifest::Kind;
+use kernel::Digest;
+use library::Command;
+use rear_proto::{
+    Code, Refusal,
+    library::{Blob, ItemName, MAX_BLOBS, RevisionName},
+};
+
+use super::{Library, copy::parse, on_disk, with_contents};
+
+impl Library {
+    /// Stores a draft whose manifest, configuration and layers are blobs already.
+    ///
+    /// # Errors
+    /// If a blob is missing, the manifest doesn't describe an image, or the revision is released.
+    pub async fn import(&self, item: ItemName, revision: RevisionName, manifest: Digest) -> Result<(), Refusal> {
+        let missing = |digest| Refusal::new(Code::NotFound, format!("blob {digest} is missing: upload it first"));
+        let kind = parse(&self.manifest(manifest).await.ok_or_else(|| missing(manifest))?)?.kind;
+        let store = self.store().clone();
+        let contents = on_disk(move || {
+            let mut contents = BTreeSet::new();
+            with_contents(&store, vec![manifest], &mut contents);
+            Ok(contents)
+        });
+        let contents = contents.await?;
+        if !matches!(kind, Kind::Image | Kind::Index) || contents.len() > MAX_BLOBS {
+            let text = format!("the manifest must describe a container image with at most {MAX_BLOBS} blobs");
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        let digests = [manifest].into_iter().chain(contents.into_iter().filter(|digest| *digest != manifest));
+        let blob = |digest| self.touch(digest).map(|size| Blob { digest, size }).ok_or_else(|| missing(digest));
+        let blobs = digests.map(blob).collect::<Result<_, _>>()?;
+        self.store_draft(Command::Store { item, revision, blobs }).await
+    }
+}

@@ -1,0 +1,38 @@
+//! Uploads the bytes that a blocking thread writes as a blob of the library.
+
+use std::io::{self, BufWriter, Write};
+
+use daemon::api::schema::Uploaded;
+use rear_proto::library::Blob;
+use tokio::{runtime::Handle, sync::mpsc};
+
+use super::{client::Client, response::read};
+
+/// Large enough that passing a piece between threads costs little.
+const PIECE: usize = 256 << 10;
+
+/// Blocks until the node has stored everything that `write` writes.
+pub(super) fn upload(client: &Client, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
+    let (client, (sender, mut pieces)) = (client.clone(), mpsc::channel(4));
+    let pieces = futures::stream::poll_fn(move |context| pieces.poll_recv(context));
+    let request = tokio::spawn(async move { client.upload_pieces("/v1/library/blobs", pieces).await });
+    let mut writer = BufWriter::with_capacity(PIECE, Pieces(sender));
+    let written = write(&mut writer).and_then(|()| writer.flush());
+    drop(writer);
+    // If the node refuses the blob, writing fails too, but without the reason.
+    let Uploaded { digest, size } = read(&Handle::current().block_on(request)??)?;
+    written?;
+    Ok(Blob { digest, size: size as u64 })
+}
+
+struct Pieces(mpsc::Sender<Vec<u8>>);
+
+impl Write for Pieces {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.blocking_send(bytes.to_vec()).map(|()| bytes.len()).map_err(|_| io::Error::other("the upload has ended"))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}

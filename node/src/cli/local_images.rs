@@ -1,0 +1,237 @@
+//! Replaces the local images in an intent with copies in the node's library.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `engine.rs` | calls the user's `docker` or `podman` |
+//! | `import.rs` | stores an image as a revision |
+//! | `archive.rs` | reads the output of `docker save` |
+//! | `oci.rs` | the JSON documents of an image |
+
+mod archive;
+mod engine;
+mod import;
+mod oci;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, bail, ensure};
+use clap::Args;
+use compose::Build;
+use daemon::api::schema::{ApiError, LocalImages, LocalImagesBody};
+use kernel::Digest;
+use orchestrator::{
+    intent::Intent,
+    local_images::{IMPORTED, Source, library_name},
+};
+use rear_proto::library::REGISTRY;
+
+use self::engine::Engine;
+pub(super) use self::import::{Input, import};
+use super::{
+    cells::{Cell as _, size},
+    client::Client,
+    response::read,
+    terminal,
+};
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct LocalImageArgs {
+    /// Don't send images from this machine; providers look up every name themselves
+    #[arg(long)]
+    no_local_images: bool,
+}
+
+impl LocalImageArgs {
+    pub(super) fn can_build(self) -> bool {
+        !self.no_local_images && !Engine::installed().is_empty()
+    }
+}
+
+/// The images of an intent that may come from this machine.
+#[derive(Default)]
+pub(super) struct Plan {
+    /// By their names in the intent.
+    images: BTreeMap<String, Local>,
+    builds: Vec<Build>,
+}
+
+enum Local {
+    Archive(PathBuf),
+    /// An image that the user has explicitly taken from the engine.
+    Requested(engine::Image),
+    /// An image with a short name, which the engine hasn't pulled.
+    Present(engine::Image),
+    /// The result of the build with this image name.
+    Built(String),
+    /// A short name without such an image.
+    Missing,
+}
+
+/// The live intent that a submission changes, if there is one.
+pub(super) enum Replaces {
+    Nothing,
+    SameName,
+    OneOf(Vec<String>),
+}
+
+impl Plan {
+    /// Finds the local images without changing anything. The paths of archives are relative to `folder`.
+    pub(super) async fn of(
+        intent: &Intent,
+        builds: &[Build],
+        folder: &Path,
+        args: LocalImageArgs,
+    ) -> anyhow::Result<Self> {
+        let mut images = BTreeMap::new();
+        for (name, is_always_pulled) in intent.clone().image_names_mut() {
+            let build = builds.iter().find(|build| library_name(&build.image) == library_name(name));
+            let local = match (build, Source::of(name)) {
+                _ if images.contains_key(name) => continue,
+                (Some(build), _) => Local::Built(build.image.clone()),
+                (None, Source::Archive(path)) => {
+                    let path = folder.join(path);
+                    path.metadata().with_context(|| format!("cannot read {}", path.display()))?;
+                    Local::Archive(path)
+                }
+                (None, Source::Engine(name)) => Local::Requested(engine::require(name).await?),
+                (None, Source::Short(name)) if !is_always_pulled && !args.no_local_images => {
+                    engine::find_unpublished(name).await.map_or(Local::Missing, Local::Present)
+                }
+                (None, Source::Short(_) | Source::Registry) => continue,
+            };
+            ensure!(!args.no_local_images, "{} can only come from this machine: remove --no-local-images", name.cell());
+            images.insert(name.clone(), local);
+        }
+        Ok(Self { images, builds: builds.to_vec() })
+    }
+
+    /// Returns the notes for a dry run.
+    pub(super) fn preview(&self) -> Vec<String> {
+        let builds = self
+            .builds
+            .iter()
+            .map(|it| format!("would build {} from {}, and send it to providers", it.image, it.context));
+        let others = self.images.iter().filter_map(|(name, local)| match local {
+            Local::Archive(_) | Local::Requested(_) => Some(format!("would send the local image {name} to providers")),
+            Local::Present(_) => Some(format!("would send the local image {name} to providers that need it")),
+            Local::Built(_) | Local::Missing => None,
+        });
+        builds.chain(others).collect()
+    }
+
+    /// Builds and imports the images that providers need, and makes the intent refer to the copies.
+    pub(super) async fn apply(self, client: &Client, intent: &mut Intent, replaces: Replaces) -> anyhow::Result<()> {
+        let needed = self.ask(client, intent, replaces).await?;
+        let built = self.build(&needed).await?;
+        let mut references = BTreeMap::new();
+        let mut imported = BTreeMap::new();
+        for (name, local) in self.images {
+            let input = match local {
+                Local::Present(_) | Local::Missing if !needed.contains(&name) => continue,
+                Local::Archive(path) => Input::File(path),
+                Local::Requested(image) | Local::Present(image) => Input::Engine(image),
+                Local::Built(image) => match built.get(&image) {
+                    Some(image) => Input::Engine(image.clone()),
+                    None => continue,
+                },
+                Local::Missing => bail!(
+                    "'{}' runs the local image {name}, which can't be found now: start the engine or build the \
+                     image, or add the registry to its name to pull it instead",
+                    intent.name
+                ),
+            };
+            let target = match &input {
+                Input::Engine(image) => {
+                    let (item, tag) = library_name(&image.name);
+                    (format!("{IMPORTED}{item}"), tag.to_owned())
+                }
+                Input::File(path) => (format!("{IMPORTED}archive"), revision_of(path)),
+            };
+            let digest = match imported.get(&target) {
+                Some(digest) => *digest,
+                None => send(client, &name, input, &target).await?,
+            };
+            references.insert(name, format!("{REGISTRY}/{}@sha256:{digest}", target.0));
+            imported.insert(target, digest);
+        }
+        for (name, _) in intent.image_names_mut() {
+            references.get(name).inspect(|reference| name.clone_from(reference));
+        }
+        Ok(())
+    }
+
+    /// Asks the node which of the ambiguous names must mean local images.
+    async fn ask(&self, client: &Client, intent: &Intent, replaces: Replaces) -> anyhow::Result<BTreeSet<String>> {
+        let (replace, names) = match replaces {
+            Replaces::Nothing => (false, None),
+            Replaces::SameName => (true, None),
+            Replaces::OneOf(names) => (true, Some(names)),
+        };
+        let select = |is_it: &dyn Fn(&Local) -> bool| -> Vec<_> {
+            self.images.iter().filter(|(_, local)| is_it(local)).map(|(name, _)| name.clone()).collect()
+        };
+        let present = select(&|local| matches!(local, Local::Present(_)));
+        let missing = select(&|local| replace && matches!(local, Local::Missing));
+        let buildable: Vec<_> = self.builds.iter().filter(|it| it.is_optional).map(|it| it.image.clone()).collect();
+        if present.is_empty() && buildable.is_empty() && missing.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let body =
+            LocalImagesBody { intent: serde_json::to_value(intent)?, replace, names, present, buildable, missing };
+        match client.post("/v1/local-images", &body).await {
+            // Daemons of earlier versions can't import images.
+            Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.reason == "NotFound") => {
+                Ok(BTreeSet::new())
+            }
+            response => Ok(read::<LocalImages>(&response?)?.import.into_iter().collect()),
+        }
+    }
+
+    async fn build(&self, needed: &BTreeSet<String>) -> anyhow::Result<BTreeMap<String, engine::Image>> {
+        let (wanted, skipped): (Vec<_>, Vec<_>) =
+            self.builds.iter().partition(|build| !build.is_optional || needed.contains(&build.image));
+        for Build { image, .. } in skipped {
+            terminal::eprint_line(&format!(
+                "note: using the provider's image {}; pass --build to build it",
+                image.cell()
+            ));
+        }
+        let mut built = BTreeMap::new();
+        if wanted.is_empty() {
+            return Ok(built);
+        }
+        let engine = Engine::running().await?;
+        for build in wanted {
+            built.insert(build.image.clone(), engine.build(build).await?);
+        }
+        Ok(built)
+    }
+}
+
+async fn send(
+    client: &Client,
+    name: &str,
+    input: Input,
+    (item, revision): &(String, String),
+) -> anyhow::Result<Digest> {
+    let name = name.cell();
+    terminal::eprint_line(&format!(
+        "note: providers get your local image {name} and can read its contents, even in another organisation"
+    ));
+    let imported = import(client, input, item, revision).await.with_context(|| format!("cannot import {name}"))?;
+    if imported.new_bytes > 0 {
+        terminal::eprint_line(&format!("imported {name} ({} of new layers)", size(imported.new_bytes)));
+    }
+    Ok(imported.manifest)
+}
+
+/// Returns a revision that a newer file at the same path replaces.
+fn revision_of(file: &Path) -> String {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let stem: String = name.chars().take_while(char::is_ascii_alphanumeric).take(64).collect();
+    let path = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    format!("{stem}_{:.8}", Digest::of(path.as_os_str().as_encoded_bytes()).to_string())
+}

@@ -1,0 +1,191 @@
+//! Calls the user's `docker` or `podman` program, which knows the user's contexts, logins and builders.
+
+use std::{
+    env,
+    io::{self, Seek as _, Write as _},
+    process::{Child, Stdio},
+    time::Duration,
+};
+
+use anyhow::{Context as _, bail, ensure};
+use compose::Build;
+use orchestrator::local_images::library_name;
+use serde::{Deserialize, de::IgnoredAny};
+use tokio::{process::Command, time::error::Elapsed};
+
+use crate::{cells::Cell as _, terminal};
+
+/// The variable that names the program.
+const PROGRAM: &str = "TOMBOLO_DOCKER";
+/// Long enough for an engine that starts on demand.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(Clone)]
+pub(super) struct Engine(String);
+
+/// An image in an engine.
+#[derive(Clone)]
+pub(crate) struct Image {
+    engine: Engine,
+    pub(super) name: String,
+    /// The digest of its configuration or, in containerd's image store, of its manifest.
+    pub(super) id: String,
+    is_unpublished: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Inspected {
+    id: String,
+    repo_tags: Option<Vec<String>>,
+    repo_digests: Option<Vec<String>>,
+    identity: Option<Identity>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct Identity {
+    build: Vec<IgnoredAny>,
+}
+
+impl Inspected {
+    /// Returns whether the image has this name without having been pulled under it.
+    fn is_unpublished(&self, name: &str) -> bool {
+        let name = library_name(name);
+        // Engines also find images by the start of their ids, and Podman by the end of their names.
+        let has_name = self.repo_tags.iter().flatten().any(|tag| library_name(tag) == name);
+        let has_digest = self.repo_digests.iter().flatten().any(|it| it.split('@').next() == Some(&name.0));
+        // In the containerd image store, all images have digests.
+        has_name && (!has_digest || self.identity.as_ref().is_some_and(|it| !it.build.is_empty()))
+    }
+}
+
+impl Engine {
+    /// Returns the installed programs in order of preference.
+    pub(super) fn installed() -> Vec<Self> {
+        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+        if let Some(program) = variable(PROGRAM) {
+            return vec![Self(program)];
+        }
+        let path = env::var_os("PATH").unwrap_or_default();
+        let exists = |name: &&str| env::split_paths(&path).any(|folder| folder.join(name).is_file());
+        // With DOCKER_HOST, the user has chosen an engine.
+        let most = if variable("DOCKER_HOST").is_some() { 1 } else { 2 };
+        ["docker", "podman"].into_iter().filter(exists).take(most).map(|name| Self(name.to_owned())).collect()
+    }
+
+    /// Returns the result of the first engine that succeeds.
+    async fn first<T>(attempt: impl AsyncFn(Self) -> anyhow::Result<T>) -> anyhow::Result<T> {
+        let mut errors = Vec::new();
+        for engine in Self::installed() {
+            match attempt(engine).await {
+                Ok(result) => return Ok(result),
+                Err(error) => errors.push(format!("{error:#}")),
+            }
+        }
+        ensure!(!errors.is_empty(), "neither docker nor podman is installed: install one of them");
+        bail!("{}", errors.join("; "))
+    }
+
+    pub(super) async fn running() -> anyhow::Result<Self> {
+        let found = Self::first(async |engine| engine.query(&["version"]).await.map(|_| engine.clone())).await;
+        found.context("building an image needs a running Docker or Podman on this machine")
+    }
+
+    async fn query(&self, args: &[&str]) -> anyhow::Result<Vec<u8>> {
+        let program = &self.0;
+        let output = Command::new(program).args(args).stdin(Stdio::null()).kill_on_drop(true).output();
+        let output =
+            tokio::time::timeout(QUERY_TIMEOUT, output).await.with_context(|| format!("{program} isn't responding"))?;
+        let output = output.with_context(|| format!("cannot run {program}"))?;
+        ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr).trim().cell());
+        Ok(output.stdout)
+    }
+
+    async fn inspect(&self, name: &str) -> anyhow::Result<Image> {
+        let output = self.query(&["image", "inspect", "--", name]).await?;
+        let [found]: [Inspected; 1] =
+            serde_json::from_slice(&output).with_context(|| format!("cannot read the output of {}", self.0))?;
+        Ok(Image {
+            engine: self.clone(),
+            name: name.to_owned(),
+            is_unpublished: found.is_unpublished(name),
+            id: found.id,
+        })
+    }
+
+    pub(super) async fn build(&self, build: &Build) -> anyhow::Result<Image> {
+        let (program, image) = (&self.0, build.image.cell());
+        terminal::eprint_line(&format!("building {image} with {program}"));
+        let mut command = Command::new(program);
+        command.arg("build").arg(format!("--tag={}", build.image)).args(&build.options);
+        // Other builders keep the result in their cache.
+        command.args(env::var_os("BUILDX_BUILDER").map(|_| "--load"));
+        // Podman's default format drops HEALTHCHECK and SHELL.
+        command.arg("--").arg(&build.context).envs(&build.secrets).env("BUILDAH_FORMAT", "docker");
+        command.stdin(Stdio::null()).stdout(io::stderr()).kill_on_drop(true);
+        if let Some(text) = &build.inline {
+            let mut file = tempfile::tempfile().context("cannot create a temporary Dockerfile")?;
+            file.write_all(text.as_bytes()).and_then(|()| file.rewind())?;
+            command.stdin(file);
+        }
+        let status = command.status().await.with_context(|| format!("cannot run {program}"))?;
+        ensure!(
+            status.success(),
+            "the build of {image} failed, so nothing was submitted: see {program}'s output above"
+        );
+        self.inspect(&build.image).await
+    }
+}
+
+impl Image {
+    /// Starts writing the image to a pipe. It uses the id, since another build may move the name.
+    pub(super) fn save(&self) -> anyhow::Result<Child> {
+        let mut command = std::process::Command::new(&self.engine.0);
+        command.args(["save", "--", &self.id]).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.spawn().with_context(|| format!("cannot run {}", self.engine.0))
+    }
+}
+
+/// Returns an image that the user has asked for.
+pub(super) async fn require(name: &str) -> anyhow::Result<Image> {
+    let found = Engine::first(async |engine| engine.inspect(name).await).await;
+    found.with_context(|| format!("cannot find the image {} on this machine", name.cell()))
+}
+
+/// Returns the image with this name that an engine has built or loaded. Most users of registry images have no engine at all.
+pub(super) async fn find_unpublished(name: &str) -> Option<Image> {
+    for engine in Engine::installed() {
+        match engine.inspect(name).await {
+            Ok(image) => return Some(image).filter(|image| image.is_unpublished),
+            Err(error) if error.is::<Elapsed>() => {
+                terminal::eprint_line(&format!("note: cannot check whether {} is a local image: {error}", name.cell()));
+            }
+            Err(_) => {}
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn pulled_images_are_left_to_their_registry() {
+        for (tag, digest, identity, is_unpublished) in [
+            ("app:latest", "ghcr.io/me/app@sha256:0", json!(null), true),
+            ("app:latest", "app@sha256:0", json!(null), false),
+            ("app:latest", "app@sha256:0", json!({"Build": [{}]}), true),
+            ("app:latest", "app@sha256:0", json!({"Pull": [{}]}), false),
+            ("localhost/app:latest", "localhost/app@sha256:0", json!(null), true),
+            ("docker.io/library/app:latest", "docker.io/library/app@sha256:0", json!(null), false),
+            ("other:latest", "", json!(null), false),
+        ] {
+            let image = json!({"Id": "0", "RepoTags": [tag], "RepoDigests": [digest], "Identity": identity});
+            assert_eq!(Inspected::deserialize(&image).unwrap().is_unpublished("app"), is_unpublished, "{image}");
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Stores an image as a revision of the library, reusing the layers of earlier imports.
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, Read, Write},
+    path::PathBuf,
+};
+
+use anyhow::{Context as _, ensure};
+use daemon::api::schema::{ImportBody, Revision};
+use kernel::Digest;
+use orchestrator::local_images::IMPORTED;
+use rear_proto::library::Blob;
+use serde::de::DeserializeOwned;
+use tokio::runtime::Handle;
+
+use super::{
+    archive::{self, Imported, Store},
+    engine,
+    oci::{self, Config, Descriptor, Manifest, digits},
+};
+use crate::{
+    cli::{api_path::ApiPath, blob_writer, client::Client},
+    terminal,
+};
+
+pub(crate) enum Input {
+    Engine(engine::Image),
+    /// `-` is standard input.
+    File(PathBuf),
+}
+
+/// The node's library, with what earlier imports have stored there.
+struct Library {
+    client: Client,
+    /// By the digests of their uncompressed and compressed content.
+    layers: BTreeMap<String, Descriptor>,
+    /// The manifest and layers of the revision that is being replaced, by image id.
+    current: BTreeMap<String, (Digest, Vec<Descriptor>)>,
+}
+
+impl Input {
+    pub(crate) async fn from_engine(name: &str) -> anyhow::Result<Self> {
+        engine::require(name).await.map(Self::Engine)
+    }
+}
+
+pub(crate) async fn import(client: &Client, input: Input, item: &str, revision: &str) -> anyhow::Result<Imported> {
+    let library = Library::open(client, item, revision).await?;
+    let imported = tokio::task::spawn_blocking(move || match input {
+        Input::Engine(image) => library.read_engine(&image),
+        Input::File(path) if path.as_os_str() == "-" => library.read(io::stdin()),
+        Input::File(path) => {
+            library.read(File::open(&path).with_context(|| format!("cannot read {}", path.display()))?)
+        }
+    });
+    let imported = imported.await??;
+    let body = ImportBody { item: item.to_owned(), revision: revision.to_owned(), manifest: imported.manifest };
+    client.post("/v1/library/images", &body).await?;
+    Ok(imported)
+}
+
+impl Library {
+    async fn open(client: &Client, item: &str, revision: &str) -> anyhow::Result<Self> {
+        let mut library = Self { client: client.clone(), layers: BTreeMap::new(), current: BTreeMap::new() };
+        let mut revisions: Vec<Revision> = client.read("/v1/library").await?;
+        revisions.retain(|it| it.from.is_none() && (it.item == item || it.item.starts_with(IMPORTED)));
+        let is_current = |it: &Revision| it.item == item && it.revision == revision;
+        // The layers of the current revision take precedence, so that an unchanged image keeps its digest.
+        revisions.sort_by_key(is_current);
+        for revision in &revisions {
+            library.learn(revision, is_current(revision)).await;
+        }
+        Ok(library)
+    }
+
+    /// Records the layers of a revision, if it is a readable image.
+    async fn learn(&mut self, revision: &Revision, is_current: bool) -> Option<()> {
+        let digest = revision.digest?;
+        let Manifest { config, layers, .. } = self.document(&digest.to_string()).await?;
+        let (config, layers) = (config.filter(|it| it.media_type == oci::CONFIG)?, layers?);
+        let Config { rootfs, .. } = self.document(&config.digest).await?;
+        for (layer, diff_id) in layers.iter().zip(&rootfs.diff_ids) {
+            self.layers.extend([diff_id, &layer.digest].map(|key| (digits(key).to_owned(), layer.clone())));
+        }
+        self.current.extend(is_current.then(|| (digits(&config.digest).to_owned(), (digest, layers))));
+        Some(())
+    }
+
+    async fn document<T: DeserializeOwned>(&self, digest: &str) -> Option<T> {
+        self.client.read(blob_path(digest)?).await.ok()
+    }
+
+    /// Returns whether a layer is still intact. The node then keeps it for the new revision.
+    fn has(&self, layer: &Descriptor) -> bool {
+        blob_path(&layer.digest).is_some_and(|path| Handle::current().block_on(self.client.has(path)).unwrap_or(false))
+    }
+
+    fn read_engine(&self, image: &engine::Image) -> anyhow::Result<Imported> {
+        if let Some((manifest, layers)) = self.current.get(digits(&image.id))
+            && layers.iter().all(|layer| self.has(layer))
+        {
+            return Ok(Imported { manifest: *manifest, new_bytes: 0 });
+        }
+        let mut child = image.save()?;
+        let mut output = child.stdout.take().context("cannot read from the engine")?;
+        let imported = self.read(&mut output);
+        // If there is more to read, the failure isn't the engine's.
+        let has_more = output.read(&mut [0])? > 0;
+        if has_more {
+            child.kill()?;
+        }
+        ensure!(child.wait()?.success() || has_more, "the engine failed to export the image: see its output above");
+        imported
+    }
+
+    fn read(&self, input: impl Read) -> anyhow::Result<Imported> {
+        archive::read(terminal::stream("importing").wrap_read(input), self)
+    }
+}
+
+impl Store for Library {
+    fn layer(&self, digest: &str) -> Option<Descriptor> {
+        self.layers.get(digest).filter(|layer| self.has(layer)).cloned()
+    }
+
+    fn add(&self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> anyhow::Result<Blob> {
+        blob_writer::upload(&self.client, write)
+    }
+}
+
+fn blob_path(digest: &str) -> Option<ApiPath> {
+    ApiPath::from("/v1/library/blobs").push_name("DIGEST", digits(digest)).ok()
+}

@@ -1,0 +1,61 @@
+//! Images that the user's engine builds, at a provider that may neither pull nor share any image.
+
+use std::fs;
+
+use crate::{
+    containers::{IMAGE, container_offer, create_image, docker},
+    support::{FAST, borders::TwoDomains, refused, rows},
+};
+
+const NAME: &str = "tombolo-built-web";
+const NOTE: &str = "providers get your local image";
+const PROJECT: &str = "name: tombolo-built
+services:
+  web:
+    build: .
+    command: sh -c 'cat /version >>/data/seen; busybox touch /ready; busybox sleep 1d'
+    healthcheck: { test: cat /ready, interval: 1s }
+    volumes: [/data]
+    mem_limit: 64m
+    stop_grace_period: 1s
+    x-tombolo: { size: 1Mi }";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn built_image_runs_in_another_domain_and_a_rebuild_keeps_the_volume() {
+    if !create_image() {
+        return;
+    }
+    let settings = FAST.replace("[vfabric]", "[runtime]\nregistries = []\n[vfabric]\nruntimes = [\"wasm\", \"oci\"]");
+    let offer = container_offer("2", 4).replace("architecture", "storage = \"1Gi\", architecture");
+    let domains = TwoDomains::new(&offer, &settings).await;
+    let (user, folder) = (&domains.c, domains.sandbox.path().join("project"));
+    fs::create_dir(&folder).unwrap();
+    fs::write(folder.join("compose.yaml"), PROJECT).unwrap();
+    fs::write(folder.join("Dockerfile"), format!("FROM {IMAGE}\nCOPY version /")).unwrap();
+    let submit = ["submit", "--wait", folder.to_str().unwrap()];
+
+    assert!(user.expect(&[&submit[..], &["--dry-run"]].concat()).await.unwrap().contains("would build"));
+    let failed = user.command(&submit).await.unwrap();
+    assert!(failed.code == Some(1) && failed.stderr.contains("nothing was submitted"), "{}", failed.stderr);
+    assert!(rows(&user.get("/v1/library").await.unwrap()).is_empty());
+
+    for (version, outcome) in [("1", "built created"), ("1", "built unchanged"), ("2", "built changed")] {
+        fs::write(folder.join("version"), version).unwrap();
+        let done = user.command(&submit).await.unwrap();
+        assert!(done.code == Some(0) && done.stderr.contains(outcome) && done.stderr.contains(NOTE), "{}", done.stderr);
+    }
+    assert_eq!(user.expect(&["exec", "tombolo-built", "--", "cat", "/data/seen"]).await.unwrap(), "12");
+    user.expect(&["delete", "tombolo-built", "--wait", "--delete-data"]).await.unwrap();
+
+    let job = ["job", "run", "--rm", "--memory", "128Mi", "--disk", "64Mi", "--image", NAME, "cat", "/version"];
+    assert_eq!(user.expect(&job).await.unwrap().trim(), "2");
+
+    let file = folder.join("saved.tar").display().to_string();
+    docker(&["save", "--output", &file, NAME]).unwrap();
+    refused(&user.command(&["library", "import", &file]).await.unwrap(), 1, &["--as"]);
+    user.expect(&["library", "import", &file, "--as", "saved:1"]).await.unwrap();
+    let library = user.get("/v1/library").await.unwrap();
+    assert_eq!(library[0]["digest"].as_str().unwrap(), library[1]["digest"]);
+    docker(&["rmi", NAME]);
+    domains.audited().await;
+}

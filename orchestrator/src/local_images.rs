@@ -1,0 +1,143 @@
+//! Decides whether an image on the user's machine reaches its providers through the library.
+
+use kernel::{IntentId, Time};
+use rear_proto::{
+    flavour::Kind,
+    library::{IMAGES, REGISTRY},
+    selector::Filter,
+};
+
+use crate::{
+    Manager,
+    intent::{Image, Intent, Workload},
+    selector::selector,
+    survey::{Offer, Provider},
+};
+
+/// The prefixes with which Podman and skopeo name an image in an engine, or in a file.
+pub const ENGINE_PREFIX: &str = "docker-daemon:";
+pub const ARCHIVE_PREFIX: &str = "docker-archive:";
+/// The start of the items that hold local images, so that they never replace a user's own drafts.
+pub const IMPORTED: &str = "imported/";
+
+/// Where an image comes from, judging by its name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Source<'a> {
+    /// A file written by `docker save`.
+    Archive(&'a str),
+    /// The user's engine.
+    Engine(&'a str),
+    /// The user's engine if it has built the image, and otherwise a registry. Users can't push to such names.
+    Short(&'a str),
+    /// A registry or the library.
+    Registry,
+}
+
+/// How a workload gets an image that the user's engine has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Route {
+    /// Providers look up the name themselves.
+    Name,
+    /// Only this node can use the image, so its engine's copy is enough.
+    OwnEngine,
+    Library,
+}
+
+impl<'a> Source<'a> {
+    pub fn of(image: &'a str) -> Self {
+        let is_file = [".tar", ".tar.gz", ".tgz"].iter().any(|ending| image.ends_with(ending)) && !image.contains(':');
+        if let Some(path) = image.strip_prefix(ARCHIVE_PREFIX).or_else(|| image.strip_prefix("oci-archive:")) {
+            Self::Archive(path)
+        } else if let Some(name) = image.strip_prefix(ENGINE_PREFIX) {
+            Self::Engine(name)
+        } else if is_file || image.starts_with(['.', '/']) {
+            Self::Archive(image)
+        } else if without_localhost(image).contains(['/', '@']) {
+            Self::Registry
+        } else {
+            Self::Short(image)
+        }
+    }
+}
+
+/// Podman adds this host to the names of the images that it builds.
+fn without_localhost(image: &str) -> &str {
+    image.strip_prefix("localhost/").unwrap_or(image)
+}
+
+/// Returns the library item and revision that correspond to an image's repository and tag.
+pub fn library_name(image: &str) -> (String, &str) {
+    let image = without_localhost(image);
+    let (repository, tag) = image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((image, "latest"));
+    (repository.to_lowercase().replace([':', '@'], "-"), tag)
+}
+
+impl Intent {
+    /// Returns the image of each container, and whether it must be pulled at every start.
+    pub fn image_names_mut(&mut self) -> impl Iterator<Item = (&mut String, bool)> {
+        self.all_workloads_mut().flat_map(|workload| match &mut workload.image {
+            Image::Wasm { .. } => Vec::new(),
+            Image::Oci(name) => vec![(name, false)],
+            Image::Pod(pod) => {
+                let containers = pod.init_containers.iter_mut().chain(&mut pod.containers);
+                containers.map(|container| (&mut container.image, container.always_pull)).collect()
+            }
+        })
+    }
+
+    fn users_of_image(&self, is_it: impl Fn(&str) -> bool) -> impl Iterator<Item = &Workload> {
+        self.all_workloads().filter(move |workload| workload.image.references().into_iter().any(&is_it))
+    }
+}
+
+impl Manager {
+    /// Returns the route that an update must keep, so that providers that come and go don't change a running application.
+    pub fn current_route(&self, id: &IntentId, update: &Intent, image: &str, now: Time) -> Option<Route> {
+        let state = self.known_intent(id)?;
+        let live = state.intent();
+        let imported = format!("{REGISTRY}/{IMPORTED}{}@", library_name(image).0);
+        if live.users_of_image(|name| name == image).next().is_none() {
+            return live.users_of_image(|name| name.starts_with(&imported)).next().map(|_| Route::Library);
+        }
+        // If it has never found a place, the missing image may be the reason.
+        (state.remaining_wait(now).is_none() && live.place == update.place).then_some(Route::Name)
+    }
+}
+
+/// Chooses the route for a new use of an image. `others` are all providers except this node.
+pub fn route(intent: &Intent, image: &str, all: &[Provider], others: &[Provider]) -> Route {
+    let users = intent.users_of_image(|name| name == image);
+    let selectors: Vec<_> = users.map(|it| selector(&it.clone().into(), &intent.place, &[])).collect();
+    let suits = |offer: &&Offer| {
+        let mut failed = selectors.iter().map(|selector| selector.failed(&offer.flavour, offer.round_trip_ms));
+        failed.any(|filters| filters.iter().all(|filter| matches!(filter, Filter::Amount(..))))
+    };
+    let takes_images = |offer: &Offer| matches!(&offer.flavour.kind, Kind::K8Slice(slice) if slice.runtimes.iter().any(|it| it == IMAGES));
+    let [all, others] = [all, others].map(|it| it.iter().flat_map(|it| &it.offers).filter(suits).collect::<Vec<_>>());
+    if all.is_empty() || others.into_iter().any(takes_images) {
+        Route::Library
+    } else if all.into_iter().any(takes_images) {
+        Route::OwnEngine
+    } else {
+        Route::Name
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_that_cannot_be_pushed_may_mean_a_local_image() {
+        for name in ["app", "app:1.tar", "localhost/app:1"] {
+            assert_eq!(Source::of(name), Source::Short(name));
+        }
+        for name in ["me/app", "localhost:5000/app", "app@sha256:00", "library.internal/app"] {
+            assert_eq!(Source::of(name), Source::Registry);
+        }
+        assert_eq!(Source::of("docker-daemon:me/app"), Source::Engine("me/app"));
+        assert_eq!(["a/b.tgz", "./b", "oci-archive:b"].map(Source::of), ["a/b.tgz", "./b", "b"].map(Source::Archive));
+        assert_eq!(library_name("LAN:5000/app"), ("lan-5000/app".to_owned(), "latest"));
+        assert_eq!(library_name("localhost/app:V1"), ("app".to_owned(), "V1"));
+    }
+}
