@@ -3,7 +3,9 @@
 use kernel::Digest;
 use orchestrator::intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Priority};
 
-use crate::{Project, field::Field, groups, names, order, ports, service::Service, settings, volumes, workload};
+use crate::{
+    Project, field::Field, groups, images, names, order, ports, service::Service, settings, volumes, workload,
+};
 
 const KEYS: &str = "version name include services networks volumes secrets configs models";
 
@@ -26,6 +28,8 @@ pub(crate) fn read(
         return None;
     }
     let mut services: Vec<_> = chosen.into_iter().map(|(name, field)| Service::read(name, field, top)).collect();
+    let builds = images::resolve(&mut services, top, name.as_deref().unwrap_or("app"), project.building);
+    top.cx.sent.borrow_mut().builds = builds;
     order::resolve(&mut services, top, &project.without);
     volumes::resolve(&mut services);
     ports::choose_local(&mut services, project.may_listen);

@@ -9,10 +9,10 @@ use crate::{amounts, field::Field, names, words};
 const INTERVAL: u32 = 30;
 const RETRIES: u32 = 3;
 
-pub(crate) fn read(name: &str, service: &Field<'_>) -> Container {
+pub(crate) fn read(name: &str, service: &Field<'_>, has_gpus: bool) -> Container {
     let mut container = Container {
         name: names::label(name),
-        image: image(name, service).unwrap_or_default().to_owned(),
+        image: image(service).unwrap_or_default().to_owned(),
         always_pull: service.word("pull_policy") == Some("always"),
         working_dir: service.word("working_dir").map(str::to_owned),
         read_only: service.is_set("read_only"),
@@ -23,30 +23,27 @@ pub(crate) fn read(name: &str, service: &Field<'_>) -> Container {
     };
     read_command(service, &mut container);
     read_user(service, &mut container);
-    let given = capabilities(&service.texts("cap_add"), &service.texts("cap_drop"));
+    // AMD's instructions add this capability to every container.
+    let is_for_debuggers = |name: &String| has_gpus && name.to_uppercase().ends_with("SYS_PTRACE");
+    let (unneeded, added): (Vec<_>, Vec<_>) = service.texts("cap_add").into_iter().partition(is_for_debuggers);
+    let given = capabilities(&added, &service.texts("cap_drop"));
     if let Some(field) = service.get("cap_add") {
+        unneeded.iter().for_each(|name| field.note(format!("left out: {name}, which only debuggers need")));
         given.note.into_iter().for_each(|text| field.note(text));
         given.refusal.into_iter().for_each(|text| field.refuse(format!("{text}, or add '--without {name}'")));
     }
     (container.add_capabilities, container.drop_capabilities) = (given.added, given.dropped);
+    let forbids_sudo = |option: &String| option.starts_with("no-new-privileges") && !option.ends_with("false");
+    container.request_sudo(!service.texts("security_opt").iter().any(forbids_sudo));
     container
 }
 
-fn image<'a>(name: &str, service: &Field<'a>) -> Option<&'a str> {
-    match (service.word("image"), service.get("build")) {
-        (Some(image), build) => {
-            build.inspect(|build| build.note(format!("left out: providers pull the image {image}")));
-            return Some(image);
-        }
-        (None, Some(build)) => build.refuse(format!(
-            "other machines cannot build it: run 'docker compose build {name}', push the image to a registry or the \
-             library ('tombolo library login'), and set 'image'"
-        )),
-        // An invalid one has its own error.
-        (None, None) if service.item.get("image").is_some_and(|image| image.text().is_none()) => {}
-        (None, None) => service.refuse("the image is missing: set 'image'"),
+fn image<'a>(service: &Field<'a>) -> Option<&'a str> {
+    // An invalid one has its own error.
+    if service.item.get("image").is_none_or(|image| image.text() == Some("")) && service.get("build").is_none() {
+        service.refuse("the image is missing: set 'image' or 'build'");
     }
-    None
+    service.word("image")
 }
 
 fn read_command(service: &Field<'_>, container: &mut Container) {

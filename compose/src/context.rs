@@ -80,6 +80,18 @@ impl<'a> Context<'a> {
         Err(format!("{path} is no part of the project: to send it to providers, add '--allow {path}'"))
     }
 
+    /// Checks that an allowed folder has no hidden files of the home folder below it, for readers that can't skip them.
+    pub(crate) fn check_whole_folder(&self, folder: &Path) -> Result<(), String> {
+        let home = self.home.as_ref().filter(|home| home.starts_with(folder));
+        if home.is_none_or(|home| self.allowed.iter().any(|allowed| home.starts_with(allowed))) {
+            return Ok(());
+        }
+        let folder = folder.display();
+        Err(format!(
+            "{folder} includes the hidden files in your home folder: use a subfolder, or add '--allow {folder}'"
+        ))
+    }
+
     /// Returns whether a path such as `~/.ssh` is in the project's folder only because that is the home folder, or above it.
     fn is_hidden_in_home(&self, path: &Path) -> bool {
         let first = self

@@ -3,9 +3,9 @@
 use crate::{field::Field, tree::Value};
 
 /// The keys that other files read.
-const READ: &str = "build cap_add cap_drop command configs container_name cpus depends_on deploy entrypoint env_file \
+const READ: &str = "build cap_add cap_drop command configs container_name cpus depends_on deploy devices entrypoint env_file \
     environment expose extends gpus group_add healthcheck hostname image links mem_limit mem_reservation networks platform \
-    ports profiles pull_policy read_only restart scale secrets shm_size stdin_open stop_grace_period tmpfs tty user volumes \
+    ports profiles pull_policy read_only restart runtime scale secrets shm_size stdin_open stop_grace_period tmpfs tty user volumes \
     volumes_from working_dir";
 /// The keys whose values decide, below.
 const CHECKED: &str = "extra_hosts ipc labels network_mode pid privileged security_opt";
@@ -13,10 +13,7 @@ const CHECKED: &str = "extra_hosts ipc labels network_mode pid privileged securi
 const IGNORED: &str = "annotations attach develop isolation label_file logging pull_refresh_after";
 
 const NOTED: [(&str, &str); 9] = [
-    (
-        "ulimits pids_limit runtime storage_opt userns_mode uts credential_spec cgroup",
-        "each machine has its own setting",
-    ),
+    ("ulimits pids_limit storage_opt userns_mode uts credential_spec cgroup", "each machine has its own setting"),
     ("sysctls", "containers cannot change settings of the kernel"),
     ("init", "the program is the first process of its container"),
     ("dns dns_opt dns_search domainname mac_address", "the provider sets up the network"),
@@ -31,7 +28,7 @@ const NOTED: [(&str, &str); 9] = [
 ];
 
 const REFUSED: [(&str, &str); 4] = [
-    ("devices device_cgroup_rules", "the devices of a machine are not available to containers"),
+    ("device_cgroup_rules", "the devices of a machine are not available to containers"),
     ("use_api_socket", "the engine of a machine is not available to containers"),
     ("provider models", "providers have no plugins of Docker"),
     ("post_start", "no command can run after the start"),
@@ -53,10 +50,12 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
     if let Some(field) = service.get("pid").filter(has_effect) {
         refuse(name, &field, "containers cannot see other processes");
     }
-    if let Some(field) =
-        service.get("ipc").filter(|_| !matches!(service.word("ipc"), None | Some("private" | "shareable")))
-    {
-        refuse(name, &field, "containers cannot share memory with others");
+    match service.get("ipc").zip(service.word("ipc")) {
+        None | Some((_, "private" | "shareable")) => {}
+        Some((field, "host")) => {
+            field.note("left out: the service has its own /dev/shm, which counts towards its memory")
+        }
+        Some((field, _)) => refuse(name, &field, "containers cannot share memory with others"),
     }
     check_network(name, service);
     if let Some(field) = service.get("security_opt")
@@ -82,7 +81,7 @@ pub(crate) fn refuse(service: &str, field: &Field<'_>, why: &str) {
     field.refuse(format!("{why}: remove it, or add '--without {service}'"));
 }
 
-fn has_effect(field: &Field<'_>) -> bool {
+pub(crate) fn has_effect(field: &Field<'_>) -> bool {
     match &field.item.value {
         Value::Null | Value::Invalid(_) => false,
         Value::Text(filled) => !matches!(&*filled.text, "" | "false"),

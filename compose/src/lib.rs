@@ -12,13 +12,16 @@
 
 mod amounts;
 mod application;
+mod build;
 mod choice;
 mod container;
 mod context;
 mod env_file;
 mod environment;
 mod field;
+mod gpus;
 mod groups;
+mod images;
 mod interpolation;
 mod keys;
 mod load;
@@ -57,7 +60,9 @@ use crate::{
     variables::{Filled, Variables},
 };
 
+pub use crate::build::Build;
 pub use crate::choice::{files_in, is_compose};
+pub use crate::images::Building;
 pub use crate::machine::{Found, Kind, Machine, Memory};
 
 /// The variable with the name of a project.
@@ -78,6 +83,7 @@ pub struct Project {
     pub without: Vec<String>,
     /// Absolute paths outside of the folder whose files may go to providers.
     pub allowed: Vec<PathBuf>,
+    pub building: Building,
     /// Returns whether the node has the right to listen on a local port.
     pub may_listen: fn(u16) -> bool,
 }
@@ -100,6 +106,8 @@ pub struct Sent {
     pub files: BTreeMap<String, u64>,
     /// The names of the shell's variables.
     pub variables: BTreeSet<String>,
+    /// The images that the caller must build, in this order.
+    pub builds: Vec<Build>,
 }
 
 impl fmt::Debug for Application {
@@ -112,8 +120,8 @@ impl fmt::Debug for Application {
 impl Project {
     /// Creates a project without choices.
     pub fn new(files: Vec<(PathBuf, String)>, folder: Option<PathBuf>) -> Self {
-        let (profiles, without, allowed) = Default::default();
-        Self { files, folder, name: None, profiles, without, allowed, may_listen: |_| true }
+        let (profiles, without, allowed, building) = Default::default();
+        Self { files, folder, name: None, profiles, without, allowed, building, may_listen: |_| true }
     }
 }
 

@@ -13,12 +13,20 @@ pub(crate) fn lengthen(service: &mut Item) {
     for (key, item) in service.entries_mut() {
         item.value = match (key.as_str(), &item.value) {
             ("environment" | "labels", Value::List(items)) => as_map(items, assignment),
+            ("build", Value::Text(_)) => Value::Map(vec![("context".to_owned(), item.with(item.value.clone()))]),
             ("depends_on" | "networks", Value::List(items)) => {
                 as_map(items, |item, name| (name.text.clone(), item.with(Value::Null)))
             }
             ("env_file" | "tmpfs", Value::Text(_)) => Value::List(vec![item.with(item.value.clone())]),
             _ => continue,
         };
+    }
+    for (key, item) in service.get_mut("build").into_iter().flat_map(Item::entries_mut) {
+        if let ("additional_contexts" | "args" | "extra_hosts" | "labels" | "ssh", Value::List(items)) =
+            (key.as_str(), &item.value)
+        {
+            item.value = as_map(items, assignment);
+        }
     }
 }
 

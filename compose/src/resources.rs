@@ -3,14 +3,14 @@
 use kernel::{Quantity, Resources};
 use manifests::shared::DEFAULT_CPU;
 
-use crate::{amounts, field::Field, tree::Value};
+use crate::{amounts, field::Field};
 
 /// Hardly any compose file has limits, and an idle MySQL already takes 435 MB.
 const DEFAULT_MEMORY: Quantity = Quantity::bytes(1 << 30);
 /// The least limit that Docker accepts; a smaller one lacks its unit.
 const LEAST_MEMORY: u64 = 6 << 20;
 
-pub(crate) fn read(service: &Field<'_>) -> Resources {
+pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Resources {
     let deployed = |kind, key| service.at(&["deploy", "resources", kind, key]);
     service.at(&["deploy", "resources"]).inspect(|it| it.check_keys("limits reservations"));
     service.at(&["deploy", "resources", "limits"]).inspect(|it| it.check_keys("cpus memory pids"));
@@ -21,7 +21,7 @@ pub(crate) fn read(service: &Field<'_>) -> Resources {
     let resources = Resources {
         cpu: cpu.unwrap_or(least_cpu.max(DEFAULT_CPU)),
         memory: memory.unwrap_or(least_memory.unwrap_or_default().max(DEFAULT_MEMORY)),
-        gpu: Quantity::units(gpu_requests(service).iter().filter_map(gpus).map(u64::from).sum()),
+        gpu: Quantity::units(gpus),
         ..Resources::default()
     };
     match (cpu, memory) {
@@ -62,35 +62,4 @@ fn bytes(field: &Field<'_>) -> Option<Quantity> {
         field.refuse(format!("{bytes} bytes are less than the least limit of 6m: add a unit, as in 512m"));
     }
     Some(Quantity::bytes(bytes))
-}
-
-/// Returns the entries with which a service asks for GPUs.
-pub(crate) fn gpu_requests<'a>(service: &Field<'a>) -> Vec<Field<'a>> {
-    let mut requests =
-        service.at(&["deploy", "resources", "reservations", "devices"]).map_or(Vec::new(), |it| it.items());
-    requests.retain(|device| {
-        let is_gpu = device.texts("capabilities").iter().any(|name| name == "gpu");
-        if !is_gpu {
-            device.refuse("GPUs are the only devices of containers: add the capability 'gpu', or remove it");
-        }
-        is_gpu
-    });
-    match service.get("gpus") {
-        Some(all) if matches!(all.item.value, Value::Text(_)) => requests.push(all),
-        Some(_) | None => requests.extend(service.list("gpus")),
-    }
-    requests
-}
-
-fn gpus(request: &Field<'_>) -> Option<u32> {
-    let ids = request.list("device_ids").len();
-    let count = if request.is_map() { request.get("count") } else { Some(request.clone()) };
-    match count.filter(|count| !matches!(count.item.text(), Some("all" | "-1"))) {
-        Some(count) => count.number(),
-        None if ids > 0 => u32::try_from(ids).ok(),
-        None => {
-            request.note("the service gets one GPU: 'count' sets another number");
-            Some(1)
-        }
-    }
 }

@@ -9,7 +9,7 @@ use rear_proto::{pod::Container, workload::Restart};
 use crate::{
     container, environment,
     field::Field,
-    keys,
+    gpus, keys,
     mounts::{self, Mounted},
     order::Need,
     ports::{self, Published},
@@ -27,6 +27,7 @@ pub(crate) struct Service<'a> {
     pub(crate) mounts: Vec<Mounted<'a>>,
     pub(crate) ports: Vec<Published<'a>>,
     pub(crate) resources: Resources,
+    pub(crate) gpus: gpus::Request,
     pub(crate) replicas: u16,
     pub(crate) restart: Restart,
     pub(crate) reach: Vec<String>,
@@ -39,8 +40,9 @@ impl<'a> Service<'a> {
     pub(crate) fn read(name: &'a str, field: Field<'a>, top: &Field<'a>) -> Self {
         field.check_variables();
         keys::check(name, &field);
-        let container = container::read(name, &field);
         let mut environment = environment::read(&field);
+        let gpus = gpus::read(name, &field, &environment);
+        let container = container::read(name, &field, gpus.count > 0);
         let mut mounts = mounts::read(name, &field, top, &mut environment);
         mounts.extend(secrets::read(&field, top));
         Self {
@@ -49,7 +51,8 @@ impl<'a> Service<'a> {
             environment,
             mounts,
             ports: ports::read(&field),
-            resources: resources::read(&field),
+            resources: resources::read(&field, gpus.count),
+            gpus,
             replicas: replicas(&field),
             restart: restart(&field),
             reach: settings::reach(&field, top),

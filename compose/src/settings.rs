@@ -7,13 +7,9 @@ use orchestrator::{
     intent::{DataRules, Intent, NO_HOSTS, PERMITTED_HOSTS},
     parse,
 };
-use rear_proto::{
-    data::Lifetimes,
-    gpu::{GpuFilter, Vendor},
-    selector::WordTest,
-};
+use rear_proto::data::Lifetimes;
 
-use crate::{amounts, field::Field, resources, service::Service};
+use crate::{amounts, field::Field, gpus, service::Service};
 
 const KEY: &str = "x-tombolo";
 /// Enough for the databases of small applications, and several of them fit into a small offer.
@@ -93,10 +89,5 @@ pub(crate) fn apply(top: &Field<'_>, services: &[Service<'_>], intent: &mut Inte
             platform.refuse(format!("another service needs {known}: an application has one architecture"));
         }
     }
-    let mut requests = services.iter().flat_map(|service| resources::gpu_requests(&service.field));
-    if intent.place.gpu.is_empty() && requests.any(|request| request.word("driver") == Some("nvidia")) {
-        // Offers of earlier versions name no vendor.
-        let others = [Vendor::Amd, Vendor::Intel].map(|vendor| vendor.name().to_owned());
-        intent.place.gpu.0.push(GpuFilter::Vendor(WordTest::NotIn(others.into())));
-    }
+    gpus::restrict(top, services.iter().map(|service| service.gpus), &mut intent.place);
 }

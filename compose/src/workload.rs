@@ -110,6 +110,9 @@ fn read_pod_keys(service: &Service<'_>, pod: &mut Pod) {
     for group in field.list("group_add") {
         match group.text().map(str::parse) {
             Some(Ok(id)) => pod.groups.push(id),
+            Some(Err(_)) if service.gpus.count > 0 && matches!(group.text(), Some("video" | "render")) => {
+                group.note("left out: the provider gives access to the GPU");
+            }
             Some(Err(_)) => group.note("left out: write the number of the group"),
             None => {}
         }

@@ -1,7 +1,9 @@
 //! All tests of the crate, as one program.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod builds;
 mod files;
+mod gpus;
 mod merging;
 mod sample;
 mod services;

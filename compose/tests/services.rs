@@ -144,8 +144,12 @@ fn all_refusals_come_at_once_and_services_can_be_left_out() {
     network_mode: host
     pid: host
   api: { build: . }";
-    let errors =
-        sample(text).is_refused(&["watch: privileged: ", "line 5", "--without watch", "docker compose build api"]);
+    let errors = sample(text).is_refused(&[
+        "watch: privileged: ",
+        "line 5",
+        "--without watch",
+        "api: build: Dockerfile doesn't exist",
+    ]);
     assert_eq!(errors.lines().count(), 6, "{errors}");
     let app = sample(text).with(|it| it.without = vec!["watch".into(), "api".into()]).runs();
     assert_eq!(app.names(), ["web"]);
@@ -171,4 +175,11 @@ services:
         (Some("Turin"), Some("arm64"))
     );
     sample(&text.replace("reach: [e", "raech: [e").replace("max", "most")).is_refused(&["'reach'?", "x-tombolo.price"]);
+}
+
+#[test]
+fn service_wants_sudo_unless_it_forbids_new_privileges() {
+    let wants = |option| web(&format!("security_opt: [{option}]")).runs().container("web").wants_sudo();
+    let options = ["", "no-new-privileges=false", "no-new-privileges", "'no-new-privileges:true'"];
+    assert_eq!(options.map(wants), [true, true, false, false]);
 }

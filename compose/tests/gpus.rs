@@ -1,0 +1,43 @@
+//! The ways to ask for GPUs.
+
+use crate::sample::{sample, web};
+
+#[test]
+fn every_usual_form_becomes_a_request() {
+    let reserved = |keys| format!("deploy: {{ resources: {{ reservations: {{ {keys} }} }} }}");
+    let nvidia = &*web("gpus: [{ driver: nvidia }]").runs().0.intent.place.gpu.to_string();
+    let amd = "gpu-vendor=amd";
+    for (keys, count, filter) in [
+        ("runtime: nvidia, ipc: host", 1, nvidia),
+        ("runtime: nvidia, environment: ['NVIDIA_VISIBLE_DEVICES=0,2'], devices: [/dev/dri]", 2, nvidia),
+        ("runtime: nvidia, environment: [NVIDIA_VISIBLE_DEVICES=void]", 0, ""),
+        ("runtime: nvidia, gpus: [{ count: 3 }]", 3, ""),
+        ("runtime: runc", 0, ""),
+        ("devices: [nvidia.com/gpu=all]", 1, nvidia),
+        ("devices: ['nvidia.com/gpu=0:0', 'nvidia.com/gpu=0:1']", 2, nvidia),
+        (
+            "devices: ['/dev/nvidia0:/dev/nvidia0', { source: /dev/nvidia1 }, /dev/nvidiactl, /dev/nvidia-uvm]",
+            2,
+            nvidia,
+        ),
+        ("devices: [/dev/dri/card0, /dev/dri/renderD128]", 1, ""),
+        ("devices: [/dev/kfd, /dev/dri/], group_add: [video], security_opt: [seccomp=unconfined]", 1, amd),
+        ("runtime: amd, cap_add: [SYS_PTRACE]", 1, amd),
+        (&reserved("devices: [{ driver: cdi, device_ids: [amd.com/gpu=0] }]"), 1, amd),
+        (&reserved("devices: [{ driver: nvidia, count: 2, capabilities: [compute] }]"), 2, nvidia),
+        (&reserved("generic_resources: [{ discrete_resource_spec: { kind: NVIDIA-GPU, value: 2 } }]"), 2, ""),
+    ] {
+        let app = web(keys).runs();
+        let found = (app.component("web").workload.resources.gpu.to_units(), &*app.0.intent.place.gpu.to_string());
+        assert_eq!(found, (count, filter), "{keys}");
+    }
+}
+
+#[test]
+fn settings_that_cannot_apply_are_reported() {
+    web("ipc: host").runs().has_note("its own /dev/shm");
+    web("environment: [NVIDIA_VISIBLE_DEVICES=all]").runs().has_note("doesn't request a GPU");
+    web("devices: [/dev/kfd, /dev/snd], ipc: 'container:x'").is_refused(&["devices[1]", "ipc"]);
+    web("cap_add: [SYS_PTRACE]").is_refused(&["SYS_PTRACE"]);
+    sample("services: { a: { image: a, runtime: amd }, b: { image: a, runtime: nvidia } }").is_refused(&["vendors"]);
+}
