@@ -215,6 +215,9 @@ impl Agent {
             Event::Runtime(vfabric::messages::RuntimeEvent::EngineDisk { has_room }) => {
                 ManagerInput::Rear(rear::Input::EngineDisk { has_room })
             }
+            Event::Runtime(vfabric::messages::RuntimeEvent::Engine(state)) => {
+                ManagerInput::Rear(rear::Input::Engine(state))
+            }
             Event::Runtime(event) => ManagerInput::Vfabric(vfabric::Input::Runtime(event)),
             Event::Exposed { request, port, url } => {
                 ManagerInput::Vfabric(vfabric::Input::Exposed { request, port, url })

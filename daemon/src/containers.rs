@@ -17,11 +17,11 @@ use rear_proto::{
     tasks::{WORKERS, WORKERS_2},
 };
 use runtime::{
-    ClusterError, Containers, ContainersConfig, DiskFloor, Driver, Drivers, Event, Kubernetes, KubernetesConfig,
-    Library, Network, RelayConfig,
+    ClusterError, Containers, ContainersConfig, DiskFloor, Driver, Drivers, Event, Isolation, Kubernetes,
+    KubernetesConfig, Library, Network, RelayConfig, TrialFailure, Verdict,
 };
 use tokio::sync::{mpsc, watch};
-use vfabric::messages::RuntimeEvent;
+use vfabric::messages::{EngineState, RuntimeEvent};
 
 pub use daemon_files::config::RUNTIME;
 
@@ -34,6 +34,9 @@ pub const SERVE_SOCKETS: &str = "serve-sockets";
 
 /// A check starts programs, and must not do so without a pause.
 const LEAST_GPU_INTERVAL: Duration = Duration::from_millis(100);
+/// How long the start of a node waits for the first trial of its engine, so that its first offers include containers. This is well
+/// below the time that systemd and `tombolo node start` allow.
+const FIRST_TRIAL_GRACE: Duration = Duration::from_secs(20);
 
 /// The parts of the node that containers use.
 pub(crate) struct Environment {
@@ -65,8 +68,55 @@ pub(crate) struct Runtimes {
     pub(crate) cluster: Option<Arc<Kubernetes>>,
     /// The GPUs of this machine, if containers run here.
     pub(crate) gpus: Option<watch::Receiver<Vec<Device>>>,
-    /// Whether the disk of their engine has room.
-    pub(crate) engine_room: Option<watch::Receiver<bool>>,
+    /// Their engine.
+    pub(crate) engine: Option<EngineReports>,
+}
+
+/// The driver's latest findings about Docker or Podman.
+#[derive(Clone)]
+pub(crate) struct EngineReports {
+    has_room: watch::Receiver<bool>,
+    verdict: watch::Receiver<Verdict>,
+}
+
+impl EngineReports {
+    pub(crate) fn state(&self) -> EngineState {
+        match self.verdict.borrow().clone() {
+            None => EngineState::Testing,
+            Some(Ok(isolation)) => EngineState::Ready { isolation: isolation.to_string() },
+            Some(Err(TrialFailure { problem, .. })) => {
+                EngineState::Unusable { cause: problem.found, remedy: problem.remedy }
+            }
+        }
+    }
+
+    /// Passes them to the agent, now and after each change, until the agent ends.
+    pub(crate) async fn forward(mut self, agent: AgentHandle) {
+        self.has_room.mark_changed();
+        self.verdict.mark_changed();
+        loop {
+            let event = tokio::select! {
+                Ok(()) = self.has_room.changed() => RuntimeEvent::EngineDisk { has_room: *self.has_room.borrow() },
+                Ok(()) = self.verdict.changed() => RuntimeEvent::Engine(self.state()),
+                else => return,
+            };
+            if agent.send_event(agent::Event::Runtime(event)).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+/// Runs the trial that a daemon with this configuration would run, and returns the isolation for other domains.
+///
+/// # Errors
+/// If the engine is missing, or fails the trial.
+pub async fn try_engine(config: &Config) -> Result<Isolation, TrialFailure> {
+    runtime::try_engine(vec![SERVE_SOCKETS.to_owned()], oci_runtime(config)).await
+}
+
+fn oci_runtime(config: &Config) -> Option<String> {
+    Some(config.runtime.oci_runtime.clone()).filter(|name| !name.is_empty())
 }
 
 /// Returns the free space that the disk of the container engine must keep.
@@ -74,16 +124,6 @@ pub fn engine_floor(config: &Config) -> DiskFloor {
     match config.runtime.engine_floor_mib {
         0 => DiskFloor::AtLeast(config.storage.floor_mib.saturating_mul(MIB)),
         mib => DiskFloor::Fixed(mib.saturating_mul(MIB)),
-    }
-}
-
-/// Tells the agent whether the disk of the container engine has room, now and after each change, until the agent ends.
-pub(crate) async fn report_engine_room(mut room: watch::Receiver<bool>, agent: AgentHandle) {
-    loop {
-        let event = RuntimeEvent::EngineDisk { has_room: *room.borrow_and_update() };
-        if agent.send_event(agent::Event::Runtime(event)).await.is_err() || room.changed().await.is_err() {
-            return;
-        }
     }
 }
 
@@ -100,7 +140,7 @@ pub(crate) async fn report_gpus(mut gpus: watch::Receiver<Vec<Device>>, agent: A
 /// Returns the driver for components alone, or with one for containers, if the configuration lists [`RUNTIME`].
 ///
 /// # Errors
-/// If there is no working container engine or cluster.
+/// If there is no working cluster. Docker or Podman may come later.
 pub(crate) async fn add_driver(
     components: Arc<dyn Driver>,
     config: &Config,
@@ -111,7 +151,7 @@ pub(crate) async fn add_driver(
     Environment { network, library }: Environment,
 ) -> anyhow::Result<Runtimes> {
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
-        return Ok(Runtimes { driver: components, cluster: None, gpus: None, engine_room: None });
+        return Ok(Runtimes { driver: components, cluster: None, gpus: None, engine: None });
     }
     let (owner, clock) = (signer.id().to_string(), Arc::clone(clock));
     let clock: runtime::Clock = Arc::new(move || clock.read().0);
@@ -123,7 +163,7 @@ pub(crate) async fn add_driver(
         let containers = containers.await.context(unusable)?.with_longest_grace(grace);
         let containers = Arc::new(containers.with_library(library).with_images(images));
         let driver = Arc::new(Drivers { components, containers: Arc::clone(&containers) as _ });
-        return Ok(Runtimes { driver, cluster: Some(containers), gpus: None, engine_room: None });
+        return Ok(Runtimes { driver, cluster: Some(containers), gpus: None, engine: None });
     }
     let settings = ContainersConfig {
         owner,
@@ -137,14 +177,17 @@ pub(crate) async fn add_driver(
         clock: Some(clock),
         network,
     };
-    let containers = Containers::connect(settings, events).await.context(unusable)?.with_library(library);
+    let containers = Containers::disconnected(settings, events).await.context(unusable)?.with_library(library);
     let config::Runtime { max_image_gib, docker_stats, cdi_dirs, check_gpus_every, .. } = &config.runtime;
     let containers = containers.with_image_limit(max_image_gib.saturating_mul(1 << 30)).with_statistics(*docker_stats);
     let containers = containers.with_longest_grace(grace).with_disk_floor(engine_floor(config));
+    let containers = containers.with_sudo(config.runtime.sudo);
+    let mut verdict = containers.watch_engine(oci_runtime(config));
+    drop(tokio::time::timeout(FIRST_TRIAL_GRACE, verdict.wait_for(Option::is_some)).await);
     let containers = containers.with_gpus(cdi_dirs.clone(), check_gpus_every.to_std().max(LEAST_GPU_INTERVAL)).await;
-    let (gpus, engine_room) = (Some(containers.gpus()), Some(containers.has_room()));
+    let (gpus, engine) = (Some(containers.gpus()), Some(EngineReports { has_room: containers.has_room(), verdict }));
     let driver = Arc::new(Drivers { components, containers: Arc::new(containers) });
-    Ok(Runtimes { driver, cluster: None, gpus, engine_room })
+    Ok(Runtimes { driver, cluster: None, gpus, engine })
 }
 
 /// Connects to a Kubernetes cluster.

@@ -143,8 +143,8 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
     if let Some(gpus) = machine.gpus.clone() {
         node.spawn(containers::report_gpus(gpus, agent()));
     }
-    if let Some(room) = machine.engine_room.clone() {
-        node.spawn(containers::report_engine_room(room, agent()));
+    if let Some(engine) = machine.engine.clone() {
+        node.spawn(engine.forward(agent()));
     }
     node.spawn(node.jobs.clone().clean());
     node.spawn(Arc::clone(&machine.bundles).clean_regularly(agent()));

@@ -183,6 +183,7 @@ fn begin(
     }
     // Not defaults: an upgrade must neither take a port nor open one to the internet.
     config.transport.port_443 = config.role == Role::Supernode && listening::is_https_free();
+    config.runtime.sudo = true;
     config.transport.map_ports = config.role == Role::Supernode || matches!(domain, Domain::Found(_));
     let Programs { runtimes, containers, gpus } = programs;
     config.runtime.containers = containers;

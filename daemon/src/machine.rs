@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 
 use crate::{
     cluster::{self, Provider},
-    containers::{self, Environment},
+    containers::{self, EngineReports, Environment},
     customers::Buyers,
     node::{MIB, Platform, transport_config},
     storage,
@@ -48,8 +48,8 @@ pub(crate) struct Machine {
     pub(crate) metrics: Metrics,
     /// The GPUs that containers can have, if they run on this machine.
     pub(crate) gpus: Option<tokio::sync::watch::Receiver<Vec<rear_proto::gpu::Device>>>,
-    /// Whether the disk of their engine has room.
-    pub(crate) engine_room: Option<tokio::sync::watch::Receiver<bool>>,
+    /// Their engine.
+    pub(crate) engine: Option<EngineReports>,
 }
 
 /// Opens the platform, and completes the configuration with facts of the machine.
@@ -72,9 +72,10 @@ pub(crate) async fn open(
     let components = components.with_network(Arc::new(network.clone())).with_customers(Arc::new(buyers.clone()));
     let components = Arc::new(components.with_library(Arc::new(workload_library.clone())));
     let environment = Environment { network: Arc::new(network.clone()), library: Arc::new(workload_library.clone()) };
-    let containers::Runtimes { driver, cluster, gpus, engine_room } =
+    let containers::Runtimes { driver, cluster, gpus, engine } =
         containers::add_driver(components, config, data, &signer, &run.clock, events, environment).await?;
     config.rear.gpus = Some(gpus.as_ref().map(|gpus| gpus.borrow().clone()).unwrap_or_default());
+    config.rear.engine = engine.as_ref().map(EngineReports::state);
     config.rear.restore = data.last_restore();
     containers::announce_abilities(config, cluster.as_deref());
     if config.name.is_empty() {
@@ -94,7 +95,7 @@ pub(crate) async fn open(
 
     let bundles = Arc::new(Bundles::new(data.bundles()).with_floor(floor));
     let machine =
-        Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, buyers, metrics, gpus, engine_room };
+        Machine { clock: Arc::clone(&run.clock), cache, bundles, workload_library, buyers, metrics, gpus, engine };
     let platform = Platform {
         signer,
         run,

@@ -179,7 +179,7 @@ impl RunningNode {
                 handle.clone(),
                 agent_handle.clone(),
                 Arc::clone(&driver),
-                Arc::new(Stored { components: platform.modules, bundles: platform.bundles }),
+                Arc::new(Stored { components: platform.modules, bundles: Arc::clone(&platform.bundles) }),
                 Arc::clone(&accounts),
                 tasks.clone(),
                 config.runtime.max_module_mib.saturating_mul(MIB),
@@ -202,7 +202,15 @@ impl RunningNode {
 
             let gateway = GatewayIdentity::default();
             let library = platform.library.map(|store| {
-                Library::new(store, agent_handle.clone(), handle.clone(), Arc::clone(&run.clock), gateway.clone())
+                let bundles = Box::new(move |digest: &_| platform.bundles.load(digest));
+                Library::new(
+                    store,
+                    agent_handle.clone(),
+                    handle.clone(),
+                    Arc::clone(&run.clock),
+                    gateway.clone(),
+                    bundles,
+                )
             });
             let executors = Executors {
                 net: net.clone(),

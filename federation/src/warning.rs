@@ -74,6 +74,8 @@ kinds! {
     Silence = "silence", stops_work: false;
     /// Kept data is overdue, has no known owner, or exceeds its limits.
     Data = "data", stops_work: false;
+    /// The container engine is missing, or has failed its trial.
+    Engine = "engine", stops_work: true;
     /// A GPU is faulty, or an offer has GPUs that the machine can't supply.
     Gpus = "gpus", stops_work: false;
     /// Files of the data directory were damaged or missing.

@@ -10,7 +10,7 @@
 //! available; `take` frees them if it needs their room.
 
 mod devices;
-mod engine_disk;
+mod engine;
 mod storage;
 mod unused;
 
@@ -66,8 +66,7 @@ pub(crate) struct Capacity {
     devices: Option<Vec<Device>>,
     /// Whether nothing is offered for now, not even to this node's own intents.
     draining: bool,
-    /// Whether the disk of the container engine is below its floor, so that offers with containers pause.
-    is_engine_full: bool,
+    engine: engine::Engine,
     /// Recently freed allocations, oldest first; only for display.
     released: VecDeque<Allocation>,
     released_shown: usize,
@@ -187,7 +186,7 @@ impl Capacity {
             kept_storage: config.kept_storage.min(100),
             devices: config.gpus.clone(),
             draining: false,
-            is_engine_full: false,
+            engine: engine::Engine { state: config.engine.clone(), is_full: false },
             released: VecDeque::new(),
             released_shown: config.released_shown,
             epoch: Epoch::default(),
@@ -199,10 +198,13 @@ impl Capacity {
     /// Returns the current state of an own flavour, if it is offered.
     pub(crate) fn flavour(&self, id: &FlavourId) -> Option<Flavour> {
         let flavour = self.unpaused(id)?;
-        if self.is_paused(id) { self.paused(flavour) } else { Some(flavour) }
+        match self.pause_of(id) {
+            Some(pause) => self.paused(flavour, pause),
+            None => Some(flavour),
+        }
     }
 
-    /// Returns the same as if the disk had room.
+    /// Returns the same as if the container engine had no problem.
     fn unpaused(&self, id: &FlavourId) -> Option<Flavour> {
         let own = self.own.get(id).filter(|own| !own.withdrawn && !self.draining)?;
         let Some(devices) = self.devices_for(&own.offer) else {
@@ -349,8 +351,8 @@ impl Capacity {
             Some(old) => return repeated_grant(old, flavour, &part, consumer),
             None => None,
         };
-        if kept.is_none() && self.is_paused(&flavour) {
-            return Err(Refusal::new(Code::Unavailable, format!("flavour {flavour}: its disk is nearly full")));
+        if kept.is_none() {
+            self.check_engine(&flavour, &part)?;
         }
         let offered = self
             .unpaused(&flavour)
@@ -600,7 +602,7 @@ impl Capacity {
         }
         if let Some(flavour) = self.flavour(&id) {
             cx.emit(Effect::Discovery(ToDiscovery::OwnChanged(Box::new(flavour))));
-        } else if self.is_paused(&id) || self.own.get(&id).is_some_and(|own| own.offer.needs_devices()) {
+        } else if self.pause_of(&id).is_some() || self.own.get(&id).is_some_and(|own| own.offer.needs_devices()) {
             cx.emit(Effect::Discovery(ToDiscovery::OwnGone(id)));
         }
     }

@@ -1,6 +1,7 @@
 //! Settings of the REAR Manager.
 
 use kernel::{Key, Span};
+use manager_messages::EngineState;
 use rear_proto::gpu::Device;
 use serde::{Deserialize, Serialize};
 
@@ -58,6 +59,9 @@ kernel::settings! {
         /// The GPUs of this machine at the start; `None` to believe the offers, as simulations do.
         #[serde(skip)]
         pub gpus: Option<Vec<Device>>,
+        /// The state of the container engine at the start; `None` if the node doesn't use Docker or Podman.
+        #[serde(skip)]
+        pub engine: Option<EngineState>,
         /// Whether data may become overdue; by default, only while the time for keeping it is the usual one.
         #[serde(skip)]
         pub overdue: Option<bool>,
@@ -97,6 +101,7 @@ impl Default for Config {
             rating_kept_every: Span::secs(60),
             offers: Vec::new(),
             gpus: None,
+            engine: None,
             overdue: None,
             restore: None,
         }

@@ -39,6 +39,7 @@ pub use allocation::{Allocation, Custody, Expiry, KeptData, Role, Status};
 pub use capacity::{Account, Excess, configured_offers};
 pub use config::{Config, Weights};
 pub use manager::Manager;
+pub use manager_messages::EngineState;
 pub use messages::{Effect, Input};
 pub use rank::{Ranked, Why};
 pub use rating::Rating;

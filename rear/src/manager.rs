@@ -345,9 +345,10 @@ impl kernel::Manager for Manager {
             }
             Input::Storage { ok } => self.disk_changed(cx, ok),
             Input::EngineDisk { has_room } => {
-                self.capacity.engine_disk_changed(cx, has_room);
+                self.capacity.change_engine(cx, |engine| engine.is_full = !has_room);
                 self.disk_changed(cx, has_room);
             }
+            Input::Engine(state) => self.capacity.change_engine(cx, |engine| engine.state = Some(state)),
             Input::Gpus(devices) => self.gpus_found(cx, devices),
 
             Input::Named { domain, addresses } => self.capacity.name(cx, domain, addresses),

@@ -1,7 +1,7 @@
 //! Inputs and effects of the REAR Manager.
 
 use kernel::{AllocationId, ContractId, FlavourId, Key, NodeId, Resources, Span, Ticket};
-use manager_messages::{ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
+use manager_messages::{EngineState, ToContract, ToDiscovery, ToOrchestrator, ToRear, ToVfabric};
 use rear_proto::{
     Mode, Refusal, Row, Trace, flavour::Domain, gpu::Device, price::Rate, story::Action, unused::UnusedSale,
 };
@@ -87,6 +87,8 @@ pub enum Input {
     },
     /// The disk of the container engine has fallen below its floor, or has room again.
     EngineDisk { has_room: bool },
+    /// The state of the container engine has changed.
+    Engine(EngineState),
     /// The GPUs of this machine were checked.
     Gpus(Vec<Device>),
     // -- from other parties -----------------------------------------------------------------------------

@@ -3,7 +3,7 @@
 
 mod consume;
 mod custody;
-mod engine_disk;
+mod engine;
 mod gpus;
 mod operator_orders;
 mod paths;

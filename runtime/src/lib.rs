@@ -14,15 +14,16 @@
 mod drivers;
 
 pub use containers::{
-    COPIED, Containers, ContainersConfig, DiskFloor, DiskSpace, EngineError, EngineFacts, EngineProblem, check_engine,
-    command_client, create_image, describe_engine, find_engine, find_gpus, image_ids, judge_engine, open_engine,
-    registry_of, remove_containers, remove_image, serve_sockets, start_remedy,
+    COPIED, Containers, ContainersConfig, DiskFloor, DiskSpace, EngineError, EngineFacts, EngineProblem, Isolation,
+    TRIAL_ARGS, TrialFailure, TrialStep, Verdict, check_engine, command_client, create_image, describe_engine,
+    find_engine, find_gpus, image_ids, judge_engine, native_hosts, open_engine, registry_of, remove_containers,
+    remove_image, serve_sockets, serve_trial, start_remedy, try_engine,
 };
 pub use driver::data::{
     BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions,
 };
 pub use driver::datagrams::Senders;
-pub use driver::library::{Library, NoLibrary, StoredImage};
+pub use driver::library::{Library, NoLibrary, RegistryAccess, StoredImage};
 pub use driver::logs::{Clock, LogChunk, LogLine, LogStream};
 pub use driver::network::{Isolated, MorePorts, Name, NamedPort, Names, Network};
 pub use driver::pod::{GpuKind, Place, PodSpec, Pull};

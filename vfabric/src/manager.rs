@@ -203,7 +203,7 @@ impl kernel::Manager for Manager {
             Input::Runtime(RuntimeEvent::Data { instance, report }) => self.data_reported(cx, &instance, report),
             Input::Runtime(RuntimeEvent::Stored { instances }) => self.adopt_unknown(cx, instances),
             Input::Runtime(RuntimeEvent::LogsRead { inquiry, lines, next }) => self.logs_read(cx, inquiry, lines, next),
-            Input::Runtime(RuntimeEvent::EngineDisk { .. }) => {}
+            Input::Runtime(RuntimeEvent::EngineDisk { .. } | RuntimeEvent::Engine(_)) => {}
             Input::Exposed { request, port, url } => self.exposed(cx, request, port, url),
         }
     }

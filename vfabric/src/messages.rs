@@ -10,7 +10,7 @@ use rear_proto::{
     workload::{LogLine, Status, Workload},
 };
 
-pub use manager_messages::Keep;
+pub use manager_messages::{EngineState, Keep};
 
 /// The time of the present input, and its effects so far.
 pub(crate) type Context<'a> = kernel::Context<'a, Effect>;
@@ -163,6 +163,8 @@ pub enum RuntimeEvent {
     },
     /// The disk of the container engine has fallen below its floor, or has room again. The agent passes this to REAR.
     EngineDisk { has_room: bool },
+    /// The state of the container engine has changed. The agent passes this to REAR.
+    Engine(EngineState),
 }
 
 /// A command for the runtime.

@@ -5,9 +5,10 @@ use daemon_files::config::RUNTIME;
 use daemon_http::problem::Problem;
 use kernel::Time;
 use orchestrator::{
-    intent::{Component, DEFAULT_WAIT, Image, Intent},
-    survey::without_worker,
+    intent::{Component, DEFAULT_WAIT, Image, Intent, rebuild_remedy},
+    survey::{Access, Provider, without_worker},
 };
+use rear::EngineState;
 use rear_proto::{
     Flavour, Selector,
     flavour::Kind,
@@ -27,7 +28,45 @@ pub(super) async fn check_images(state: &State, intent: &Intent) -> Result<(), P
             return Err(Problem::not_found(text));
         }
     }
-    check_runtimes(state, intent).await
+    check_runtimes(state, intent).await?;
+    check_architectures(state, intent).await
+}
+
+/// Rejects a new intent if all providers have the wrong architecture for one of its images, unless the user has asked it to wait longer.
+async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Problem> {
+    let is_free = |it: &Component| intent.architectures(&it.workload.name).is_empty();
+    let name = intent.name.clone();
+    if intent.wait.is_some_and(|wait| wait > DEFAULT_WAIT)
+        || intent.workloads.iter().all(is_free)
+        || state.0.agent.read(move |managers, _| managers.orchestrator.has_containers(&name)).await?
+    {
+        return Ok(());
+    }
+    let known = state.0.agent.read(daemon_views::survey::providers).await?;
+    if unsuitable(intent, &architectures(&known)).is_none() {
+        return Ok(());
+    }
+    let providers = survey::take(state).await?;
+    let may_return = providers.iter().any(|it| matches!(it.access, Access::Offline | Access::Draining));
+    let offered = architectures(&providers);
+    let Some(((name, needed), offered)) = unsuitable(intent, &offered).zip(offered.first()).filter(|_| !may_return)
+    else {
+        return Ok(());
+    };
+    let (remedy, needed) = (rebuild_remedy(needed, offered), needed.join(" or "));
+    Err(Problem::malformed(format!("the image of '{name}' is built for {needed}, which no known node has: {remedy}")))
+}
+
+/// Returns the architectures of the offers for containers.
+fn architectures(providers: &[Provider]) -> Vec<&str> {
+    let offers = providers.iter().flat_map(|it| &it.offers).filter(|offer| runs(&offer.flavour, RUNTIME));
+    offers.filter_map(|offer| offer.flavour.kind.architecture()).collect()
+}
+
+/// Returns a workload that none of these architectures can run, and those that can.
+fn unsuitable<'a>(intent: &'a Intent, offered: &[&str]) -> Option<(&'a str, &'a [String])> {
+    let mut needs = intent.workloads.iter().map(|it| (&*it.workload.name, intent.architectures(&it.workload.name)));
+    needs.find(|(_, needed)| !needed.is_empty() && !needed.iter().any(|it| offered.contains(&it.as_str())))
 }
 
 /// Rejects container images if neither a known offer nor a queried node can run containers. A job can wait for any other node.
@@ -50,6 +89,15 @@ pub(super) async fn check_runtimes(state: &State, intent: &Intent) -> Result<(),
         return Ok(());
     }
     let name = &container.name;
+    match state.0.agent.read(|managers, _| managers.rear.engine().cloned()).await? {
+        Some(EngineState::Testing) => return Ok(()),
+        Some(EngineState::Unusable { cause, remedy }) => {
+            return Err(Problem::malformed(format!(
+                "workload '{name}' has an 'image', but no known node can run containers. On this node: {cause}: {remedy}"
+            )));
+        }
+        Some(EngineState::Ready { .. }) | None => {}
+    }
     Err(Problem::malformed(format!(
         "workload '{name}' has an 'image', but no known node can run containers: run `tombolo init --runtime \
          docker` at a node and restart it, or build a WebAssembly component and set 'wasm' to its file"

@@ -74,6 +74,12 @@ pub struct Status {
     /// The GPUs that its container engine can give to workloads.
     #[serde(default)]
     pub gpus: Vec<Gpu>,
+    /// The state of Docker or Podman, if the node uses one of them: `testing`, `ready` or `unusable`.
+    #[serde(default)]
+    pub engine: Option<EnumValue>,
+    /// How a ready engine isolates the containers of other domains, as a text for people.
+    #[serde(default)]
+    pub isolation: Option<String>,
     /// Number of its starts.
     pub starts: u32,
     /// Number of requests refused because of overload.
@@ -145,7 +151,7 @@ pub struct DuplicateNode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Warning {
     /// `removed`, `duplicate-key`, `issuers`, `certificate`, `clock`, `replication`, `disk`, `draining`, `connections`,
-    /// `supernodes`, `partners`, `intents`, `schedules`, `silence`, `data`, `repaired` or `gpus`.
+    /// `supernodes`, `partners`, `intents`, `schedules`, `silence`, `data`, `repaired`, `engine` or `gpus`.
     pub kind: EnumValue,
     /// The problem.
     pub text: String,

@@ -58,6 +58,12 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         let (name, standing) = (managers.orchestrator.name(&id)?.to_owned(), managers.orchestrator.standing(&id)?);
         Some(schema::UnfinishedJob { id, name, state: standing.condition.name().into(), problem: standing.problem })
     };
+    let (engine, isolation) = match managers.rear.engine() {
+        None => (None, None),
+        Some(rear::EngineState::Testing) => (Some("testing".into()), None),
+        Some(rear::EngineState::Ready { isolation }) => (Some("ready".into()), Some(isolation.clone())),
+        Some(rear::EngineState::Unusable { .. }) => (Some("unusable".into()), None),
+    };
     small([schema::Status {
         id: host.id,
         name: managers.federation.name(&host.id).map(str::to_owned),
@@ -83,6 +89,8 @@ pub fn status(managers: &Managers, now: Time, host: &Host) -> Render<[schema::St
         kept: managers.rear.kept().count(),
         kept_bytes: managers.rear.kept().filter_map(|it| it.kept).fold(0, |sum, it| it.bytes.saturating_add(sum)),
         gpus: crate::gpus::gpus(managers),
+        engine,
+        isolation,
         starts: host.starts,
         refused_requests: host.refused_requests,
         turned_away: host.refused_requests,

@@ -38,13 +38,18 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     };
     let is_full = managers.network.routers().any(|router| router.streams >= router.max_streams);
     let warnings = membership.chain((!managers.contract.has_disk_space()).then(disk));
-    let warnings = warnings.chain(managers.rear.is_engine_full().then(engine));
+    let warnings = warnings.chain(managers.rear.is_engine_full().then(engine)).chain(unusable_engine(managers));
     let warnings = warnings.chain(managers.rear.is_draining().then(drain)).chain(is_full.then(full));
     let warnings = warnings.chain(crate::kept::warnings(managers, now));
     let warnings =
         warnings.chain(supernode(managers, now)).chain(partners(managers, now)).chain(crate::gpus::warnings(managers));
     let of_intents = intents(managers, now).into_iter().chain(schedules(managers)).chain(silence(managers, now));
     warnings.chain(of_intents).chain(data_at_risk(managers, now)).collect()
+}
+
+fn unusable_engine(managers: &Managers) -> Option<Warning> {
+    let rear::EngineState::Unusable { cause, remedy } = managers.rear.engine()? else { return None };
+    Some(Warning::new(WarningKind::Engine, format!("this node offers no containers: {cause}"), remedy))
 }
 
 /// Returns the warnings about the data that this node's intents have at providers.

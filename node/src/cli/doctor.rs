@@ -40,6 +40,7 @@ pub(crate) struct DoctorArgs {
 /// Runs all checks.
 async fn all(global: &Global) -> Vec<Check> {
     let (mut checks, config) = machine::checks(global);
+    checks.extend(engine::checks(config.as_ref()).await);
     let (of_engine, of_gpus, of_cluster, of_daemon) = tokio::join!(
         engine_disk::checks(config.as_ref()),
         gpus::devices(config.as_ref()),

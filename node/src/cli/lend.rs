@@ -14,6 +14,7 @@ use daemon::{
     data_dir::DataDir,
     measure,
 };
+use federation::WarningKind;
 use kernel::Span;
 use rear_proto::{Kind, limits, price::Rate};
 
@@ -136,6 +137,12 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
             node.place_of_supernode()
         );
     }
+    if is_this_machine {
+        node.await_trial().await?;
+        for warning in node.status.warnings.iter().filter(|warning| warning.kind == WarningKind::Engine.name()) {
+            terminal::eprint_line(&format!("note: {}: {}", warning.text.cell(), warning.remedy.cell()));
+        }
+    }
     let body = LoanBody { node: args.node.clone(), to: args.to.clone(), limit, ttl: Some(args.ttl) };
     let response = node.client()?.post("/v1/loans", &body).await?;
     if global.json() {
@@ -144,7 +151,8 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     let lent: Lent = response::read(&response)?;
     let config = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config);
     let command = global.command(&format!("tombolo lend{}", option("--node", args.node.as_deref())));
-    for (label, text) in terms::describe(&lent, config.as_ref(), &command, args.to.is_some()) {
+    let isolation = node.status.isolation.as_deref().filter(|_| is_this_machine);
+    for (label, text) in terms::describe(&lent, config.as_ref(), isolation, &command, args.to.is_some()) {
         setup::print_fact(label, &text);
     }
     print_invitation(lent, args.ttl)
@@ -172,14 +180,17 @@ async fn offer_machine(settings: &mut Settings, data: &DataDir, client: &Client)
         return Ok(());
     }
     let engine = runtime::check_engine().await;
-    if let Err(problem) = &engine {
+    // A daemon that is configured for containers reports its own problem.
+    if let Err(problem) = &engine
+        && !runs_containers(&config)
+    {
         terminal::eprint_line(&format!("note: borrowers can't run containers: {problem}. Then repeat this command"));
     }
     let flavours: Vec<Flavour> = client.read("/v1/flavours").await?;
     let has_offer = flavours.iter().any(|flavour| flavour.characteristics.runtimes.is_some())
         || config.offer.iter().any(|offer| matches!(offer.kind, Kind::K8Slice(_)));
     if !has_offer {
-        let programs = setup::programs(engine.is_ok(), &config).await;
+        let programs = setup::programs(engine.is_ok() || runs_containers(&config), &config).await;
         let machine = measure::machine(data.path(), programs.engine_free().await)?;
         let offers = machine.offers(&programs.runtimes, &programs.gpus);
         settings.change("offer", |text| with_offers(text, &offers))?;

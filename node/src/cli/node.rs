@@ -27,7 +27,7 @@ use rear_proto::{
     flavour::Party,
     membership::{Role, Token},
 };
-use runtime::{EngineError, MachineGpus};
+use runtime::{MachineGpus, TrialStep};
 use serde_json::json;
 
 use super::{
@@ -150,9 +150,10 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
     if !is_chosen {
         runtimes.insert(RuntimeArg::Wasm);
     }
-    let engine = runtime::check_engine().await;
     let wants_engine = !is_chosen && role != Some(Role::Catalogue);
-    if wants_engine && engine.is_ok() {
+    let needs_trial = wants_engine || runtimes.contains(&RuntimeArg::Docker);
+    let trial = if needs_trial { Some(containers::try_engine(&Config::default()).await) } else { None };
+    if matches!(trial, Some(Ok(_))) {
         runtimes.insert(RuntimeArg::Docker);
     }
     let in_cluster = runtimes.contains(&RuntimeArg::Kubernetes);
@@ -204,22 +205,24 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
         terminal::print_line(&format!("offers  {amounts}; change it in the configuration"))?;
     }
     print_gpus(&gpus, created.offered.is_some())?;
-    match engine {
-        Ok(engine) if in_engine => {
+    match trial {
+        Some(Ok(_)) => {
+            let engine = runtime::find_engine()?;
             terminal::print_line(&format!("runs    containers, too, with the engine at {}", engine.display()))?;
             if runtime::describe_engine().await.is_some_and(|facts| !facts.is_rootless) {
                 terminal::print_line(&format!("        {}", super::doctor::engine_disk::ROOT))?;
             }
         }
-        // The node would not start.
-        Err(problem) if in_engine => terminal::eprint_line(&format!("before the node can start: {problem}")),
-        Err(problem @ (EngineError::Unusable { .. } | EngineError::Remote(_))) if wants_engine => {
+        Some(Err(problem)) if in_engine => {
+            terminal::eprint_line(&format!("note: this node can't offer containers yet: {problem}"))
+        }
+        Some(Err(problem)) if problem.step != TrialStep::Search => {
             let command = global.command("tombolo init --runtime docker");
             terminal::eprint_line(&format!(
                 "note: this node runs no containers: {problem}. Then `{command}` adds them"
             ));
         }
-        Ok(_) | Err(_) => {}
+        Some(Err(_)) | None => {}
     }
     if data.path() == std::path::Path::new(daemon::system::DATA) {
         return Ok(()); // `init --system` starts the service.
@@ -250,7 +253,7 @@ pub(super) fn note_gpu_problems(MachineGpus { devices, problems }: &MachineGpus)
 
 /// Adds containers to an existing node.
 async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
-    runtime::check_engine().await?;
+    containers::try_engine(&Config::default()).await?;
     let is_new = init::add_containers(data)?;
     let text =
         if is_new { "this node will run containers after a restart" } else { "this node already runs containers" };

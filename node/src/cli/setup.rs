@@ -1,6 +1,6 @@
 //! Provides the node that `lend` and `join` need: creates it, starts it, and changes its configuration.
 
-use std::{fs, net::IpAddr, path::PathBuf};
+use std::{fs, net::IpAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context as _;
 use clap::Args;
@@ -22,6 +22,9 @@ use super::{
     client::Client,
     domain, node, system, terminal,
 };
+
+/// Time between two questions about a trial, which only outlasts the start of a daemon on a slow machine.
+const TRIAL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Settings for a node that the command creates.
 #[derive(Debug, Args)]
@@ -106,6 +109,19 @@ impl<'a> ReadyNode<'a> {
         }
     }
 
+    /// Waits until the daemon has tested its container engine, which it does within a deadline.
+    pub(super) async fn await_trial(&mut self) -> anyhow::Result<()> {
+        let is_testing = |status: &Status| status.engine.as_deref() == Some("testing");
+        if is_testing(&self.status) {
+            print_fact("waits", "for the daemon to test the container engine");
+        }
+        while is_testing(&self.status) {
+            tokio::time::sleep(TRIAL_INTERVAL).await;
+            self.status = status(self.global).await?;
+        }
+        Ok(())
+    }
+
     /// Stores changed settings, and restarts the daemon for them. Then tells how the daemon runs, if this command has started it.
     pub(super) async fn apply(&mut self, settings: Option<Settings>) -> anyhow::Result<()> {
         if let (Some(data), Some(settings)) =
@@ -133,7 +149,7 @@ async fn status(global: &Global) -> anyhow::Result<Status> {
 }
 
 async fn create(global: &Global, data: &DataDir, new: &NewNode, domain: Domain, offers: bool) -> anyhow::Result<()> {
-    // A node without offers needs no engine, and would not start while that is down.
+    // A node without offers needs no engine. The daemon runs the trial.
     let has_engine = offers && runtime::check_engine().await.is_ok();
     let created = init::init(data, domain, None, offers, programs(has_engine, &Config::default()).await).await?;
     print_fact("node", &format!("created in {}, in domain {}", data.path().display(), created.domain.name.cell()));

@@ -9,6 +9,7 @@
 //! - `offers.rs`: searches, and how orders are routed
 //! - `buying.rs`: orders and bought contracts
 //! - `data.rs`: data that outlasts a workload
+//! - `engine.rs`: the state of the container engine
 //!
 //! Types that the host of an agent also sees are in [`rear_proto::local`].
 
@@ -16,6 +17,7 @@ mod buying;
 mod contract;
 mod data;
 mod discovery;
+mod engine;
 mod federation;
 mod network;
 mod offers;
@@ -28,6 +30,7 @@ pub use buying::{BoughtContract, FoundContract, OrderPlan};
 pub use contract::ToContract;
 pub use data::{DataPlace, DataTerms, Keep, LeftData, RemoteData};
 pub use discovery::ToDiscovery;
+pub use engine::EngineState;
 pub use federation::ToFederation;
 pub use network::ToNetwork;
 pub use offers::{NextHop, OfferQuery, OrderRoute, PeerOutcome};

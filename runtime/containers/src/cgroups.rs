@@ -1,13 +1,73 @@
-//! The counters of a container from its control groups, for an engine that has no statistics of it.
+//! Reads the control groups of containers: their limits, and the counters for which an engine has no statistics.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use driver::spec::Limits;
 use rear_proto::pod::ContainerUsage;
+use serde::{Deserialize, Serialize};
 
 const ROOT: &str = "/sys/fs/cgroup";
 /// Most folders between the root and a container's group. A Docker without root has four.
 const DEPTH: usize = 8;
+
+/// The limits that the kernel applies to a group; `None` for those that are absent or hidden.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct AppliedLimits {
+    memory_bytes: Option<u64>,
+    cpu_millis: Option<u64>,
+    processes: Option<u64>,
+}
+
+impl AppliedLimits {
+    /// Reads them from the group that `locate` finds in each hierarchy.
+    fn read(root: &Path, locate: impl Fn(&Path) -> Option<PathBuf>) -> Self {
+        let word = |file: &str, position: usize| -> Option<u64> {
+            let hierarchy = if is_unified(root) { root.to_owned() } else { root.join(file.split('.').next()?) };
+            fs::read_to_string(locate(&hierarchy)?.join(file)).ok()?.split_whitespace().nth(position)?.parse().ok()
+        };
+        let (memory_bytes, quota, period) = if is_unified(root) {
+            (word("memory.max", 0), word("cpu.max", 0), word("cpu.max", 1))
+        } else {
+            (word("memory.limit_in_bytes", 0), word("cpu.cfs_quota_us", 0), word("cpu.cfs_period_us", 0))
+        };
+        let cpu_millis = quota.and_then(|quota| quota.saturating_mul(1000).checked_div(period?));
+        Self { memory_bytes, cpu_millis, processes: word("pids.max", 0) }
+    }
+
+    /// Names the resources of which the group can use more than it should.
+    pub(super) fn missing(self, wanted: Limits) -> Vec<&'static str> {
+        let all = [
+            ("memory", self.memory_bytes.is_some_and(|bytes| bytes <= wanted.memory_bytes)),
+            ("CPU", self.cpu_millis.is_some_and(|millis| millis <= wanted.cpu_millis)),
+            ("processes", self.processes.is_some()),
+        ];
+        all.into_iter().filter(|(_, is_applied)| !is_applied).map(|(name, _)| name).collect()
+    }
+}
+
+/// Returns the limits of the container in which this process runs.
+pub(super) fn own_limits() -> AppliedLimits {
+    AppliedLimits::read(Path::new(ROOT), |hierarchy| Some(hierarchy.to_owned()))
+}
+
+/// Returns the limits of a container by its id in the engine.
+pub(super) fn limits_of(id: &str) -> AppliedLimits {
+    AppliedLimits::read(Path::new(ROOT), |hierarchy| find(hierarchy, id))
+}
+
+/// Returns whether the machine has cgroup v2.
+pub(super) fn are_unified() -> bool {
+    is_unified(Path::new(ROOT))
+}
+
+/// Returns whether systemd lets this user set all limits.
+pub(super) fn are_delegated() -> bool {
+    let user = rustix::process::geteuid().as_raw();
+    let listed =
+        fs::read_to_string(format!("{ROOT}/user.slice/user-{user}.slice/user@{user}.service/cgroup.controllers"));
+    listed.is_ok_and(|all| ["cpu", "memory", "pids"].iter().all(|name| all.split_whitespace().any(|it| it == *name)))
+}
 
 /// Returns whether this process sees the groups of the whole machine; in a container, it sees only its own.
 pub(super) fn are_visible() -> bool {
@@ -100,6 +160,22 @@ mod tests {
             );
             assert_eq!(read(root.path(), "decaf"), None);
         }
+    }
+
+    #[test]
+    fn limits_count_only_if_the_kernel_has_them() {
+        let wanted = Limits { memory_bytes: 4096, cpu_millis: 500, storage_bytes: 0, wall: None };
+        let missing = |files: &[_]| AppliedLimits::read(tree(files).path(), |it| Some(it.to_owned())).missing(wanted);
+        let v2 =
+            |cpu| missing(&[("cgroup.controllers", ""), ("memory.max", "4096\n"), ("cpu.max", cpu), ("pids.max", "9")]);
+        assert!(v2("50000 100000\n").is_empty());
+        assert_eq!(v2("max 100000\n"), ["CPU"]);
+        let v1 = |memory, quota, processes| {
+            let cpu = [("cpu/cpu.cfs_quota_us", quota), ("cpu/cpu.cfs_period_us", "100000")];
+            missing(&[cpu, [("memory/memory.limit_in_bytes", memory), ("pids/pids.max", processes)]].concat())
+        };
+        assert!(v1("4096", "50000", "9").is_empty());
+        assert_eq!(v1("9223372036854771712", "-1", "max"), ["memory", "CPU", "processes"]);
     }
 
     #[test]

@@ -37,7 +37,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The disk of an engine. One that this process can't see always has room.
 pub(crate) struct Disk {
-    pub(crate) facts: EngineFacts,
+    facts: Mutex<EngineFacts>,
     floor: Mutex<DiskFloor>,
     accounts: Mutex<Accounts>,
     readings: watch::Sender<Reading>,
@@ -58,7 +58,18 @@ struct Reading {
 impl Disk {
     pub(crate) fn new(facts: EngineFacts) -> Self {
         let (floor, has_room) = (Mutex::new(DiskFloor::Fixed(0)), watch::Sender::new(true));
+        let facts = Mutex::new(facts);
         Self { facts, floor, accounts: Mutex::default(), readings: watch::Sender::default(), has_room, since: now() }
+    }
+
+    pub(crate) fn facts(&self) -> EngineFacts {
+        lock(&self.facts).clone()
+    }
+
+    /// Replaces the facts: the engine may have moved to another disk.
+    pub(crate) fn learn(&self, facts: EngineFacts) {
+        *lock(&self.facts) = facts;
+        self.look();
     }
 
     /// Applies a floor from now on.
@@ -81,13 +92,13 @@ impl Disk {
 
     /// Returns the bytes that images and copies may still take.
     pub(crate) fn spare(&self) -> u64 {
-        self.facts.space().map_or(u64::MAX, |space| self.floor().spare(space))
+        self.facts().space().map_or(u64::MAX, |space| self.floor().spare(space))
     }
 
     /// Returns the same for the disk of another folder.
     pub(crate) fn spare_at(&self, folder: &Path) -> u64 {
         let Some(space) = DiskSpace::of(folder) else { return u64::MAX };
-        let is_same = self.facts.space().is_some_and(|own| own.size == space.size);
+        let is_same = self.facts().space().is_some_and(|own| own.size == space.size);
         match self.floor() {
             // An amount that suits the engine's disk may exceed the other one.
             DiskFloor::Fixed(_) if !is_same => DiskFloor::AtLeast(0).spare(space),
@@ -103,7 +114,7 @@ impl Disk {
     /// Notes a measurement of a pod, and returns the limit for which it must stop.
     fn judge(&self, id: &str, bytes: u64) -> Option<Excess> {
         // The stop of another pod may have made room since the last look.
-        let is_short = || self.facts.space().is_some_and(|space| space.free < self.floor().bytes(space));
+        let is_short = || self.facts().space().is_some_and(|space| space.free < self.floor().bytes(space));
         let is_pressing = self.readings.borrow().level == Level::Pressing && is_short();
         let mut accounts = self.accounts();
         accounts.measured(id, bytes, self.age());
@@ -112,7 +123,7 @@ impl Disk {
 
     /// Reads the free space, and returns whether there is no shortage.
     fn look(&self) -> bool {
-        let (before, space) = (*self.readings.borrow(), self.facts.space());
+        let (before, space) = (*self.readings.borrow(), self.facts().space());
         let level = space.map_or(Level::Room, |space| self.floor().next(before.level, space));
         let free = space.map_or(before.free, |space| space.free);
         let reading = Reading { level, free, taken: before.taken.saturating_add(before.free.saturating_sub(free)) };

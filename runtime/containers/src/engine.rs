@@ -3,8 +3,8 @@
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bollard::Docker;
@@ -15,18 +15,19 @@ use bollard::query_parameters::{
     CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, KillContainerOptionsBuilder,
     RemoveContainerOptionsBuilder, StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
+use driver::logs::lock;
 use futures::StreamExt as _;
 use jiff::Timestamp;
-use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
+use tokio::sync::watch;
 
-use super::cgroups;
 use super::disk::{Disk, EngineFacts};
-use super::errors::{NO_DEVICES, is_missing, unless_missing};
+use super::errors::{NO_DEVICES, is_missing, message, unless_missing};
 use super::finding;
 use super::images::Images;
 use super::labels::{GPUS, KEPT, OWNER, SPEC, WORKLOAD};
-use super::processors::Processors;
+use super::profile::Profile;
+use super::responses::read;
 use super::volumes::PlannedVolume;
 
 /// The start of the names of all containers, volumes and folders of pods.
@@ -35,8 +36,6 @@ pub(super) const NAME_PREFIX: &str = "tombolo-";
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Looks at a container before an engine that doesn't respond counts as lost.
 const LOOKS: u32 = 30;
-/// The first version of Docker that sets up the network of a container without starting itself again.
-const FAST_NETWORK: u32 = 28;
 
 /// An engine, as one node uses it.
 pub(super) struct Engine {
@@ -46,13 +45,28 @@ pub(super) struct Engine {
     pub(super) owner: String,
     /// The folder with the folders of all pods.
     pub(super) folder: PathBuf,
-    /// Whether it is Docker, and not Podman.
-    pub(super) is_docker: bool,
-    /// Whether each stop of a container has an event. Podman 4 can omit it.
-    pub(super) reports_stops: bool,
-    pub(super) processors: Processors,
-    /// Whether namespaces start without the engine's network ([`has_slow_network`]).
-    pub(super) skips_network: AtomicBool,
+    /// The socket at which it first responded. Another engine would lack the data of the pods.
+    socket: Arc<OnceLock<PathBuf>>,
+    profile: Mutex<Arc<Profile>>,
+    pub(super) admission: watch::Sender<Admission>,
+    /// Whether the operator wants the engine's statistics of all pods.
+    pub(super) wants_statistics: AtomicBool,
+    /// The configured folders with CDI files.
+    pub(super) cdi_dirs: OnceLock<Vec<PathBuf>>,
+    /// Whether set-user-ID programs work in the containers that want them.
+    pub(super) allows_sudo: AtomicBool,
+    /// The latest reason why a part of a pod didn't start. It may describe this machine, so customers must not see it.
+    last_failure: Mutex<Option<String>>,
+}
+
+/// The pods that may start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Admission {
+    /// The engine doesn't respond.
+    None,
+    /// Those that the node already had. Their owners must be able to reach their data.
+    Known,
+    All,
 }
 
 /// How a container ended.
@@ -65,22 +79,86 @@ pub(super) enum Exit {
 }
 
 impl Engine {
-    /// Connects to the engine behind a Unix socket; `folder` is for the driver's own files.
-    pub(super) async fn connect(socket: &Path, owner: String, folder: &Path) -> Result<Self, Error> {
-        let docker = finding::connect(socket).await?;
-        let info = docker.info().await?;
-        if let Some(problem) = finding::judge(&info) {
-            return Err(Error::DockerStreamError { error: problem.to_string() });
+    /// Returns an engine whose calls fail until it is [connected](Self::connect); `folder` is for the driver's own files.
+    pub(super) fn new(owner: String, folder: &Path) -> Result<Self, Error> {
+        let socket = Arc::default();
+        Ok(Self::with_client(finding::late_client(Arc::clone(&socket))?, socket, owner, folder))
+    }
+
+    /// Returns the same engine as another owner uses it.
+    pub(super) fn for_owner(&self, owner: String, folder: &Path) -> Self {
+        let engine = Self::with_client(self.docker.clone(), Arc::clone(&self.socket), owner, folder);
+        engine.wants_statistics.store(self.wants_statistics.load(Ordering::Relaxed), Ordering::Relaxed);
+        engine.learn(self.profile().info.clone());
+        engine
+    }
+
+    fn with_client(docker: Docker, socket: Arc<OnceLock<PathBuf>>, owner: String, folder: &Path) -> Self {
+        let disk = Arc::new(Disk::new(EngineFacts::default()));
+        Self {
+            images: Images::open(docker.clone(), Arc::clone(&disk), folder),
+            docker,
+            disk,
+            owner,
+            // Containers that keep their files are recognised by their mounts, among other things.
+            folder: folder.canonicalize().unwrap_or_else(|_| folder.to_owned()),
+            socket,
+            profile: Mutex::new(Arc::new(Profile::new(SystemInfo::default()))),
+            wants_statistics: AtomicBool::new(false),
+            admission: watch::Sender::new(Admission::None),
+            cdi_dirs: OnceLock::new(),
+            allows_sudo: AtomicBool::new(false),
+            last_failure: Mutex::default(),
         }
-        let disk = Arc::new(Disk::new(EngineFacts::read(&info)));
-        let images = Images::open(docker.clone(), Arc::clone(&disk), folder);
-        let skips_network = AtomicBool::new(has_slow_network(&info) && cgroups::are_visible());
-        // Containers that keep their files are recognised by their mounts, among other things.
-        let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
-        let is_docker = finding::is_docker(&info);
-        let reports_stops = is_docker || major_version(&info).is_none_or(|version| version > 4);
-        let processors = Processors::read(&info);
-        Ok(Self { docker, images, disk, owner, folder, is_docker, reports_stops, processors, skips_network })
+    }
+
+    /// Reads the profile of the engine behind a Unix socket. After the first success, all calls use that socket.
+    pub(super) async fn connect(&self, socket: &Path) -> Result<(), Error> {
+        self.learn(finding::info(socket).await?);
+        self.socket.get_or_init(|| socket.to_owned());
+        Ok(())
+    }
+
+    fn learn(&self, info: SystemInfo) {
+        self.disk.learn(EngineFacts::read(&info));
+        *lock(&self.profile) = Arc::new(Profile::new(info));
+    }
+
+    /// Runs once when the engine has responded, before any pod starts.
+    pub(super) async fn prepare(&self) {
+        if let Err(error) = self.remove_lone_folders().await {
+            tracing::warn!(%error, "cannot remove the files of earlier pods");
+        }
+        let facts = self.disk.facts();
+        if facts.space().is_none() {
+            let folder = facts.folder.display();
+            tracing::warn!("cannot measure the disk of the container engine at {folder}, so no floor protects it");
+        }
+    }
+
+    pub(super) fn socket(&self) -> Option<&Path> {
+        self.socket.get().map(PathBuf::as_path)
+    }
+
+    pub(super) fn profile(&self) -> Arc<Profile> {
+        Arc::clone(&lock(&self.profile))
+    }
+
+    /// Returns whether namespaces start without the engine's network.
+    pub(super) fn skips_network(&self) -> bool {
+        self.profile().can_skip_network && !self.wants_statistics.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn last_failure(&self) -> Option<String> {
+        lock(&self.last_failure).clone()
+    }
+
+    pub(super) fn record_failure(&self, text: String) {
+        *lock(&self.last_failure) = Some(text);
+    }
+
+    fn recorded<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
+        result.inspect_err(|error| self.record_failure(message(error)))
     }
 
     /// Returns the start of the names of a workload's containers and volumes. It is unique on this machine, also if
@@ -111,9 +189,9 @@ impl Engine {
         if let Err(error) = self.docker.create_container(Some(options.clone()), body.clone()).await {
             // An engine may lack the rights for the quotas of its file system.
             if body.host_config.as_mut().and_then(|host| host.storage_opt.take()).is_none() {
-                return Err(error);
+                return self.recorded(Err(error));
             }
-            self.docker.create_container(Some(options), body).await?;
+            self.recorded(self.docker.create_container(Some(options), body).await)?;
             tracing::warn!(name, %error, "the container engine has refused a quota for the layer of a container");
         }
         Ok(())
@@ -121,7 +199,7 @@ impl Engine {
 
     /// Starts a created container, and returns the time of that.
     pub(super) async fn start(&self, name: &str, needs_devices: bool) -> Result<Option<String>, Error> {
-        self.docker.start_container(name, None).await?;
+        self.recorded(self.docker.start_container(name, None).await)?;
         if needs_devices && !self.has_devices(name).await? {
             self.stop(name, Duration::ZERO).await?;
             return Err(Error::DockerStreamError { error: NO_DEVICES.to_owned() });
@@ -205,7 +283,8 @@ impl Engine {
     pub(super) async fn disk_use(&self, name: &str) -> Result<u64, Error> {
         let options = InspectContainerOptionsBuilder::default().size(true).build();
         let written = read(self.docker.inspect_container(name, Some(options)).await)?.size_rw;
-        Ok(written.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or_default())
+        let saved = self.saved(name).map_or(0, |saved| saved.bytes);
+        Ok(written.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or_default().saturating_add(saved))
     }
 
     /// Asks a container to stop, and kills it after the grace period.
@@ -223,7 +302,7 @@ impl Engine {
 
     /// Removes a container with its anonymous volumes, running or not.
     pub(super) async fn remove(&self, name: &str) -> Result<(), Error> {
-        if !self.is_docker {
+        if !self.profile().is_docker {
             // Podman would wait for the container's own grace period.
             let _ = self.stop(name, Duration::ZERO).await;
         }
@@ -240,14 +319,18 @@ impl Engine {
     pub(super) async fn create_volume(&self, id: &str, volume: &PlannedVolume, is_kept: bool) -> Result<(), Error> {
         let mut labels = self.labels(id, "");
         labels.extend(is_kept.then(|| (KEPT.to_owned(), String::new())));
-        let options = volume.options().into_iter().map(|(option, value)| (option.to_owned(), value)).collect();
+        let options = volume
+            .options(&self.profile().info)
+            .into_iter()
+            .map(|(option, value)| (option.to_owned(), value))
+            .collect();
         let request = VolumeCreateRequest {
             name: Some(self.volume(id, volume)),
             driver_opts: Some(options),
             labels: Some(labels),
             ..VolumeCreateRequest::default()
         };
-        self.docker.create_volume(request).await.map(drop)
+        self.recorded(self.docker.create_volume(request).await).map(drop)
     }
 
     /// Returns the folder of this machine in which the engine stores a volume.
@@ -275,57 +358,4 @@ pub(super) fn time(text: Option<&str>) -> Option<Timestamp> {
 /// Returns a label of a container.
 pub(super) fn label<'a>(container: &'a ContainerInspectResponse, name: &str) -> Option<&'a str> {
     container.config.as_ref()?.labels.as_ref()?.get(name).map(String::as_str)
-}
-
-/// Returns whether an engine takes longer for the network `none` than for the rest of a container. The runtime creates the same
-/// namespace without it, but the engine then has no statistics of the containers in there.
-fn has_slow_network(info: &SystemInfo) -> bool {
-    finding::is_docker_with_runc(info) && major_version(info).is_some_and(|version| version < FAST_NETWORK)
-}
-
-fn major_version(info: &SystemInfo) -> Option<u32> {
-    info.server_version.as_deref()?.split('.').next()?.parse().ok()
-}
-
-/// Reads a response about containers again if it has a status that only Podman knows: a container is `stopped` until
-/// Podman has cleaned up after it.
-pub(super) fn read<T: DeserializeOwned>(response: Result<T, Error>) -> Result<T, Error> {
-    match response {
-        Err(Error::JsonDataError { contents, .. }) => {
-            let known = [r#""Status":"#, r#""State":"#].iter().fold(contents, |text, field| {
-                text.replace(&format!(r#"{field}"stopped""#), &format!(r#"{field}"exited""#))
-            });
-            Ok(serde_json::from_str(&known)?)
-        }
-        other => other,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-
-    use bollard::models::ContainerStateStatusEnum;
-
-    use super::*;
-
-    #[test]
-    fn only_docker_before_28_has_a_slow_network() {
-        let is_slow = |init: &str, version: &str| {
-            let (init_binary, server_version) = (Some(init.to_owned()), Some(version.to_owned()));
-            let default_runtime = Some("runc".to_owned());
-            has_slow_network(&SystemInfo { init_binary, server_version, default_runtime, ..SystemInfo::default() })
-        };
-        assert!(is_slow("docker-init", "20.10.24+dfsg1") && is_slow("docker-init", "27.5.1"));
-        assert!(!is_slow("docker-init", "28.0.0") && !is_slow("docker-init", "dev") && !is_slow("", "4.3.1"));
-    }
-
-    #[test]
-    fn containers_that_podman_calls_stopped_have_exited() {
-        let contents = r#"{"State":{"Status":"stopped","ExitCode":3}}"#.to_owned();
-        let refused = serde_json::from_str::<ContainerInspectResponse>(&contents).unwrap_err();
-        let response = Err(Error::JsonDataError { message: refused.to_string(), column: refused.column(), contents });
-        let state = read::<ContainerInspectResponse>(response).unwrap().state.unwrap();
-        assert_eq!((state.status, state.exit_code), (Some(ContainerStateStatusEnum::EXITED), Some(3)));
-    }
 }

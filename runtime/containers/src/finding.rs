@@ -2,6 +2,7 @@
 
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 use std::{env, fmt, io};
 
 use bollard::errors::Error;
@@ -11,6 +12,7 @@ use futures::future::BoxFuture;
 
 use super::EngineError;
 use super::errors::message;
+use super::responses::read;
 
 /// Timeout for one call, in seconds. Pulls are streams, to which it doesn't apply.
 const CALL_TIMEOUT: u64 = 120;
@@ -85,6 +87,24 @@ pub(super) fn client(socket: &Path) -> Result<Docker, Error> {
     Docker::connect_with_unix(&socket.to_string_lossy(), CALL_TIMEOUT, API_DEFAULT_VERSION)
 }
 
+/// Returns a [`client`] for a socket that is found later. Its calls fail until then.
+pub(super) fn late_client(socket: Arc<OnceLock<PathBuf>>) -> Result<Docker, Error> {
+    // The client insists on a path that exists. It connects to the one that is encoded in the host of each request.
+    Ok(client(Path::new("/dev/null"))?.with_request_modifier(move |mut request| {
+        let mut parts = request.uri().clone().into_parts();
+        parts.authority = socket.get().and_then(|path| hex::encode(path.as_os_str().as_encoded_bytes()).parse().ok());
+        if let Ok(uri) = hyper::Uri::from_parts(parts) {
+            *request.uri_mut() = uri;
+        }
+        request
+    }))
+}
+
+/// Returns an engine's description of itself.
+pub(super) async fn info(socket: &Path) -> Result<SystemInfo, Error> {
+    read(client(socket)?.info().await)
+}
+
 /// Returns the command that starts an engine.
 pub const fn start_remedy(is_podman: bool) -> &'static str {
     if is_podman { "`systemctl --user enable --now podman.socket`" } else { "`sudo systemctl start docker`" }
@@ -120,15 +140,32 @@ pub fn judge_engine(root: Option<&str>, missing_limits: &[&str]) -> Option<Engin
     })
 }
 
-/// Returns why an engine can't run the containers of a node.
+/// Returns the remedy for limits that have no effect.
+pub(super) const fn limits_remedy(is_rootless: bool, has_cgroup_v2: bool) -> &'static str {
+    match (is_rootless, has_cgroup_v2) {
+        (true, false) => {
+            "a rootless engine needs cgroup v2 for limits, so boot with `systemd.unified_cgroup_hierarchy=1`, or run the engine as root"
+        }
+        (true, true) => {
+            "a rootless engine needs delegated controllers for limits, so run `sudo systemctl edit user@.service`, add \
+             `Delegate=cpu cpuset io memory pids` under `[Service]`, reboot, and start the engine with `systemctl --user`"
+        }
+        (false, _) => {
+            "enable control groups in the engine's configuration, and boot with `cgroup_enable=memory swapaccount=1`"
+        }
+    }
+}
+
+/// Returns the obstacle that an engine admits to. Only a trial shows that there is none.
 pub(super) fn judge(info: &SystemInfo) -> Option<EngineProblem> {
-    let limits =
-        [(info.memory_limit, "memory"), (info.cpu_cfs_quota, "processor time"), (info.pids_limit, "processes")];
+    // Podman looks for a file of cgroup v1, so it denies this limit with v2, where it works.
+    let has_quota = info.cpu_cfs_quota.filter(|_| is_docker(info));
+    let limits = [(info.memory_limit, "memory"), (has_quota, "processor time"), (info.pids_limit, "processes")];
     let missing: Vec<_> = limits.iter().filter(|(has, _)| *has == Some(false)).map(|(_, name)| *name).collect();
     judge_engine(info.docker_root_dir.as_deref(), &missing)
 }
 
-/// Returns the socket of an engine that can run the containers of a node.
+/// Returns the socket of an engine that responds and reports no obstacle. [`try_engine`](crate::try_engine) tests it.
 ///
 /// # Errors
 /// If there is none.
@@ -137,8 +174,7 @@ pub fn check_engine() -> BoxFuture<'static, Result<PathBuf, EngineError>> {
         let path = find_engine()?;
         let unusable = |reason: String| EngineError::Unusable { path: path.clone(), reason };
         open_engine(&path).map_err(|problem| unusable(problem.to_string()))?;
-        let info = async { connect(&path).await?.info().await };
-        let info = info.await.map_err(|error| unusable(message(&error)))?;
+        let info = info(&path).await.map_err(|error| unusable(message(&error)))?;
         match judge(&info) {
             Some(problem) => Err(unusable(problem.to_string())),
             None => Ok(path),
@@ -167,6 +203,13 @@ mod tests {
             let problem = open_engine(&socket(name)).unwrap_err();
             assert!(problem.remedy.contains(remedy), "{problem}");
         }
+    }
+
+    #[test]
+    fn only_docker_is_believed_that_it_cannot_limit_processor_time() {
+        let podman = SystemInfo { cpu_cfs_quota: Some(false), ..SystemInfo::default() };
+        assert_eq!(judge(&podman), None);
+        assert!(judge(&SystemInfo { init_binary: Some("docker-init".to_owned()), ..podman }).is_some());
     }
 
     #[test]

@@ -12,6 +12,7 @@ use rear_proto::gpu::{Device, Fault, Version};
 use tokio::sync::watch;
 
 use super::finding::{connect, find_engine};
+use super::responses::read;
 
 /// The name by which Podman lists itself among its components.
 const PODMAN: &str = "Podman Engine";
@@ -19,6 +20,8 @@ const PODMAN: &str = "Podman Engine";
 const FIRST_PODMAN: [u32; 2] = [5, 4];
 /// Time for the engine to describe itself.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause before an engine that has never responded is asked again.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// An engine's support for CDI.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -84,6 +87,14 @@ impl GpuWatch {
 
     /// Publishes the result of each check, until nobody reads them.
     pub(super) async fn run(mut self, interval: Duration, results: watch::Sender<Vec<Device>>) {
+        // Without the engine, all GPUs would seem to be gone, and their contracts would end.
+        while self.support.is_none() && !results.is_closed() {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            self.ask_engine().await;
+            if self.support.is_some() {
+                results.send_replace(self.check().await.devices);
+            }
+        }
         loop {
             tokio::select! {
                 () = tokio::time::sleep(interval) => {}
@@ -94,7 +105,7 @@ impl GpuWatch {
     }
 
     async fn ask_engine(&mut self) {
-        let described = async { tokio::try_join!(self.docker.version(), self.docker.info()) };
+        let described = async { tokio::try_join!(self.docker.version(), async { read(self.docker.info().await) }) };
         if let Ok(Ok((version, info))) = tokio::time::timeout(TIMEOUT, described).await {
             self.support = Some(Support::of(version, info));
         }

@@ -4,12 +4,16 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use bollard::errors::Error;
 use bollard::models::EventMessage;
 use bollard::query_parameters::EventsOptionsBuilder;
 use driver::{Cause, Reason};
 use futures::{StreamExt as _, TryStreamExt as _};
 use jiff::Timestamp;
 
+use super::engine::Exit;
+use super::errors::is_missing;
+use super::sockets::{self, Command};
 use super::workload::Workload;
 
 /// Least and most milliseconds after the end of a container whose events count. The engine responds only when they have passed.
@@ -26,6 +30,18 @@ pub(super) fn stopped() -> Reason {
 }
 
 impl Workload {
+    /// Waits until one of its containers ends. Pods can outlive their engine, so a silent engine only counts as a loss once
+    /// the namespace is silent too.
+    pub(super) async fn wait(&self, name: &str, started_at: Option<&str>) -> Result<Exit, Error> {
+        loop {
+            let exit = self.engine.wait(name, started_at).await;
+            let is_silent = exit.as_ref().is_err_and(|error| !is_missing(error));
+            if !is_silent || sockets::send(&self.folder, Command::Measure(Vec::new())).await.is_err() {
+                return exit;
+            }
+        }
+    }
+
     /// Returns whether somebody has stopped a container during a run. `is_unseen` if that has ended while the node was down.
     pub(super) async fn was_stopped(&self, name: &str, run: Option<(Timestamp, Timestamp)>, is_unseen: bool) -> bool {
         let events = self.events(name, run).await.unwrap_or_default();
@@ -33,7 +49,7 @@ impl Workload {
         let is_likely = is_unseen && events.is_empty() && !self.spec.ports.is_empty();
         // Podman cleans up after every exit, and a second time as part of a stop.
         let cleanups = events.iter().filter(|event| event.action.as_deref() == Some("cleanup")).count();
-        let has_stop = events.iter().any(is_stop) || !self.engine.reports_stops && cleanups > 1;
+        let has_stop = events.iter().any(is_stop) || !self.engine.profile().reports_stops && cleanups > 1;
         // A restart of the engine leaves no events, but ends the namespace too.
         has_stop || is_likely || !self.engine.runs(&self.namespace()).await
     }
@@ -41,7 +57,7 @@ impl Workload {
     async fn events(&self, name: &str, run: Option<(Timestamp, Timestamp)>) -> Option<Vec<EventMessage>> {
         let (start, end) = run?;
         let now = self.clock.as_ref().and_then(|clock| i64::try_from(clock()).ok()).unwrap_or_default();
-        let until = if self.engine.reports_stops {
+        let until = if self.engine.profile().reports_stops {
             now.clamp(end.as_millisecond() + EVENTS_AFTER.0, end.as_millisecond() + EVENTS_AFTER.1)
         } else {
             now.max(end.as_millisecond()) + CLEANUP_TIME

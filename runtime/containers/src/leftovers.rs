@@ -49,7 +49,8 @@ pub fn remove_containers(node: &str) -> BoxFuture<'_, Result<(), EngineError>> {
         // The node's own files are gone, too.
         let folder = env::temp_dir();
         let removed = async {
-            let engine = Engine::connect(&path, node.to_owned(), &folder).await?;
+            let engine = Engine::new(node.to_owned(), &folder)?;
+            engine.connect(&path).await?;
             for id in engine.pods().await?.keys() {
                 engine.delete_data(id, Deletion::Administrator).await?;
             }

@@ -8,11 +8,14 @@
 //! | `workload.rs` | the state of a pod |
 //! | `task.rs`, `supervisor.rs` | the task of one pod, and of one of its containers |
 //! | `planning.rs`, `reuse.rs` | the containers that a pod needs; those of its last run that can start again |
+//! | `saved_files.rs` | keeps the files of a container that Podman must replace |
 //! | `interruptions.rs`, `output.rs` | stops by somebody else; the output of a container |
 //! | `parts.rs`, `labels.rs`, `removal.rs` | the containers and volumes of pods in the engine; their labels; their removal |
 //! | `setup.rs`, `member.rs` | the start of a pod's namespace, and of one of its containers |
 //! | `board.rs`, `probes.rs` | the states of containers; their probes |
 //! | `finding.rs`, `engine.rs` | the engine of this machine; calls to it |
+//! | `profile.rs`, `responses.rs` | the facts that it reports; its responses with unknown values |
+//! | `trial.rs`, `engine_watch.rs`, `admission.rs` | tests it with a pod; repeats that after changes; holds pods back meanwhile |
 //! | `images.rs`, `registry.rs`, `credentials.rs` | images; their registries; the credentials for these |
 //! | `pulled.rs` | how long images stay after their last workload |
 //! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
@@ -20,6 +23,7 @@
 //! | `processors.rs` | its limit on processor time, during its start and afterwards |
 //! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
+//! | `handshakes.rs`, `packet_queue.rs` | lets such a connection succeed only if its target accepts it |
 //! | `more_ports.rs` | UDP to these names, and connections to any of their ports |
 //! | `namespace.rs`, `rules.rs` | the program in the namespace, with its packet rules |
 //! | `sockets.rs`, `program.rs` | requests to that program; the files that it needs |
@@ -31,6 +35,7 @@
 //! | `own_image.rs` | images that consist of this program |
 //! | `leftovers.rs` | removes the containers and volumes of earlier runs, or of deleted nodes |
 
+mod admission;
 mod board;
 mod calls;
 mod cgroups;
@@ -39,10 +44,12 @@ mod credentials;
 mod devices;
 mod disk;
 mod engine;
+mod engine_watch;
 mod errors;
 mod files;
 mod finding;
 mod gpu_watch;
+mod handshakes;
 mod image_check;
 mod images;
 mod interruptions;
@@ -55,23 +62,30 @@ mod names;
 mod namespace;
 mod output;
 mod own_image;
+mod packet_queue;
 mod parts;
 mod planning;
+mod platforms;
 mod pod_folder;
 mod probes;
 mod processors;
+mod profile;
 mod program;
 mod pulled;
+mod recent_pulls;
 mod registry;
 mod removal;
+mod responses;
 mod reuse;
 mod rules;
+mod saved_files;
 mod seeds;
 mod settings;
 mod setup;
 mod sockets;
 mod supervisor;
 mod task;
+mod trial;
 mod uploads;
 mod usage;
 mod variables;
@@ -105,7 +119,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::devices::Claims;
-use self::engine::Engine;
+use self::engine::{Admission, Engine};
 use self::gpu_watch::GpuWatch;
 use self::program::Program;
 use self::task::{CLOSING_TIMEOUT, PodTask};
@@ -114,6 +128,7 @@ use self::workload::Workload;
 pub use pod_streams::client as command_client;
 
 pub use self::disk::{DiskFloor, DiskSpace, EngineFacts, describe_engine};
+pub use self::engine_watch::Verdict;
 pub use self::files::COPIED;
 pub use self::finding::{EngineProblem, check_engine, find_engine, judge_engine, open_engine, start_remedy};
 pub use self::gpu_watch::find_gpus;
@@ -121,7 +136,9 @@ pub use self::images::image_ids;
 pub use self::leftovers::remove_containers;
 pub use self::namespace::serve_sockets;
 pub use self::own_image::{create_image, remove_image};
+pub use self::platforms::native_hosts;
 pub use self::registry::registry_of;
+pub use self::trial::{Isolation, TRIAL_ARGS, TrialFailure, TrialStep, serve_trial, try_engine};
 
 /// Settings of the driver.
 #[derive(Clone)]
@@ -199,31 +216,44 @@ impl Containers {
             let path = find_engine()?;
             let unusable = |reason| EngineError::Unusable { path: path.clone(), reason };
             open_engine(&path).map_err(|problem| unusable(problem.to_string()))?;
-            let engine = Engine::connect(&path, config.owner.clone(), &config.folder).await;
-            let engine = Arc::new(engine.map_err(|error| unusable(errors::message(&error)))?);
-            if let Err(error) = engine.remove_lone_folders().await {
-                tracing::warn!(%error, "cannot remove the files of earlier pods");
+            let driver = Self::disconnected(config, events).await?;
+            driver.engine.connect(&path).await.map_err(|error| unusable(errors::message(&error)))?;
+            if let Some(problem) = finding::judge(&driver.engine.profile().info) {
+                return Err(unusable(problem.to_string()));
             }
-            let program = Arc::new(Program::current().map_err(EngineError::Program)?);
-            if engine.disk.facts.space().is_none() {
-                let folder = engine.disk.facts.folder.display();
-                tracing::warn!("cannot measure the disk of the container engine at {folder}, so no floor protects it");
-            }
-            tokio::spawn(disk::watch(Arc::downgrade(&engine)));
-            let reports = Reports { events, closing: CancellationToken::new() };
-            Ok(Self {
-                config,
-                engine,
-                program,
-                library: Arc::new(NoLibrary),
-                gpus: watch::channel(Vec::new()).1,
-                claims: Arc::default(),
-                longest_grace: Duration::MAX,
-                workloads: Arc::default(),
-                reports,
-                tasks: TaskTracker::new(),
-            })
+            driver.engine.prepare().await;
+            driver.engine.admission.send_replace(Admission::All);
+            Ok(driver)
         })
+    }
+
+    /// Creates a driver without an engine. Its pods wait until [`watch_engine`](Self::watch_engine) has found one.
+    ///
+    /// # Errors
+    /// If the files of this program can't be found.
+    pub async fn disconnected(config: ContainersConfig, events: mpsc::Sender<Event>) -> Result<Self, EngineError> {
+        let folder = config.folder.clone();
+        let program = tokio::task::spawn_blocking(move || Program::install(&folder)).await;
+        let program = program.map_err(io::Error::other).flatten().map_err(EngineError::Program)?;
+        let engine = Engine::new(config.owner.clone(), &config.folder).map_err(|_| EngineError::NotFound)?;
+        Ok(Self::assemble(config, engine, Arc::new(program), events))
+    }
+
+    fn assemble(config: ContainersConfig, engine: Engine, program: Arc<Program>, events: mpsc::Sender<Event>) -> Self {
+        let engine = Arc::new(engine);
+        tokio::spawn(disk::watch(Arc::downgrade(&engine)));
+        Self {
+            config,
+            engine,
+            program,
+            library: Arc::new(NoLibrary),
+            gpus: watch::channel(Vec::new()).1,
+            claims: Arc::default(),
+            longest_grace: Duration::MAX,
+            workloads: Arc::default(),
+            reports: Reports { events, closing: CancellationToken::new() },
+            tasks: TaskTracker::new(),
+        }
     }
 
     /// Lets pods use images and files from the libraries of their customers.
@@ -242,7 +272,14 @@ impl Containers {
     /// With `true`, the engine has statistics of all pods, also if these then start more slowly.
     #[must_use]
     pub fn with_statistics(self, is_wanted: bool) -> Self {
-        self.engine.skips_network.fetch_and(!is_wanted, Ordering::Relaxed);
+        self.engine.wants_statistics.fetch_or(is_wanted, Ordering::Relaxed);
+        self
+    }
+
+    /// With `true`, set-user-ID programs such as `sudo` work in new containers that want them.
+    #[must_use]
+    pub fn with_sudo(self, is_allowed: bool) -> Self {
+        self.engine.allows_sudo.store(is_allowed, Ordering::Relaxed);
         self
     }
 
@@ -269,6 +306,7 @@ impl Containers {
     /// its own.
     pub fn with_gpus(self, folders: Vec<PathBuf>, interval: Duration) -> BoxFuture<'static, Self> {
         Box::pin(async move {
+            self.engine.cdi_dirs.get_or_init(|| folders.clone());
             let mut checks = GpuWatch::new(self.engine.docker.clone(), folders);
             let survey = checks.check().await;
             for problem in &survey.problems {
@@ -399,6 +437,7 @@ impl Driver for Containers {
         };
         let workloads = Arc::clone(&self.workloads);
         self.tasks.spawn(async move {
+            workload.until_admitted(task.backoff).await;
             // In a task of its own, so that a defect in one pod doesn't keep the driver waiting for ever.
             if let Err(error) = tokio::spawn(task.run_until_stopped()).await {
                 tracing::error!(id, %error, "the task of a pod has failed");
@@ -443,6 +482,8 @@ impl Driver for Containers {
     }
 
     async fn with_data(&self) -> Result<BTreeSet<String>, BackendError> {
+        let mut admission = self.engine.admission.subscribe();
+        drop(self.reports.closing.run_until_cancelled(admission.wait_for(|it| *it > Admission::None)).await);
         let pods = self.engine.pods().await.map_err(failure)?;
         Ok(pods.into_iter().filter(|(_, parts)| parts.has_data()).map(|(id, _)| id).collect())
     }
@@ -482,6 +523,9 @@ impl Driver for Containers {
     }
 
     async fn remove_leftovers(&self, is_gone: &(dyn for<'a> Fn(&'a str) -> bool + Send + Sync)) {
+        if *self.engine.admission.borrow() == Admission::None {
+            return;
+        }
         let is_left = |id: &str| self.workloads.get(id).is_none() && is_gone(id);
         if let Err(error) = self.engine.remove_leftovers(is_left).await {
             tracing::warn!(%error, "cannot remove the containers of an earlier run");

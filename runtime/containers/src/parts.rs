@@ -7,9 +7,10 @@ use bollard::errors::Error;
 use bollard::models::ContainerSummaryStateEnum as State;
 use bollard::query_parameters::{ListContainersOptionsBuilder, ListVolumesOptionsBuilder};
 
-use super::engine::{Engine, read};
+use super::engine::Engine;
 use super::labels::{GPUS, KEPT, OWNER, WORKLOAD};
 use super::pod_folder::KEEPS_FILES;
+use super::responses::read;
 
 /// Length of the id of a container.
 const ID_LENGTH: usize = 64;
@@ -115,7 +116,10 @@ impl Engine {
                 parts.scratch.insert(volume.name);
             }
         }
-        for (_, parts) in pods.iter_mut().filter(|(id, _)| self.pod_folder(id).join(KEEPS_FILES).exists()) {
+        // A pod may consist of saved files alone.
+        only.map(|id| pods.entry(id.to_owned()).or_default());
+        for (id, parts) in pods.iter_mut().filter(|(id, _)| self.pod_folder(id).join(KEEPS_FILES).exists()) {
+            parts.members.extend(self.saved_members(id));
             parts.keep_all();
         }
         Ok(pods)

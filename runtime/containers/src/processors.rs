@@ -61,8 +61,9 @@ pub(super) fn billionths(thousandths: u64) -> i64 {
 impl Engine {
     /// Gives a started container its own limit, in the background. Stops the container if the engine keeps refusing that.
     pub(super) fn end_start(self: &Arc<Self>, name: &str, limits: Limits, runtime: Option<&str>) {
-        let (engine, name, limit) = (Arc::clone(self), name.to_owned(), self.processors.limit(limits));
-        if limit == self.processors.limit_at_start(limits, runtime) {
+        let processors = self.profile().processors;
+        let (engine, name, limit) = (Arc::clone(self), name.to_owned(), processors.limit(limits));
+        if limit == processors.limit_at_start(limits, runtime) {
             return;
         }
         tokio::spawn(async move {

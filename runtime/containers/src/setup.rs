@@ -4,12 +4,16 @@ use std::fs;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bollard::models::ContainerCreateBody;
+use bollard::query_parameters::AttachContainerOptionsBuilder;
 use driver::lifecycle::Ended;
 use driver::{Cause, Reason};
+use futures::StreamExt as _;
 use futures::future::join_all;
 
+use super::engine::Engine;
 use super::errors::lost;
 use super::member::Member;
 use super::names;
@@ -17,6 +21,12 @@ use super::pod_folder::{self, DIGEST, STARTED_AT};
 use super::seeds::PlannedSeed;
 use super::sockets::{self, Command, Preparation};
 use super::workload::Workload;
+
+/// Attempts to reach a helper that is running but not listening yet. Each takes seconds, and a slow machine needs several.
+const ATTEMPTS: u32 = 12;
+/// Time for a failing helper to print its error, and the most pieces of its output to read.
+const OUTPUT_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_PIECES: usize = 8;
 
 /// The namespace of a pod of which nothing runs.
 pub(super) struct Setup {
@@ -33,7 +43,7 @@ impl Setup {
     /// Starts the namespace and fills the volumes; returns the time of that start.
     pub(super) async fn run(self) -> Result<Option<String>, Ended> {
         let Workload { spec, engine, folder, .. } = &*self.workload;
-        let broken = |error| broken(&spec.id, &error);
+        let broken = |error| broken(engine, &spec.id, &error);
         let created = tokio::task::spawn_blocking({
             let folder = folder.clone();
             move || create_folder(&folder)
@@ -45,7 +55,7 @@ impl Setup {
         }
         let early = join_all(self.early.iter().map(|member| member.create_early(&self.workload)));
         let started_at = tokio::join!(engine.start(&namespace, false), early).0.map_err(lost)?;
-        sockets::send_first(folder, Command::Prepare(self.preparations)).await.map_err(broken)?;
+        send_first(engine, &namespace, folder, Command::Prepare(self.preparations)).await.map_err(broken)?;
         for seed in self.seeds {
             let seed = engine.resolve_seed(&spec.id, seed).await.map_err(lost)?;
             sockets::send(folder, Command::Seed(seed)).await.map_err(|error| {
@@ -62,6 +72,30 @@ impl Setup {
     }
 }
 
+/// Sends the first request to the helper in a namespace's container. If the helper has exited, the error has its output.
+async fn send_first(engine: &Engine, name: &str, folder: &Path, command: Command) -> io::Result<u64> {
+    for _ in 0..ATTEMPTS {
+        match sockets::send_first(folder, command.clone()).await {
+            Err(_) if !engine.runs(name).await => {
+                let output = repeat_output(engine, name).await.unwrap_or_default();
+                return Err(io::Error::other(format!("the pod's helper has exited: {}", output.trim())));
+            }
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {}
+            result => return result,
+        }
+    }
+    Err(io::Error::other("the pod's helper doesn't respond"))
+}
+
+/// Starts a container again to read its output, since the engine keeps no log of helpers.
+async fn repeat_output(engine: &Engine, name: &str) -> Option<String> {
+    let options = AttachContainerOptionsBuilder::default().stream(true).stdout(true).stderr(true).build();
+    let output = engine.docker.attach_container(name, Some(options)).await.ok()?.output;
+    engine.start(name, false).await.ok()?;
+    let pieces = output.take(MAX_PIECES).take_until(tokio::time::sleep(OUTPUT_TIMEOUT));
+    Some(pieces.map(|piece| piece.map(|text| text.to_string()).unwrap_or_default()).collect().await)
+}
+
 fn create_folder(folder: &Path) -> io::Result<()> {
     pod_folder::create(folder)?;
     names::create_files(folder)?;
@@ -69,7 +103,8 @@ fn create_folder(folder: &Path) -> io::Result<()> {
     fs::write(folder.join(STARTED_AT), "")
 }
 
-fn broken(id: &str, error: &io::Error) -> Ended {
+fn broken(engine: &Engine, id: &str, error: &io::Error) -> Ended {
+    engine.record_failure(error.to_string());
     tracing::warn!(id, %error, "cannot create the network namespace of a pod");
     Ended::Failure(Reason::new(Cause::NotStarted, "this node cannot create a network namespace for containers"))
 }

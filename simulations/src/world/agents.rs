@@ -220,6 +220,7 @@ const fn name(event: &Event) -> &'static str {
         Event::Runtime(RuntimeEvent::Stored { .. }) => "stored data",
         Event::Runtime(RuntimeEvent::LogsRead { .. }) => "logs read",
         Event::Runtime(RuntimeEvent::EngineDisk { .. }) => "engine's disk",
+        Event::Runtime(RuntimeEvent::Engine(_)) => "engine",
         Event::Exposed { .. } => "exposed",
         Event::NotExposed { .. } => "not exposed",
         Event::AccountOpened { .. } => "account opened",

@@ -9,9 +9,9 @@ use std::{
 
 use daemon::{
     config::{Config, ContainerEngine},
-    containers::RUNTIME,
+    containers::{RUNTIME, try_engine},
 };
-use runtime::EngineError;
+use runtime::{Isolation, TrialFailure, TrialStep};
 use serde_json::Value;
 
 use super::Check;
@@ -21,41 +21,53 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// The same if it asks a registry.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) fn containers(config: &Config) -> Check {
-    const ID: &str = "containers";
+const CONTAINERS: &str = "containers";
+const LIMITS: &str = "control-groups";
+
+/// Runs a trial pod, and checks that the engine reaches the registries that it has used.
+pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
+    let Some(config) = config else { return Vec::new() };
     if !config.vfabric.runtimes.iter().any(|runtime| runtime == RUNTIME) {
-        return Check::skipped(ID, "this node runs no containers");
+        return vec![Check::skipped(CONTAINERS, "this node runs no containers")];
     }
     if config.runtime.containers == ContainerEngine::Kubernetes {
-        return Check::skipped(ID, "this node runs containers in a cluster");
+        return vec![Check::skipped(CONTAINERS, "this node runs containers in a cluster")];
     }
-    let path = match runtime::find_engine() {
-        Ok(path) => path,
-        Err(error @ EngineError::Remote(_)) => return Check::failed(ID, error.to_string(), "change DOCKER_HOST"),
-        Err(error) => return Check::failed(ID, error.to_string(), runtime::start_remedy(!has_docker())),
-    };
-    match runtime::open_engine(&path) {
-        Ok(()) => Check::ok(ID, format!("the engine at {} responds", path.display())),
-        Err(problem) => Check::failed(ID, problem.found, problem.remedy),
+    match try_engine(config).await {
+        Err(TrialFailure { step: TrialStep::Search | TrialStep::Connection, problem, .. }) => {
+            vec![Check::failed(CONTAINERS, problem.found, problem.remedy)]
+        }
+        trial => {
+            let path = runtime::find_engine().unwrap_or_default();
+            let [containers, limits] = of_trial(trial, &path);
+            vec![containers, limits, registries(&path, &config.runtime.registries)]
+        }
     }
 }
 
-/// Returns whether Docker is installed; Podman may be there instead.
-fn has_docker() -> bool {
-    let is_there =
-        |name| ["/usr/bin", "/usr/local/bin", "/snap/bin"].iter().any(|it| Path::new(it).join(name).exists());
-    is_there("dockerd") || !is_there("podman")
+/// Returns whether the node uses Docker or Podman, and can open its socket.
+pub(super) fn is_open(config: &Config) -> bool {
+    let uses_engine =
+        config.runtime.containers == ContainerEngine::Docker && config.vfabric.runtimes.iter().any(|it| it == RUNTIME);
+    uses_engine && runtime::find_engine().is_ok_and(|path| runtime::open_engine(&path).is_ok())
 }
 
-/// Checks whether the engine can limit containers, and reaches the registries that it has used.
-pub(super) fn details(config: &Config) -> Vec<Check> {
-    let has_engine = containers(config).result == super::Outcome::Ok;
-    let Some(path) = runtime::find_engine().ok().filter(|_| has_engine) else { return Vec::new() };
-    let limits = match get(&path, "/info", TIMEOUT) {
-        Ok((_, info)) => judge(&info),
-        Err(error) => Check::skipped("control-groups", format!("the engine doesn't describe itself: {error}")),
-    };
-    vec![limits, registries(&path, &config.runtime.registries)]
+fn of_trial(trial: Result<Isolation, TrialFailure>, engine: &Path) -> [Check; 2] {
+    let engine = engine.display();
+    match trial {
+        Ok(isolation) => [
+            Check::ok(CONTAINERS, format!("the engine at {engine} ran a trial pod; other domains get {isolation}")),
+            Check::ok(LIMITS, "the engine limits memory, CPU and processes"),
+        ],
+        Err(TrialFailure { step: TrialStep::Limits, problem, .. }) => [
+            Check::ok(CONTAINERS, format!("the engine at {engine} responds")),
+            Check::failed(LIMITS, problem.found, problem.remedy),
+        ],
+        Err(TrialFailure { problem, .. }) => [
+            Check::failed(CONTAINERS, problem.found, problem.remedy),
+            Check::skipped(LIMITS, "the trial pod has failed"),
+        ],
+    }
 }
 
 /// Lets the engine ask each registry for an image that it has got from there: it may use a proxy, and other names than this
@@ -100,16 +112,6 @@ fn failure(test: &io::Result<(u16, Value)>) -> Option<String> {
     }
 }
 
-fn judge(info: &Value) -> Check {
-    const ID: &str = "control-groups";
-    let limits = [("MemoryLimit", "memory"), ("CpuCfsQuota", "processor time"), ("PidsLimit", "processes")];
-    let missing: Vec<_> = limits.iter().filter(|(field, _)| info[*field] == false).map(|(_, name)| *name).collect();
-    match runtime::judge_engine(info["DockerRootDir"].as_str(), &missing) {
-        None => Check::ok(ID, "the engine limits memory, processor time and processes"),
-        Some(problem) => Check::failed(ID, problem.found, problem.remedy),
-    }
-}
-
 /// Returns the status and the body of the engine's response.
 fn get(engine: &Path, path: &str, timeout: Duration) -> io::Result<(u16, Value)> {
     let mut stream = UnixStream::connect(engine)?;
@@ -126,15 +128,7 @@ fn get(engine: &Path, path: &str, timeout: Duration) -> io::Result<(u16, Value)>
 mod tests {
     use serde_json::json;
 
-    use super::{super::Outcome, *};
-
-    #[test]
-    fn missing_limits_of_an_engine_are_named() {
-        let all = json!({ "MemoryLimit": true, "CpuCfsQuota": true, "PidsLimit": true });
-        assert_eq!(judge(&all).result, Outcome::Ok);
-        let check = judge(&json!({ "MemoryLimit": false, "CpuCfsQuota": true, "PidsLimit": false }));
-        assert_eq!((check.result, &*check.found), (Outcome::Failed, "the engine can't limit memory, processes"));
-    }
+    use super::*;
 
     #[test]
     fn a_registry_is_unreachable_if_the_engine_says_so() {

@@ -1,7 +1,7 @@
 //! Checks of this machine's GPUs.
 
 use daemon::{
-    api::schema::{Check, Gpu, Outcome},
+    api::schema::{Check, Gpu},
     config::Config,
 };
 use rear::gpus::summary;
@@ -13,7 +13,7 @@ const ID: &str = "gpu-devices";
 
 /// Checks that containers can have each GPU, and that an offer has it. Needs no daemon.
 pub(super) async fn devices(config: Option<&Config>) -> Vec<Check> {
-    let Some(config) = config.filter(|config| engine::containers(config).result == Outcome::Ok) else {
+    let Some(config) = config.filter(|config| engine::is_open(config)) else {
         return Vec::new();
     };
     let survey = runtime::find_gpus(config.runtime.cdi_dirs.clone()).await;

@@ -11,7 +11,7 @@ use daemon::{clock::Stopwatch, config::Config, data_dir::DataDir, measure, open_
 
 use super::{
     super::{Global, system},
-    Check, engine,
+    Check,
 };
 
 /// Time for storing a small file from which on a disk is slow: each contract waits for it several times.
@@ -43,8 +43,7 @@ pub(super) fn checks(global: &Global) -> (Vec<Check>, Option<Config>) {
         }
     };
     checks.push(Check::ok("configuration", "valid"));
-    checks.extend([disk(&data, config.storage.floor_mib), speed(&data), api(&config), engine::containers(&config)]);
-    checks.extend(engine::details(&config));
+    checks.extend([disk(&data, config.storage.floor_mib), speed(&data), api(&config)]);
     checks.push(ledger(&data));
     checks.push(
         match measure::oversold_offers(&config.offer).or_else(|| measure::oversold_storage(&config.offer, data.path()))

@@ -12,11 +12,12 @@ use crate::cli::{
     join::{capacity, prices},
 };
 
-/// Returns the facts of a loan, each with its label. `config` is the machine's, if it is known, and `command`
+/// Returns the facts of a loan, each with its label. `config` and `isolation` are the machine's, if known, and `command`
 /// changes its loans.
 pub(super) fn describe(
     lent: &Lent,
     config: Option<&Config>,
+    isolation: Option<&str>,
     command: &str,
     is_named: bool,
 ) -> Vec<(&'static str, String)> {
@@ -50,6 +51,7 @@ pub(super) fn describe(
     }
     if !offers.is_empty() {
         facts.push(("runs", programs(&offers, runtime)));
+        facts.extend(isolation.map(|isolation| ("isolates", format!("with {}", isolation.cell()))));
     }
     facts.push(("reaches", hosts(runtime)));
     let to = if is_named || !others.is_empty() { format!(" --to {name}") } else { String::new() };

@@ -1,16 +1,20 @@
 //! The facts about an engine that concern its disk and its rights, and the free space there.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use bollard::models::SystemInfo;
 use futures::future::BoxFuture;
 
-use crate::finding::{connect, find_engine};
+use crate::finding::{find_engine, info, is_docker};
 
 /// The folder with the layers of a Docker that stores images in containerd, which its description doesn't name.
 const CONTAINERD: &str = "/var/lib/containerd";
 /// A disk with room for fewer files counts as full: empty files take no bytes.
 const LEAST_FILES: u64 = 1024;
+/// Time for the engine to describe itself. A hung one must not keep a node from starting.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The folders and the rights of a container engine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -52,7 +56,10 @@ impl EngineFacts {
 
     fn of(info: &SystemInfo, mounts: &str) -> Self {
         let folder = PathBuf::from(info.docker_root_dir.clone().unwrap_or_default());
-        let is_rootless = info.security_options.iter().flatten().any(|option| option.contains("name=rootless"));
+        // Podman 4.3 doesn't list the option.
+        let is_users_podman = !is_docker(info) && folder.metadata().is_ok_and(|folder| folder.uid() != 0);
+        let is_rootless =
+            is_users_podman || info.security_options.iter().flatten().any(|option| option.contains("name=rootless"));
         let is_overlay = matches!(info.driver.as_deref(), Some("overlay" | "overlay2"));
         let uses_containerd = info.driver_status.iter().flatten().flatten().any(|it| it.starts_with("io.containerd."));
         let has_quotas = is_overlay && !is_rootless && has_project_quotas(&folder, mounts);
@@ -70,7 +77,7 @@ impl EngineFacts {
 /// Returns the facts about the engine of this machine; `None` if none responds.
 pub fn describe_engine() -> BoxFuture<'static, Option<EngineFacts>> {
     Box::pin(async {
-        let info = connect(&find_engine().ok()?).await.ok()?.info().await.ok()?;
+        let info = tokio::time::timeout(TIMEOUT, info(&find_engine().ok()?)).await.ok()?.ok()?;
         Some(EngineFacts::read(&info))
     })
 }

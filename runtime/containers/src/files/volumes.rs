@@ -37,7 +37,7 @@ impl Workload {
         stream: &mut DuplexStream,
     ) -> io::Result<()> {
         // Podman holds no lock, and enters nested mounts only in a running container.
-        if let Some(name) = running.filter(|_| !self.engine.is_docker) {
+        if let Some(name) = running.filter(|_| !self.engine.profile().is_docker) {
             return self.send_archive(name, path, stream).await;
         }
         let _turn = self.reading.lock().await;

@@ -1,0 +1,149 @@
+//! Tests an engine with one small pod, which consists of this program and needs no registry.
+//!
+//! A second driver starts the pod in the same way as the worker of a job. That driver has its own owner and folder, so no node
+//! mistakes the pod for a customer's.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `pod.rs` | the pod, and the checks from outside |
+//! | `inside.rs` | the program in the pod |
+//! | `verdict.rs` | the results, with their remedies |
+//! | `workspace.rs` | the folder of a trial, which shows whether the trial is still running |
+
+mod inside;
+mod pod;
+mod verdict;
+mod workspace;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bollard::errors::Error;
+use driver::Driver as _;
+use driver::data::ContainerFiles;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use tokio::sync::mpsc;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+pub use self::inside::{TRIAL_ARGS, serve_trial};
+pub use self::verdict::{Isolation, TrialFailure, TrialStep};
+use self::workspace::Workspace;
+use crate::engine::{Admission, Engine};
+use crate::errors::message;
+use crate::finding::{find_engine, open_engine};
+use crate::program::Program;
+use crate::task::CLOSING_TIMEOUT;
+use crate::{Containers, ContainersConfig};
+
+/// Time after which an engine counts as hung. A busy one can take many seconds.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for the pod, which usually needs a second or two. An emulated machine can need minutes.
+const POD_TIMEOUT: Duration = Duration::from_secs(240);
+/// The owner of all trial pods, in place of a node's id.
+const OWNER: &str = "trial";
+/// Room for the report, or for the errors of a program that can't start.
+const LOG_BYTES: usize = 16 << 10;
+
+/// The settings of a node's trials.
+pub(crate) struct Trial {
+    /// The folder in which each trial creates its own.
+    pub(crate) folder: PathBuf,
+    pub(crate) program: Arc<Program>,
+    pub(crate) serve_args: Vec<String>,
+    /// The OCI runtime for other domains, which gets a second pod.
+    pub(crate) oci_runtime: Option<String>,
+    /// Ends a trial early. Dropping it instead would leave its pod behind.
+    pub(crate) closing: CancellationToken,
+}
+
+/// Runs a trial pod in the engine of this machine, and another with `oci_runtime`. Returns the isolation of the last one.
+///
+/// This program must call [`serve_sockets`](crate::serve_sockets) for `serve_args`, and [`serve_trial`] for [`TRIAL_ARGS`].
+///
+/// # Errors
+/// If the engine is missing, or can't run pods within their limits.
+pub fn try_engine(
+    serve_args: Vec<String>,
+    oci_runtime: Option<String>,
+) -> BoxFuture<'static, Result<Isolation, TrialFailure>> {
+    Box::pin(async move {
+        let folder = std::env::temp_dir();
+        let engine = Engine::new(OWNER.to_owned(), &folder).map_err(|error| TrialFailure::files(&folder, &error))?;
+        reach(&engine).await?;
+        let program = Arc::new(Program::current().map_err(|error| TrialFailure::files(&folder, &error))?);
+        Trial { folder, program, serve_args, oci_runtime, closing: CancellationToken::new() }.run(&engine).await
+    })
+}
+
+/// Finds the engine unless its socket is known, and reads its profile.
+pub(crate) async fn reach(engine: &Engine) -> Result<(), TrialFailure> {
+    let socket = engine.socket().map(Path::to_owned).map_or_else(find_engine, Ok).map_err(TrialFailure::not_found)?;
+    open_engine(&socket).map_err(|problem| TrialFailure { step: TrialStep::Connection, problem })?;
+    let connected = timeout(RESPONSE_TIMEOUT, engine.connect(&socket)).await.unwrap_or(Err(Error::RequestTimeoutError));
+    connected.map_err(|error| TrialFailure::silent(&socket, &message(&error)))
+}
+
+impl Trial {
+    /// Tests an engine that has responded.
+    pub(crate) async fn run(&self, engine: &Engine) -> Result<Isolation, TrialFailure> {
+        let isolation = self.run_pod(engine, None).boxed().await?;
+        match &self.oci_runtime {
+            Some(runtime) => self.run_pod(engine, Some(runtime)).boxed().await,
+            None => Ok(isolation),
+        }
+    }
+
+    async fn run_pod(&self, engine: &Engine, runtime: Option<&str>) -> Result<Isolation, TrialFailure> {
+        let workspace = Workspace::create(&self.folder).map_err(|error| TrialFailure::files(&self.folder, &error))?;
+        let (sender, events) = mpsc::channel(1);
+        let own = engine.for_owner(OWNER.to_owned(), workspace.path());
+        let driver = Containers::assemble(self.config(&workspace), own, Arc::clone(&self.program), sender);
+        driver.engine.admission.send_replace(Admission::All);
+        let result = tokio::select! {
+            result = pod::check(&driver, events, &workspace.id, runtime) => result,
+            _ = timeout(POD_TIMEOUT, self.closing.cancelled()) => {
+                Err((TrialStep::Deadline, format!("it had {} s", POD_TIMEOUT.as_secs())))
+            }
+        };
+        tokio::select! {
+            cleaned = timeout(RESPONSE_TIMEOUT, clean(&driver, &workspace)) => match cleaned {
+                Ok(Ok(())) => workspace.remove(),
+                _ => tracing::warn!("cannot remove the trial pod; the next trial will do that"),
+            },
+            () = self.closing.cancelled().then(|()| sleep(CLOSING_TIMEOUT)) => {}
+        }
+        let info = &engine.profile().info;
+        match result {
+            Ok(report) => Isolation::of(&report, info, runtime),
+            Err((step, detail)) => Err(TrialFailure::of_pod(step, &detail, info, runtime)),
+        }
+    }
+
+    fn config(&self, workspace: &Workspace) -> ContainersConfig {
+        ContainersConfig {
+            owner: OWNER.to_owned(),
+            folder: workspace.path().to_owned(),
+            serve_args: self.serve_args.clone(),
+            log_bytes: LOG_BYTES,
+            // The first failure ends the trial.
+            backoff: POD_TIMEOUT,
+            backoff_longest: POD_TIMEOUT,
+            well_after: POD_TIMEOUT,
+            clock: None,
+            network: Arc::new(pod::Neighbour),
+        }
+    }
+}
+
+/// Removes the pod of this trial, and those of trials that were killed.
+async fn clean(driver: &Containers, workspace: &Workspace) -> Result<(), Error> {
+    let _ = driver.halt(&workspace.id, Duration::ZERO, ContainerFiles::Remove).await;
+    let abandoned = workspace.abandoned();
+    let is_over = |id: &str| id == workspace.id || abandoned.iter().any(|it| it.id == id) || workspace.has_outlived(id);
+    driver.engine.remove_leftovers(is_over).await?;
+    abandoned.into_iter().for_each(Workspace::remove);
+    Ok(())
+}

@@ -1,0 +1,145 @@
+//! Starts the trial pod, and checks it from outside.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bollard::errors::Error;
+use driver::logs::LogStream;
+use driver::network::{Name, NamedPort, Names, Network};
+use driver::pod::{PodSpec, sample};
+use driver::spec::{Limits, Restart};
+use driver::{Driver as _, Event, Status, Stream};
+use rear_proto::pod::{Container, File, Mount, Pod, Value, Volume, VolumeSource};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::{mpsc, watch};
+
+use super::inside::{COMMAND, GREETING, MOUNTED_FILE, NEIGHBOUR, PORT, Report, WRITTEN_BYTES, expect_greeting};
+use super::verdict::TrialStep;
+use crate::errors::message;
+use crate::settings::EMPTY_IMAGE;
+use crate::{Containers, cgroups};
+
+/// Less than any machine has, but enough for a quick start, even in a sandbox.
+const LIMITS: Limits = Limits { memory_bytes: 192 << 20, cpu_millis: 900, storage_bytes: 0, wall: None };
+/// The most that an engine may report for the pod's small file: a quarter of the smallest disk limit.
+const MAX_MEASURED: u64 = driver::pod::LEAST_DISK / 4;
+/// Long enough that the pod has to wait for its neighbour.
+const GREETING_DELAY: Duration = Duration::from_millis(100);
+
+/// The step that has failed, with details for the operator.
+type Failed = (TrialStep, String);
+
+/// A network with one name, which answers the first byte of each connection with the greeting.
+pub(super) struct Neighbour;
+
+#[async_trait]
+impl Network for Neighbour {
+    async fn names(&self, _id: &str) -> watch::Receiver<Arc<Names>> {
+        let name = Name { forms: vec![NEIGHBOUR.to_owned()], ports: vec![NamedPort { port: PORT, is_ready: true }] };
+        watch::channel(Arc::new(Names(vec![name]))).1
+    }
+
+    async fn open(&self, _id: &str, _name: &str, _port: u16) -> io::Result<Box<dyn Stream>> {
+        let (theirs, mut ours) = tokio::io::duplex(GREETING.len());
+        tokio::spawn(async move {
+            ours.read_u8().await?;
+            tokio::time::sleep(GREETING_DELAY).await;
+            ours.write_all(GREETING.as_bytes()).await
+        });
+        Ok(Box::new(theirs))
+    }
+}
+
+/// Runs all checks, and leaves the pod to the caller.
+pub(super) async fn check(
+    driver: &Containers,
+    mut events: mpsc::Receiver<Event>,
+    id: &str,
+    runtime: Option<&str>,
+) -> Result<Report, Failed> {
+    driver.engine.create_empty_image().await.map_err(refused)?;
+    driver.start_pod(spec(id, runtime)).await.map_err(|error| (TrialStep::Start, error.to_string()))?;
+    let mut checking = std::pin::pin!(check_running(driver, id));
+    let reason = loop {
+        tokio::select! {
+            result = &mut checking => return result,
+            Some(event) = events.recv() => if let Status::Failed { reason } | Status::BackingOff { reason, .. } = event.status {
+                break reason;
+            },
+        }
+    };
+    // The reason is meant for customers, so it omits the details.
+    let cause = driver.engine.last_failure().unwrap_or_else(|| reason.to_string());
+    let output = driver.logs(id, 0).await.lines.into_iter().filter(|line| line.stream == LogStream::Stderr);
+    Err((TrialStep::Start, output.fold(cause, |text, line| format!("{text}; {}", line.text))))
+}
+
+async fn check_running(driver: &Containers, id: &str) -> Result<Report, Failed> {
+    let report = read_report(driver, id).await.ok_or((TrialStep::Start, "it has disappeared".to_owned()))?;
+    let (engine, container) = (&driver.engine, driver.engine.container(id, 0));
+    let mut missing = report.limits.missing(LIMITS);
+    if !missing.is_empty()
+        && let Some(id) = engine.inspect(&container).await.map_err(refused)?.id
+    {
+        // A sandbox such as gVisor hides the control groups that limit it.
+        let outside = tokio::task::spawn_blocking(move || cgroups::limits_of(&id)).await.unwrap_or_default();
+        missing.retain(|limit| outside.missing(LIMITS).contains(limit));
+    }
+    if !missing.is_empty() {
+        return Err((TrialStep::Limits, missing.join(", ")));
+    }
+    report.file.clone().map_err(|error| (TrialStep::File, error))?;
+    report.write.clone().map_err(|error| (TrialStep::Write, error))?;
+    report.name.clone().map_err(|error| (TrialStep::Name, error))?;
+    call(driver, id).await.map_err(|error| (TrialStep::Port, error.to_string()))?;
+    // A file system that compresses, or counts with a delay, may report less than was written.
+    match engine.disk_use(&container).await.map_err(|error| (TrialStep::Measurement, message(&error)))? {
+        ..=MAX_MEASURED => Ok(report),
+        bytes => Err((TrialStep::Measurement, format!("{} KiB count as {} MiB", WRITTEN_BYTES >> 10, bytes >> 20))),
+    }
+}
+
+async fn read_report(driver: &Containers, id: &str) -> Option<Report> {
+    let mut lines = driver.follow(id)?;
+    loop {
+        if let Some(report) = driver.logs(id, 0).await.lines.iter().find_map(|it| serde_json::from_str(&it.text).ok()) {
+            return Some(report);
+        }
+        lines.changed().await.ok()?;
+    }
+}
+
+async fn call(driver: &Containers, id: &str) -> io::Result<()> {
+    let mut content = [0; GREETING.len()];
+    driver.connect(id, PORT).await.map_err(io::Error::other)?.read_exact(&mut content).await?;
+    expect_greeting(&content)
+}
+
+fn refused(error: Error) -> Failed {
+    (TrialStep::Start, message(&error))
+}
+
+fn spec(id: &str, runtime: Option<&str>) -> PodSpec {
+    let name = || "trial".to_owned();
+    let files = vec![File { path: name(), content: Value::Text(GREETING.to_owned()), mode: 0o644 }];
+    let container = Container {
+        name: name(),
+        image: EMPTY_IMAGE.to_owned(),
+        command: vec![COMMAND.to_owned()],
+        mounts: vec![Mount { volume: name(), path: MOUNTED_FILE.to_owned(), sub_path: Some(name()), read_only: true }],
+        worker: true,
+        ..Container::default()
+    };
+    let volumes = vec![Volume { name: name(), source: VolumeSource::Files { files } }];
+    PodSpec {
+        id: id.to_owned(),
+        name: name(),
+        ports: vec![PORT],
+        limits: LIMITS,
+        restart: Restart::Never,
+        oci_runtime: runtime.map(str::to_owned),
+        ..sample(Pod { volumes, ..Pod::single(container) })
+    }
+}
