@@ -74,7 +74,7 @@ impl Store {
     /// name. Uses before a restart, and those without a time, count as uses at the next cleaning. So call this
     /// regularly, such as every ten minutes. After a failure, the rest is cleaned nevertheless.
     pub fn clean(&self, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
-        self.clean_after(false, now, keep)
+        self.clean_after(BLOB_GRACE, now, keep)
     }
 
     /// Does the same, but [replaced](Self::note_replaced) blobs only stay for a minute after their last use, and
@@ -83,7 +83,21 @@ impl Store {
     /// # Errors
     /// After a failure, the rest is cleaned nevertheless.
     pub fn make_room(&self, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
-        self.clean_after(true, now, keep)
+        self.clean_after(SHORT_GRACE, now, keep)
+    }
+
+    /// Does the same, but removes replaced blobs at once. This is the last resort, since a client may still be pulling them.
+    ///
+    /// # Errors
+    /// After a failure, the rest is cleaned nevertheless.
+    pub fn drop_replaced(&self, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
+        self.clean_after(Span::ZERO, now, keep)
+    }
+
+    /// Returns whether this many more bytes fit into the quota and on the disk.
+    pub fn fits(&self, bytes: u64) -> bool {
+        let state = lock(&self.state);
+        bytes <= state.free().min(state.free_on_disk())
     }
 
     /// Notes that revisions have named these blobs, and no longer do, so that [`Self::make_room`] may remove them.
@@ -104,12 +118,11 @@ impl Store {
         state.free().min(state.free_on_disk()) < size.max(state.used / NEARLY_FULL)
     }
 
-    fn clean_after(&self, needs_room: bool, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
+    fn clean_after(&self, grace: Span, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
         let mut removal = Removal { folders: &self.folders, taken: Vec::new(), failure: Ok(()) };
         let mut state = lock(&self.state);
         let used = state.used;
-        let (grace, leaving) =
-            if needs_room { (SHORT_GRACE, &state.guests - keep) } else { (BLOB_GRACE, BTreeSet::new()) };
+        let leaving = if grace < BLOB_GRACE { &state.guests - keep } else { BTreeSet::new() };
         let uploads = clean_uploads(&mut state, &mut removal, now);
         let copies = clean_copies(&mut state, &mut removal, now, keep, &leaving);
         let transfers = uploads.removed + copies.removed;

@@ -43,7 +43,7 @@ fn read_blobs(folder: &Path, state: &mut State) -> io::Result<ByInode> {
             by_inode.insert(metadata.ino(), digest);
             state
                 .blobs
-                .insert(digest, KnownBlob { size: metadata.len(), last_use: None, is_replaced: false, checked: None });
+                .insert(digest, KnownBlob { size: metadata.len(), last_use: None, is_replaced: true, checked: None });
             state.used = state.used.saturating_add(metadata.len());
         }
     }

@@ -42,7 +42,7 @@ pub(crate) struct KnownBlob {
     pub(crate) size: u64,
     pub(crate) last_use: LastUse,
     /// Whether it has lost its last revision since it was stored or touched. Otherwise it may belong to an upload whose other
-    /// files still arrive.
+    /// files still arrive. A restart sets it for all blobs, since clients then look for their files again.
     pub(crate) is_replaced: bool,
     /// The time of modification at which its content was found whole, if the file can't keep a seal.
     pub(crate) checked: Option<std::time::SystemTime>,

@@ -273,3 +273,16 @@ fn the_floor_of_the_disk_stays_free() {
     let error = store.add(&b"x"[..], hours(1)).err().unwrap();
     assert!(matches!(error, StoreError::DiskFull { needed: 1, free: 0 }) && error.is_full());
 }
+
+#[test]
+fn replaced_blobs_are_dropped_at_once_as_a_last_resort_also_after_a_restart() {
+    let (folder, now) = (Folder::new(), hours(1));
+    let earlier = folder.open(100).add(&b"earlier"[..], now).unwrap().digest;
+    let store = folder.open(100);
+    let [old, used, coming] = ["old", "used", "coming"].map(|it| store.add(it.as_bytes(), now).unwrap().digest);
+    store.note_replaced(&[old, used]);
+    assert!(!store.fits(90));
+    store.drop_replaced(now, &[used].into()).unwrap();
+    assert_eq!([earlier, old, used, coming].map(|digest| store.size(digest)), [None, None, Some(4), Some(6)]);
+    assert!(store.fits(90));
+}
