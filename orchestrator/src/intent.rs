@@ -14,6 +14,7 @@ mod data;
 mod defaults;
 mod forms;
 mod gpus;
+mod image_needs;
 mod networks;
 mod order;
 mod out;
@@ -40,6 +41,7 @@ pub use check::InvalidIntent;
 pub use data::DataRules;
 pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
 pub use gpus::GpuFilters;
+pub use image_needs::{ImageNeeds, rebuild_remedy};
 pub use networks::MAX_SHARED_PORTS;
 pub use order::Condition;
 pub use out::{Out, OutKind};
@@ -190,6 +192,9 @@ pub struct Workload {
     /// with the old one are then replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub images: Option<Digest>,
+    /// The architectures and the registry logins for its images.
+    #[serde(default, skip_serializing_if = "ImageNeeds::is_default")]
+    pub image_needs: ImageNeeds,
     /// The rules for the files that it writes.
     #[serde(default, skip_serializing_if = "DataRules::is_default")]
     pub data: DataRules,
@@ -313,6 +318,7 @@ impl Workload {
             reach: Vec::new(),
             retries: None,
             images: None,
+            image_needs: ImageNeeds::default(),
             data: DataRules::default(),
         }
     }

@@ -21,6 +21,7 @@ mod notes;
 mod order;
 mod persistence;
 mod placing;
+mod pulls;
 mod replica;
 mod responses;
 mod restarting;
@@ -79,6 +80,8 @@ pub(crate) struct IntentState {
     arrived: Time,
     /// The number of its submission.
     number: u64,
+    /// How often the user has submitted it again or restarted it since the start of this node.
+    renewals: u64,
     /// Contract made by hand that the intent must run on.
     contract: Option<ContractId>,
     target: TargetState,
@@ -214,6 +217,7 @@ impl IntentState {
             intent,
             arrived,
             number: 0,
+            renewals: 0,
             contract,
             target: TargetState::Live,
             reason: None,

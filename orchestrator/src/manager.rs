@@ -248,9 +248,12 @@ impl Manager {
                 state.learn_rules(context, &intent);
                 Ok(())
             } else {
-                let intent = state.as_stored(intent);
+                let intent = state.as_stored(intent.clone());
                 state.update(context, intent, UpdateKind::Submission { deletes_data })
             };
+            if result.is_ok() {
+                state.renew_pulls(&intent);
+            }
         });
         if result.is_ok() {
             self.delete_runs(cx, id, false);

@@ -285,6 +285,7 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
             None => None,
         },
         images: None,
+        image_needs: Default::default(),
         data: fields.optional("lifetimes").map_or(Ok(DataRules::default()), |at| read_lifetimes(&at))?,
     };
     workload.data.disk = fields.parsed("disk")?.unwrap_or(workload.data.disk);

@@ -45,6 +45,8 @@ pub(crate) struct IntentRecord {
     pub(crate) relations: Relations,
     /// `None` in a row of an earlier version.
     pub(crate) custody: Option<Custody>,
+    /// The workloads, and then those of each schedule.
+    pub(crate) image_needs: Vec<StoredImageNeeds>,
 }
 
 /// Fields added in version 2.
@@ -197,6 +199,14 @@ pub(crate) struct Custody {
     pub(crate) implied_restarts: BTreeSet<String>,
 }
 
+/// Fields added in version 15.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredImageNeeds {
+    pub(crate) architectures: Vec<String>,
+    pub(crate) logins: Option<Digest>,
+    pub(crate) shares_logins: bool,
+}
+
 /// The rules for the files of a workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredRules {
@@ -312,7 +322,7 @@ pub(crate) struct StoredService {
 }
 
 impl Record for IntentRecord {
-    const VERSION: u16 = 14;
+    const VERSION: u16 = 15;
 
     fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
         // The fields that each version added.
@@ -330,6 +340,7 @@ impl Record for IntentRecord {
             (12, codec::encode(&Jobs::default())),
             (13, codec::encode(&Relations::default())),
             (14, codec::encode(&None::<Custody>)),
+            (15, codec::encode(&Vec::<StoredImageNeeds>::new())),
         ];
         if version == 0 {
             return Err(format!("unknown version {version}"));

@@ -9,7 +9,19 @@ use rear_proto::{
     workload::{Image, Workload},
 };
 
-use crate::intent::Constraints;
+use crate::intent::{Constraints, Intent};
+
+impl Intent {
+    /// Returns the selector for a replica of the named workload.
+    pub(crate) fn selector(&self, name: &str, replica: &Workload) -> Selector {
+        let mut selector = selector(replica, &self.place, &self.port_words());
+        // Explanations tell this filter from that of `where` by its list.
+        if let architectures @ [_, ..] = self.architectures(name) {
+            selector.filters.push(Filter::Word(Field::Architecture, WordTest::In(architectures.to_vec())));
+        }
+        selector
+    }
+}
 
 /// Returns the selector of one replica. `port_words` are the runtimes that the ports of its intent demand for containers.
 ///

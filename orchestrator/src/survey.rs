@@ -12,7 +12,7 @@ use rear_proto::{
     tasks::{WORKERS, WORKERS_2},
 };
 
-use crate::{intent::Intent, selector::selector};
+use crate::intent::{Intent, rebuild_remedy};
 
 /// The most providers that an explanation names, so that it stays readable.
 const MAX_NAMED: usize = 3;
@@ -66,6 +66,7 @@ enum Obstacle {
     OverLimit(Shortage),
     TooSmall(Shortage),
     Lacks(String),
+    OtherArchitecture { needed: Vec<String>, offered: String },
     Excluded,
     NoOffer(Access),
 }
@@ -78,7 +79,7 @@ impl Obstacle {
             Self::OverLimit(_) => 1,
             Self::TooSmall(_) => 2,
             Self::NoOffer(Access::Offline | Access::Draining | Access::Suspended) => 3,
-            Self::Lacks(_) => 4,
+            Self::Lacks(_) | Self::OtherArchitecture { .. } => 4,
             Self::NoOffer(Access::Open | Access::Unshared | Access::Unknown) => 5,
             Self::Excluded => 6,
         }
@@ -109,6 +110,9 @@ impl Obstacle {
                 }
                 other => format!("{name} doesn't support '{other}', which this job needs"),
             },
+            Self::OtherArchitecture { needed, offered } => {
+                format!("the image isn't built for {name}, which is {offered} ({})", rebuild_remedy(needed, offered))
+            }
             Self::Excluded => format!("{name} has no offer that meets the job's conditions"),
             Self::NoOffer(Access::Open) => format!("{name} is offering nothing right now (it may be draining)"),
             Self::NoOffer(Access::Unknown) => format!("{name} is offline or offering nothing right now"),
@@ -127,6 +131,10 @@ impl Offer {
         failed.into_iter().find_map(|filter| match filter {
             Filter::Amount(..) => None,
             Filter::Word(Field::Runtime, WordTest::Is(runtime)) => Some(Obstacle::Lacks(runtime.clone())),
+            Filter::Word(Field::Architecture, WordTest::In(needed)) => Some(Obstacle::OtherArchitecture {
+                needed: needed.clone(),
+                offered: self.flavour.kind.architecture().unwrap_or_default().to_owned(),
+            }),
             _ => Some(Obstacle::Excluded),
         })
     }
@@ -210,9 +218,10 @@ pub fn without_worker(intent: &Intent, providers: &[Provider]) -> Option<Intent>
 }
 
 fn slot_selector(intent: &Intent) -> Option<Selector> {
+    let (job, _) = intent.job()?;
     // The id only determines the worker's key.
-    let slot = intent.job()?.0.slot(kernel::IntentId([0; 16]), 1);
-    Some(selector(&slot, &intent.place, &intent.port_words()))
+    let slot = job.slot(kernel::IntentId([0; 16]), 1);
+    Some(intent.selector(&job.workload.name, &slot))
 }
 
 const fn noun(resource: Resource) -> &'static str {

@@ -36,6 +36,7 @@ impl Library {
         let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
         for component in intent.workloads.iter_mut().chain(scheduled) {
             self.pin_workload(&mut component.workload, components).await?;
+            component.workload.image_needs.architectures = self.architectures(&component.workload.image).await;
         }
         intent.worker_mut().and_then(|worker| worker.input.as_deref()).map_or(Ok(()), |input| self.check_input(input))
     }
@@ -159,7 +160,8 @@ fn component_parts(pod: &Pod) -> Option<ComponentParts> {
     let Container { name, image, args, env, mounts, .. } = container;
     let least = Container { name: name.clone(), image: image.clone(), ..Container::default() };
     let least = Container { args: args.clone(), env: env.clone(), mounts: mounts.clone(), ..least };
-    if *pod != (Pod { volumes: pod.volumes.clone(), ..Pod::single(least) }) {
+    let plain = Pod { containers: vec![container.clone().without_privilege_requests()], ..pod.clone() };
+    if plain != (Pod { volumes: pod.volumes.clone(), ..Pod::single(least) }) {
         return None;
     }
     let variable = |Variable { name, value }: &Variable| match value {

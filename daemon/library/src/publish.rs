@@ -49,7 +49,8 @@ impl Library {
         self.make_room(size).await;
         let (store, now) = (self.0.store.clone(), self.0.clock.read());
         let (pieces, received) = mpsc::channel(PIECES);
-        let storing = on_disk(move || store.add(Received { pieces: received, rest: Bytes::new() }, now));
+        let received = Received { library: self.clone(), pieces: received, rest: Bytes::new() };
+        let storing = on_disk(move || store.add(received, now));
         let sending = async move {
             let mut bytes = std::pin::pin!(bytes);
             while let Some(piece) = bytes.next().await {
@@ -183,6 +184,7 @@ fn malformed(text: String) -> Refusal {
 
 /// The bytes of a stream, for a thread that may block.
 struct Received {
+    library: Library,
     pieces: mpsc::Receiver<io::Result<Bytes>>,
     rest: Bytes,
 }
@@ -190,7 +192,7 @@ struct Received {
 impl io::Read for Received {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
-            match self.pieces.blocking_recv() {
+            match self.library.next_piece(&mut self.pieces, |piece| piece.as_ref().map_or(0, Bytes::len)) {
                 Some(piece) => self.rest = piece?,
                 None => return Ok(0),
             }

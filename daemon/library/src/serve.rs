@@ -26,7 +26,7 @@ use super::{
     BLOCK, Library,
     client::{ask_within, proof_timeout},
     copy::{Source, parse},
-    domain, receive, send,
+    domain, logins, receive, send,
 };
 
 /// The most bytes of a request.
@@ -71,14 +71,12 @@ impl Library {
         let decision = self.0.agent.read(decide).await.unwrap_or_else(|_| Decision::Answer(Code::Unavailable.into()));
         let (item, blob, is_own) = match decision {
             Decision::Answer(answer) => return send(stream, &answer).await,
-            Decision::Federations(federations) => {
-                let json = serde_json::to_vec(&federations)?;
-                let writing = async {
-                    send(stream, &LibraryAnswer::Blob(json.len() as u64)).await?;
-                    stream.write_all(&json).await?;
-                    stream.flush().await
+            Decision::Federations(federations) => return send_json(stream, serde_json::to_vec(&federations)?).await,
+            Decision::Grant { on, workload } => {
+                return match self.grant(on, workload).await {
+                    Ok(grant) => send_json(stream, serde_json::to_vec(&grant)?).await,
+                    Err(refusal) => send(stream, &LibraryAnswer::from(refusal)).await,
                 };
-                return timeout(IDLE_TIMEOUT, writing).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
             }
             Decision::Blob { item, blob } => (item, blob, true),
             Decision::Needed { item, digest, manifests, is_own } => {
@@ -210,6 +208,15 @@ impl Library {
     }
 }
 
+async fn send_json(stream: &mut (impl AsyncWrite + Unpin), json: Vec<u8>) -> io::Result<()> {
+    let writing = async {
+        send(stream, &LibraryAnswer::Blob(json.len() as u64)).await?;
+        stream.write_all(&json).await?;
+        stream.flush().await
+    };
+    timeout(IDLE_TIMEOUT, writing).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+}
+
 /// The refusal for a blob that a reader may have, but that is not here yet.
 fn missing() -> Refusal {
     Refusal::new(Code::Unavailable, "the library is still copying this file: try again soon")
@@ -220,6 +227,11 @@ enum Decision {
     Answer(LibraryAnswer),
     /// The reader is a node of the domain, and may read its federations.
     Federations(Vec<Federation>),
+    /// The reader provides this place, and is about to pull an image for the workload.
+    Grant {
+        on: Placement,
+        workload: String,
+    },
     /// The reader may have this blob of an item.
     Blob {
         item: ItemName,
@@ -244,6 +256,9 @@ fn decide(managers: &Managers, now: Time, reader: &Reader, request: &LibraryRequ
     let node = match (reader, blob) {
         (Reader::Node(node), _) => node,
         (Reader::Provider { .. }, None) => return refused(),
+        (Reader::Provider { contract, workload }, Some((item, _))) if item.as_ref() == logins::ITEM => {
+            return Decision::Grant { on: Placement::Remote(*contract), workload: workload.clone() };
+        }
         (Reader::Provider { contract, workload }, Some((item, digest))) => {
             let image = managers.vfabric.image_at(Placement::Remote(*contract), workload);
             let references = image.into_iter().flat_map(Image::library_references);

@@ -17,8 +17,9 @@ use kernel::{ContractId, Digest};
 use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, Reference},
+    local::Placement,
 };
-use runtime::{StoredImage, Stream};
+use runtime::{RegistryAccess, StoredImage, Stream};
 use tokio::sync::SetOnce;
 use vfabric::messages::Instance;
 
@@ -26,7 +27,7 @@ use super::{
     Library,
     allowances::{Blobs, Claimant, Claims, FileLimits},
     copy::{Source, fetch_manifest, parse},
-    on_disk,
+    logins, on_disk, platforms,
 };
 
 /// The libraries of the customers whose workloads run here.
@@ -98,6 +99,24 @@ impl runtime::Library for WorkloadLibrary {
         std::path::absolute(folder).map_err(|error| Refusal::new(Code::Storage, error.to_string()))
     }
 
+    async fn registry_access(&self, id: &str) -> RegistryAccess {
+        let mut access = RegistryAccess::default();
+        let Some(instance) = Instance::parse(id) else { return access };
+        let parts = self.0.wait().await;
+        let grant = match parts.customer(instance.clone()).await {
+            Ok(None) => parts.library.grant(Placement::Local(instance.allocation), instance.workload).await,
+            Ok(Some(customer)) => {
+                access.customer = Some(customer.claimant.customer);
+                logins::request(&customer).await
+            }
+            Err(refusal) => Err(refusal),
+        };
+        access.is_incomplete = grant.is_err();
+        let logins::Grant { submission, logins } = grant.unwrap_or_default();
+        (access.submission, access.logins) = (submission, logins.into_iter().map(String::into_bytes).collect());
+        access
+    }
+
     fn progress(&self, id: &str, reference: &str) -> Option<(u64, u64)> {
         let (parts, key) = (self.0.get()?, (id.to_owned(), reference.to_owned()));
         let blobs = parts.copies.lock().unwrap_or_else(PoisonError::into_inner).get(&key)?.upgrade()?;
@@ -119,6 +138,18 @@ pub(super) fn mounted_files(manifest: &Manifest) -> Result<BTreeMap<FileName, Di
 }
 
 impl Parts {
+    /// Returns the customer of an instance; `None` for this node's own.
+    async fn customer(&self, instance: Instance) -> Result<Option<Customer<'_>>, Refusal> {
+        let sold = self.library.0.agent.read(move |managers, _| {
+            let (contract, (customer, partition)) =
+                managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
+            let program = Digest::of(format!("{:?}", managers.vfabric.image_of(&instance)).as_bytes());
+            Some((contract, Claimant { instance, customer, program, storage: partition.storage.to_units() }))
+        });
+        let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
+        Ok(sold.map(|(contract, claimant)| Customer { customers: &*self.customers, contract, claimant }))
+    }
+
     /// Makes sure that all blobs of a revision are here, and that the workload's customer has them. Returns the manifest for
     /// this machine.
     async fn bring(&self, id: &str, reference: &str) -> Result<(Digest, Manifest), Refusal> {
@@ -128,21 +159,14 @@ impl Parts {
             reference.manifest().ok_or_else(|| Refusal::new(Code::Malformed, "the reference has no digest"))?;
         let item = &reference.item;
         let instance = Instance::parse(id).ok_or(Code::Malformed)?;
-        let sold = self.library.0.agent.read(move |managers, _| {
-            let (contract, (customer, partition)) =
-                managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
-            let program = Digest::of(format!("{:?}", managers.vfabric.image_of(&instance)).as_bytes());
-            Some((contract, Claimant { instance, customer, program, storage: partition.storage.to_units() }))
-        });
-        let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        let customer = sold.map(|(contract, claimant)| Customer { customers: &*self.customers, contract, claimant });
+        let customer = self.customer(instance).await?;
 
         let manifest = self.manifest(customer.as_ref(), item, digest).await?;
         let (digest, manifest) = if manifest.kind == Kind::Index {
-            let own = platform();
-            let fitting = manifest.manifests.iter().find(|it| it.platform.as_ref() == Some(&own));
+            let own = daemon_files::measure::architecture();
+            let fitting = platforms::choose(&manifest, own);
             let text =
-                || Refusal::new(Code::Malformed, format!("it has no image for {own}, the platform of this node"));
+                || Refusal::new(Code::Malformed, format!("it has no image for linux/{own}, the platform of this node"));
             let digest = fitting.ok_or_else(text)?.digest;
             (digest, self.manifest(customer.as_ref(), item, digest).await?)
         } else {
@@ -225,7 +249,7 @@ impl Parts {
         if claims.add(by, &wanted, store.room_with(&digests), self.limits).is_ok() {
             return Ok(());
         }
-        self.library.remove_unused(Store::make_room).await;
+        self.library.remove_unused(Store::drop_replaced).await;
         claims.add(by, &wanted, store.room_with(&digests), self.limits)
     }
 
@@ -242,14 +266,4 @@ impl Parts {
         let removed = || Refusal::new(Code::Storage, "somebody has removed a file of the library");
         self.library.0.store.file(digest).ok_or_else(removed)
     }
-}
-
-/// Returns the platform of this machine, as images name it.
-fn platform() -> String {
-    let processor = match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    };
-    format!("linux/{processor}")
 }

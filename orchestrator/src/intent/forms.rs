@@ -12,13 +12,13 @@ use kernel::{IntentId, Quantity, Span};
 use rear_proto::{data::Lifetimes, record::stored, workload as message};
 
 use super::{
-    CAPACITY, Component, Condition, Constraints, DataRules, Image, Intent, Overlap, Port, Priority, Protocol, Run,
-    Schedule, Service, ServicePort, UsedService, Workload,
+    CAPACITY, Component, Condition, Constraints, DataRules, Image, ImageNeeds, Intent, Overlap, Port, Priority,
+    Protocol, Run, Schedule, Service, ServicePort, UsedService, Workload,
 };
 use crate::record::{
     Added, Gpus, Jobs, Names, Networks, Program, Programs, Protocols, Relations, Scheduled, StoredComponent,
-    StoredCondition, StoredIntent, StoredOverlap, StoredPlace, StoredPriority, StoredProtocol, StoredRules,
-    StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
+    StoredCondition, StoredImageNeeds, StoredIntent, StoredOverlap, StoredPlace, StoredPriority, StoredProtocol,
+    StoredRules, StoredSchedule, StoredService, StoredUse, Unready, Uses, WorkloadPorts,
 };
 
 impl Intent {
@@ -285,6 +285,22 @@ impl StoredRules {
     }
 }
 
+impl StoredImageNeeds {
+    /// Returns the needs of an intent's workloads, and then those of each schedule.
+    pub(crate) fn of(intent: &Intent) -> Vec<Self> {
+        let stored =
+            |ImageNeeds { architectures, logins, shares_logins }| Self { architectures, logins, shares_logins };
+        intent.all_workloads().map(|it| stored(it.image_needs.clone())).collect()
+    }
+
+    /// Adds them to the intent.
+    pub(crate) fn add_to(all: Vec<Self>, intent: &mut Intent) {
+        for (workload, Self { architectures, logins, shares_logins }) in intent.all_workloads_mut().zip(all) {
+            workload.image_needs = ImageNeeds { architectures, logins, shares_logins };
+        }
+    }
+}
+
 impl From<Protocol> for StoredProtocol {
     fn from(it: Protocol) -> Self {
         match it {
@@ -432,6 +448,7 @@ impl From<Workload> for message::Workload {
             reach,
             retries: _,
             images: _,
+            image_needs: _,
             data: _,
         } = it;
         let ports = ports
@@ -457,6 +474,7 @@ impl From<Workload> for stored::Workload {
             reach,
             retries: _,
             images: _,
+            image_needs: _,
             data: _,
         } = it;
         let image = match image {
@@ -505,6 +523,7 @@ impl TryFrom<stored::Workload> for Workload {
             reach,
             retries: None,
             images: None,
+            image_needs: ImageNeeds::default(),
             data: DataRules::default(),
         })
     }

@@ -13,7 +13,6 @@ use super::{
 use crate::{
     context::{Context, TimerKind},
     line::{Claim, Rank},
-    selector::selector,
     view::Obstacle,
 };
 
@@ -65,7 +64,7 @@ impl IntentState {
     /// Returns a key that is the same for intents that the same places suit. Before their first start, all replicas count.
     fn need(&self, index: usize) -> Key {
         let of = |index: usize| {
-            let selector = selector(&self.replicas[index].workload, &self.intent.place, &self.intent.port_words());
+            let selector = self.intent.selector(&self.replicas[index].component, &self.replicas[index].workload);
             format!("{selector}; {:?}; {};", self.ceiling(index), self.intent.term)
         };
         let together = (0..self.replicas.len()).filter(|other| self.replicas[*other].slot.is_none());

@@ -19,8 +19,8 @@ use crate::{
     record::{
         Added, CapacityUse, Contact, Custody, DataDetails, ExitRecord, Gpus, IntentRecord, Jobs, Networks, Programs,
         Protocols, Relations, ReleaseRecord, ReplicaRecord, Scheduled, StoredData, StoredDataPlace, StoredIdleData,
-        StoredKeep, StoredNode, StoredPhase, StoredPlacement, StoredRules, StoredStep, StoredTargetState, StoredTimes,
-        Uses,
+        StoredImageNeeds, StoredKeep, StoredNode, StoredPhase, StoredPlacement, StoredRules, StoredStep,
+        StoredTargetState, StoredTimes, Uses,
     },
     story::{RecordedStep, Steps},
     view::{Phase, Times},
@@ -53,6 +53,7 @@ impl IntentState {
         kept.relations.add_to(&mut intent);
         kept.gpus.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
         kept.jobs.add_to(&mut intent).map_err(|why| RecordError { table: Table::Intents.name(), why })?;
+        StoredImageNeeds::add_to(kept.image_needs, &mut intent);
         match &kept.custody {
             Some(custody) => StoredRules::add_to(&custody.rules, &mut intent),
             None => intent.infer_data_rules(),
@@ -193,6 +194,7 @@ impl IntentState {
             gpus: Gpus::of(&self.intent),
             jobs: Jobs::of(&self.intent, self.number),
             relations: Relations::of(&self.intent, self.unstarted()),
+            image_needs: StoredImageNeeds::of(&self.intent),
             custody: Some(Custody {
                 rules: StoredRules::of(&self.intent),
                 details: details.into_iter().map(Option::unwrap_or_default).collect(),

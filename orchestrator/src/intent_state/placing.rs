@@ -20,7 +20,6 @@ use super::{
 use crate::{
     context::{Context, TimerKind, trace},
     messages::Effect,
-    selector::selector,
     view::{Need, Obstacle},
 };
 
@@ -56,7 +55,7 @@ impl IntentState {
             context.emit(Effect::Rear(ToRear::Use { request, contract, trace: trace(request) }));
         } else {
             replica.state = State::LookingUp { request };
-            let selector = selector(&replica.workload, &self.intent.place, &self.intent.port_words());
+            let selector = self.intent.selector(&replica.component, &replica.workload);
             context.emit(Effect::Rear(ToRear::LookUp {
                 request,
                 selector,
@@ -111,7 +110,7 @@ impl IntentState {
         context.record_step(request, Action::PassedToRear);
         context.emit(Effect::Rear(ToRear::Acquire {
             request,
-            selector: selector(&replica.workload, &self.intent.place, &self.intent.port_words()),
+            selector: self.intent.selector(&replica.component, &replica.workload),
             mode,
             term: self.intent.term,
             away,
@@ -136,7 +135,7 @@ impl IntentState {
     pub(crate) fn needs(&self) -> impl Iterator<Item = Need> {
         self.shown().map(|(index, replica)| Need {
             replica: replica.workload.name.clone(),
-            selector: selector(&replica.workload, &self.intent.place, &self.intent.port_words()),
+            selector: self.intent.selector(&replica.component, &replica.workload),
             ceiling: self.ceiling(index),
         })
     }

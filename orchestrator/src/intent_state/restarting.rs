@@ -81,6 +81,7 @@ impl IntentState {
             let text = format!("workload '{}' has 'restart: never': submit it again instead", once.workload.name);
             return Err(Refusal::new(Code::Closed, text));
         }
+        self.renewals += 1;
         for index in meant {
             self.replicas[index].renews_images = true;
             if self.replicas[index].exit.is_some() {

@@ -94,8 +94,11 @@ impl IntentState {
             Condition::Failed | Condition::Waiting => self.reason().map(str::to_owned),
             Condition::Running => self.schedule_trouble.clone(),
             Condition::Starting => self.address_trouble().map(str::to_owned),
-            Condition::Deleted => (self.idle.iter().any(|idle| idle.keep.deletion().is_some()))
-                .then(|| "its data will be deleted as soon as its provider is available".to_owned()),
+            Condition::Deleted => (self.idle.iter().any(|idle| idle.keep.deletion().is_some())).then(|| {
+                "its data will be deleted as soon as its provider is available. If a loan has ended, ask the lender to \
+                     delete it with `tombolo release --delete-data`"
+                    .to_owned()
+            }),
             Condition::Stopped | Condition::Done | Condition::Restarting | Condition::Silent => None,
         });
         let restarts = self.replicas.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum));
@@ -192,7 +195,11 @@ impl IntentState {
                         (_, true) => "",
                         (_, false) => " that fits `where`",
                     };
-                    format!("no node{kind} has {} free for {name}", amounts(&replica.workload.resources))
+                    let image = match self.intent.architectures(&replica.component) {
+                        [] => String::new(),
+                        needed => format!(", whose image needs {}", needed.join(" or ")),
+                    };
+                    format!("no node{kind} has {} free for {name}{image}", amounts(&replica.workload.resources))
                 }
                 Code::PriceTooLow => format!("the offers for {name} cost more than its highest price"),
                 Code::QuotaExceeded => {

@@ -51,6 +51,8 @@ pub(super) struct Replaced {
     /// Index of the replacement; `usize::MAX` if it has none.
     pub(super) by: usize,
     pub(super) is_slot: bool,
+    /// Its provider has one of these architectures; empty if unknown.
+    architectures: Vec<String>,
     /// Its ports, by service and port of the service.
     targets: BTreeMap<(String, (Protocol, u16)), u16>,
     /// The ports at which it gets connections to the addresses of its workload.
@@ -78,6 +80,7 @@ impl Replaced {
             origin: replica.origin,
             by: index,
             is_slot: replica.slot.is_some(),
+            architectures: Vec::new(),
             targets: BTreeMap::new(),
             ports: Vec::new(),
             endpoints: run.endpoints.clone(),
@@ -377,6 +380,7 @@ impl IntentState {
                 origin: replica.origin,
                 by,
                 is_slot: false,
+                architectures: self.intent.architectures(&replica.component).to_vec(),
                 targets: ports.collect(),
                 ports: self
                     .intent
@@ -471,7 +475,10 @@ impl IntentState {
     /// Makes room for a replacement that has found no capacity several times.
     pub(super) fn make_room(&mut self, context: &mut Context<'_>, index: usize) {
         if self.replicas[index].losses.max(self.search.refusals()) >= REFUSALS {
-            self.stop_replaced(context, |replaced| replaced.by == index && replaced.left.is_none());
+            let needed = self.intent.architectures(&self.replicas[index].component).to_vec();
+            let may_suit =
+                |old: &[String]| needed.is_empty() || old.is_empty() || old.iter().any(|it| needed.contains(it));
+            self.stop_replaced(context, |it| it.by == index && it.left.is_none() && may_suit(&it.architectures));
         }
     }
 

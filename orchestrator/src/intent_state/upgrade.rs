@@ -75,6 +75,8 @@ impl IntentState {
 
     /// Returns a submitted intent as the version that stored this one would have read it, so that the same file replaces nothing.
     pub(crate) fn as_stored(&self, mut intent: Intent) -> Intent {
+        intent.keep_image_needs(&self.intent);
+        intent.keep_stored_privileges(&self.intent);
         let mut inferred = intent.clone();
         inferred.infer_data_rules();
         for (workload, inferred) in intent.workloads.iter_mut().map(|it| &mut it.workload).zip(inferred.workloads) {

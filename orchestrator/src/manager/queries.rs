@@ -198,6 +198,13 @@ impl Manager {
         state.map_or(Some(Vec::new()), |(state, index)| state.accounts_for(index))
     }
 
+    /// Returns the key of a replica's submission, and the bundle with the registry logins that its provider may use.
+    pub fn registry_access(&self, request: RequestId, on: Placement) -> Option<(kernel::Key, Option<Digest>)> {
+        let owner = self.requests.owner(request)?;
+        let state = self.intents.get(&owner.intent).filter(|state| state.is_current(owner.replica, request))?;
+        Some((state.submission_key(self.clock_since), state.logins(owner.replica, on)))
+    }
+
     /// Returns the intents that use the capacity of another one.
     pub fn inside(&self, capacity: IntentId) -> impl Iterator<Item = IntentId> {
         self.intents.iter().filter(move |(_, state)| state.intent().within == Some(capacity)).map(|(id, _)| *id)
@@ -226,9 +233,11 @@ impl Manager {
         self.intents.values().flat_map(|state| state.intent().library_references()).chain(inputs)
     }
 
-    /// Returns the digests of the bundles that the pods of all intents use.
+    /// Returns the digests of the bundles that all intents use.
     pub fn bundles(&self) -> BTreeSet<Digest> {
-        self.intents.values().flat_map(|state| state.intent().bundles().map(|(_, bundle)| bundle)).collect()
+        let intents = || self.intents.values().map(|state| state.intent());
+        let logins = intents().flat_map(Intent::all_workloads).filter_map(|it| it.image_needs.logins);
+        intents().flat_map(Intent::bundles).map(|(_, bundle)| bundle).chain(logins).collect()
     }
 
     /// Returns the bundles that an intent uses, by the names of its workloads.

@@ -41,6 +41,8 @@ const VERSION_12: &str = include_str!("whole.v12.hex");
 const VERSION_13: &str = include_str!("whole.v13.hex");
 /// The same intent with rules for data, and with idle data, written by version 14.
 const VERSION_14: &str = include_str!("whole.v14.hex");
+/// The same intent with an architecture and logins, written by version 15.
+const VERSION_15: &str = include_str!("whole.v15.hex");
 /// A replica that succeeded and one that failed, written by version 1.
 const ENDED: &str = include_str!("ended.v1.hex");
 
@@ -138,7 +140,7 @@ fn a_record_of_version_9_is_read_whole() {
 
 #[test]
 fn intent_record_encoding_is_stable() {
-    let whole = bytes(VERSION_14);
+    let whole = bytes(VERSION_15);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
     assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
     let mut intent = with_protocols();
@@ -155,6 +157,9 @@ fn intent_record_encoding_is_stable() {
     intent.workloads[0].aliases = vec!["my_db".to_owned()];
     assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_13)).unwrap().intent(), &intent);
     intent.workloads[1].workload.data = crate::intent::DataRules::COMPOSE;
+    assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_14)).unwrap().intent(), &intent);
+    let (architectures, logins) = (vec!["arm64".to_owned()], Some(kernel::Digest([5; 32])));
+    intent.workloads[1].workload.image_needs = crate::intent::ImageNeeds { architectures, logins, shares_logins: true };
     assert_eq!(state.kept_data()[0].workload, "old-2");
     assert_eq!(state.intent(), &intent);
 }

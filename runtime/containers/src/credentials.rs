@@ -1,4 +1,4 @@
-//! Credentials for registries, from the pull secrets of a pod.
+//! Credentials for registries, from the pull secrets of a pod and the logins of its customer.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,8 @@ struct Login {
     password: Option<String>,
     /// User name and password, separated by a colon, in Base64.
     auth: Option<String>,
+    identitytoken: Option<String>,
+    registrytoken: Option<String>,
 }
 
 /// Returns the credentials that are meant for an image, in the order in which kubelets try them: an address may have a path
@@ -34,12 +36,17 @@ pub(super) fn credentials(image: &str, files: &[Vec<u8>]) -> Vec<DockerCredentia
 
 impl Login {
     fn with_address(self, address: String) -> DockerCredentials {
+        // Podman refuses a token that comes with a user name, as those of Azure do.
+        if let identitytoken @ Some(_) = self.identitytoken.filter(|token| !token.is_empty()) {
+            return DockerCredentials { identitytoken, serveraddress: Some(address), ..DockerCredentials::default() };
+        }
         let decoded = self.auth.and_then(|auth| base64::engine::general_purpose::STANDARD.decode(auth.trim()).ok());
         let decoded = decoded.and_then(|pair| String::from_utf8(pair).ok());
         let pair = decoded.as_deref().and_then(|pair| pair.split_once(':'));
         DockerCredentials {
             username: self.username.or_else(|| Some(pair?.0.to_owned())),
             password: self.password.or_else(|| Some(pair?.1.to_owned())),
+            registrytoken: self.registrytoken,
             serveraddress: Some(address),
             ..DockerCredentials::default()
         }
@@ -53,10 +60,11 @@ fn is_for(address: &str, image: &str) -> bool {
     // These paths name the version of the registry's protocol.
     let path = path.trim_end_matches('/');
     let path = if matches!(path, "v1" | "v2") { "" } else { path };
-    let host = if matches!(host, "index.docker.io" | "registry-1.docker.io") { DEFAULT_REGISTRY } else { host };
+    let canonical =
+        |host| if matches!(host, "index.docker.io" | "registry-1.docker.io") { DEFAULT_REGISTRY } else { host };
     let registry = registry_of(image);
     let name = image.strip_prefix(registry).map_or(image, |rest| rest.trim_start_matches('/'));
-    let (of_entry, of_image) = (host.split('.'), registry.split('.'));
+    let (of_entry, of_image) = (canonical(host).split('.'), canonical(registry).split('.'));
     of_entry.clone().count() == of_image.clone().count()
         && of_entry.zip(of_image).all(|(pattern, part)| is_like(pattern, part))
         && name.starts_with(path)
@@ -93,6 +101,10 @@ mod tests {
         assert_eq!(login("nginx"), Some(("ann".into(), "secret:1".into())));
         assert_eq!(login("registry:5000/web"), Some(("bob".into(), "pass".into())));
         assert_eq!(login("ghcr.io/a/web"), None);
+        assert_eq!(login("index.docker.io/a/web"), login("nginx"));
+        let token = br#"{"auths":{"a.example":{"auth":"MDo=","identitytoken":"t"}}}"#.to_vec();
+        let found = credentials("a.example/web", &[token]).remove(0);
+        assert_eq!((found.username, found.identitytoken.as_deref()), (None, Some("t")));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use driver::lifecycle::Ended;
 use driver::pod::PodSpec;
 use driver::{Cause, Reason};
 
+use super::platforms;
 use super::registry::registry_of;
 
 /// The message for an image over the limit of this node.
@@ -13,6 +14,18 @@ pub(super) const TOO_LARGE: &str = "the image is too large for this node";
 pub(super) const NO_ROOM: &str = "the provider's disk has too little free space for it";
 /// The message for a container that the engine has created without its GPUs.
 pub(super) const NO_DEVICES: &str = "the container engine of the node has ignored the request for GPUs";
+/// These work for every kind of submission.
+const LOGIN_REMEDY: &str = "run `docker login` and try again, with --with-registry-auth for other nodes";
+const LOCAL_REMEDY: &str = "for a local image, write docker-daemon:NAME";
+
+/// Returns why this machine can't run an image of another architecture.
+pub(super) fn other_architecture(image: &str, architecture: &str) -> String {
+    let own = platforms::own();
+    format!(
+        "image '{image}' is built for {architecture}, but the provider is {own}: rebuild it with `docker build --platform \
+         linux/{own}`, or choose a provider with {architecture}"
+    )
+}
 
 /// Returns whether an object doesn't exist.
 pub(super) fn is_missing(error: &Error) -> bool {
@@ -33,6 +46,8 @@ pub(super) enum PullFailure {
     Login,
     /// The registry has the image only for other processors.
     OtherPlatform,
+    /// The registry's rate limit for this machine or this login is reached.
+    RateLimit,
     /// The image exceeds the limit of this node.
     TooLarge,
     /// The engine's disk has no room for the image now.
@@ -46,11 +61,18 @@ pub(super) enum PullFailure {
 impl PullFailure {
     /// Returns the kind of an error.
     pub(super) fn of(error: &Error) -> Self {
-        const WORDS: [(&str, PullFailure); 17] = [
+        const WORDS: [(&str, PullFailure); 24] = [
             (TOO_LARGE, PullFailure::TooLarge),
             (NO_ROOM, PullFailure::NoRoom),
             ("no space left on device", PullFailure::NoRoom),
             ("no matching manifest", PullFailure::OtherPlatform),
+            ("no match for platform", PullFailure::OtherPlatform),
+            ("no image found in", PullFailure::OtherPlatform),
+            ("toomanyrequests", PullFailure::RateLimit),
+            ("too many requests", PullFailure::RateLimit),
+            ("rate limit", PullFailure::RateLimit),
+            ("http 429", PullFailure::RateLimit),
+            ("403 forbidden", PullFailure::Login),
             // Registries also refuse an image that doesn't exist.
             ("no basic auth credentials", PullFailure::Login),
             ("authentication required", PullFailure::Login),
@@ -62,11 +84,11 @@ impl PullFailure {
             ("connection refused", PullFailure::Unreachable),
             ("network is unreachable", PullFailure::Unreachable),
             ("i/o timeout", PullFailure::Unreachable),
-            ("Client.Timeout", PullFailure::Unreachable),
+            ("client.timeout", PullFailure::Unreachable),
             ("manifest unknown", PullFailure::Missing),
             ("not found", PullFailure::Missing),
         ];
-        let text = message(error);
+        let text = message(error).to_lowercase();
         let known = WORDS.iter().find(|(words, _)| text.contains(words)).map(|(_, failure)| *failure);
         known.unwrap_or(if is_missing(error) { Self::Missing } else { Self::Other })
     }
@@ -74,6 +96,10 @@ impl PullFailure {
     /// Returns whether another attempt is of no use.
     pub(super) const fn is_final(self) -> bool {
         matches!(self, Self::Missing | Self::Login | Self::OtherPlatform | Self::TooLarge)
+    }
+
+    pub(super) const fn may_depend_on_login(self) -> bool {
+        matches!(self, Self::Missing | Self::Login | Self::RateLimit | Self::Other)
     }
 
     /// Returns the end of a pod's attempt to start.
@@ -91,12 +117,15 @@ impl PullFailure {
     pub(super) fn reason(self, image: &str) -> String {
         let registry = registry_of(image);
         let why = match self {
-            Self::Missing => format!("{registry} has no such image"),
-            Self::Login => format!(
-                "{registry} has no such image, or wants a login: name `imagePullSecrets` in a manifest, or get the image at \
-                 the provider with `docker pull`"
-            ),
-            Self::OtherPlatform => format!("{registry} has it only for other processors"),
+            Self::Missing => format!("{registry} has no such image; {LOCAL_REMEDY}"),
+            Self::Login => format!("{registry} has no such image, or wants a login: {LOGIN_REMEDY}; {LOCAL_REMEDY}"),
+            Self::RateLimit => format!("the pull rate limit of {registry} is reached: wait, or {LOGIN_REMEDY}"),
+            Self::OtherPlatform => {
+                let own = platforms::own();
+                format!(
+                    "it isn't built for {own}, the provider's architecture: rebuild it with `docker build --platform linux/{own}`"
+                )
+            }
             Self::TooLarge => format!("{TOO_LARGE}, whose operator sets the limit in `runtime.max-image-gib`"),
             Self::NoRoom => NO_ROOM.to_owned(),
             Self::Unreachable => format!("the provider's machine doesn't have it, and can't reach {registry}"),
@@ -169,12 +198,16 @@ mod tests {
             ("dial tcp: lookup registry-1.docker.io: no such host", PullFailure::Unreachable),
             ("dial tcp 127.0.0.1:5000: connect: connection refused", PullFailure::Unreachable),
             ("failed to copy: read tcp 10.0.0.2:4711->10.0.0.3:443: connection reset by peer", PullFailure::Other),
-            ("toomanyrequests: You have reached your pull rate limit", PullFailure::Other),
+            ("toomanyrequests: You have reached your pull rate limit", PullFailure::RateLimit),
+            ("unexpected status from HEAD request: 429 Too Many Requests", PullFailure::RateLimit),
+            ("no match for platform in manifest: not found", PullFailure::OtherPlatform),
+            ("no image found in image index for architecture amd64", PullFailure::OtherPlatform),
         ] {
             assert_eq!(of(text), failure, "{text}");
         }
         assert!(PullFailure::Missing.is_final() && PullFailure::Login.is_final());
         assert!(!PullFailure::Unreachable.is_final() && !PullFailure::Other.is_final());
+        assert!(!PullFailure::RateLimit.is_final());
         let reason = PullFailure::Unreachable.reason("mysite:2");
         assert!(reason.ends_with("the provider's machine doesn't have it, and can't reach docker.io"), "{reason}");
     }

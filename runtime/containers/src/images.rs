@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use bollard::auth::DockerCredentials;
 use bollard::errors::Error;
 use bollard::query_parameters::{CreateImageOptionsBuilder, RemoveImageOptions};
 use bollard::{Docker, models::ImageInspect};
-use driver::library::StoredImage;
+use driver::clock::now;
+use driver::library::{RegistryAccess, StoredImage};
 use driver::logs::Logs;
 use driver::pod::Pull;
 use durable::SmallFile;
@@ -19,15 +21,19 @@ use rear_proto::pod::Probe;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::copying::without_digest;
+use super::credentials::credentials;
 use super::disk::{Disk, LOOK_INTERVAL};
 use super::errors::{NO_ROOM, PullFailure, TOO_LARGE, is_missing};
 use super::finding::{client, find_engine};
 use super::image_check;
 use super::library_images::{self, name_in_engine};
 use super::pulled::{self, List, Pulled};
+use super::recent_pulls::RecentPulls;
 
 /// Three times the largest usual images, those for CUDA and servers of models.
 const DEFAULT_LIMIT: u64 = 64 << 30;
+/// How long the engine may take to begin a pull. Podman retries for over two minutes before it reports a rate limit.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Name of the file with the pulled images.
 const FILE: &str = "pulled-images";
 
@@ -45,6 +51,7 @@ pub(super) struct Images {
     is_unsaved: AtomicBool,
     /// The references that are being pulled, loaded or removed.
     turns: Mutex<BTreeMap<String, Arc<Mutex<()>>>>,
+    recent: Mutex<RecentPulls>,
 }
 
 /// An image that is there.
@@ -52,6 +59,7 @@ pub(super) struct Images {
 pub(super) struct Image {
     /// Its id, which stays the same when its tag moves.
     pub(super) id: String,
+    pub(super) architecture: String,
     /// Whether its programs run as root.
     pub(super) is_root: bool,
     /// Its user, as `USER[:GROUP]`; empty for root.
@@ -82,7 +90,7 @@ impl Images {
         let stored = file.read(pulled::parse).ok().flatten().unwrap_or_default();
         let pulled = Mutex::new(stored.into_iter().map(|(image, known)| (listed_name(&image), known)).collect());
         let (limit, is_unsaved) = (AtomicU64::new(DEFAULT_LIMIT), AtomicBool::new(false));
-        Self { docker, disk, limit, pulled, file, is_unsaved, turns: Mutex::default() }
+        Self { docker, disk, limit, pulled, file, is_unsaved, turns: Mutex::default(), recent: Mutex::default() }
     }
 
     /// Counts a workload that uses an image, unless this machine had the image before.
@@ -159,9 +167,9 @@ impl Images {
     }
 
     /// Returns an image that has just arrived, unless it has taken the last room: its unpacked size is unknown before.
-    async fn accept(&self, image: &str, is_new: bool) -> Result<Image, Error> {
+    async fn accept(&self, image: &str, is_new: bool, owner: Option<&str>) -> Result<Image, Error> {
         let found = Image::from(self.docker.inspect_image(image).await?);
-        self.note(image, &found.id).await;
+        self.note(image, &found.id, owner).await;
         if is_new && let Err(error) = self.make_room(1).await {
             self.docker.remove_image(image, None::<RemoveImageOptions>, None).await?;
             return Err(error);
@@ -204,12 +212,21 @@ impl Images {
         }
     }
 
-    /// Notes which image a pulled reference means now.
-    async fn note(&self, image: &str, id: &str) {
+    /// Records which image a pulled reference means now. `owner` is the customer whose login was used.
+    async fn note(&self, image: &str, id: &str, owner: Option<&str>) {
         let mut pulled = self.pulled.lock().await;
         let Some(known) = pulled.get_mut(&listed_name(image)) else { return };
         known.is_stale = false;
-        if known.ids.insert(id.to_owned()) {
+        let is_new = known.ids.insert(id.to_owned());
+        let before = known.owners.clone();
+        // Access to an earlier image of the tag says nothing about this one.
+        if is_new || owner.is_none() {
+            known.owners.clear();
+        }
+        if is_new || !before.is_empty() {
+            known.owners.extend(owner.map(str::to_owned));
+        }
+        if is_new || known.owners != before {
             self.save(&pulled);
         }
     }
@@ -258,47 +275,69 @@ impl Images {
         // The engine stores the archive before it unpacks it.
         self.make_room(bytes.saturating_mul(2)).await?;
         library_images::load(&self.docker, &name, stored).await?;
-        self.accept(&name, true).await
+        self.accept(&name, true, None).await
     }
 
-    /// Returns an image that a workload may use without asking its registry.
-    async fn usable(&self, image: &str, pull: Pull) -> Result<Option<Image>, Error> {
-        let (Pull::IfMissing, Some(found)) = (pull, self.find(image).await?) else { return Ok(None) };
+    /// Returns an image that a customer may use without asking its registry; `None` stands for every customer.
+    pub(super) async fn usable(&self, image: &str, pull: Pull, customer: Option<&str>) -> Result<Option<Image>, Error> {
+        if pull == Pull::Always {
+            return Ok(None);
+        }
+        let Some(found) = self.find(image).await? else { return Ok(None) };
+        // Until a pull has ended, the list doesn't know the owner of its image.
+        let is_arriving = customer.is_none() && self.turn_of(image).await.try_lock().is_err();
         let pulled = self.pulled.lock().await;
         let is_stale = pulled.get(&listed_name(image)).is_some_and(|it| it.is_stale && it.ids.contains(&found.id));
-        Ok((!is_stale).then_some(found))
+        Ok((!is_arriving && !is_stale && pulled::permits(&pulled, &found.id, customer)).then_some(found))
     }
 
-    /// Makes sure that an image is there; tries the credentials in their order.
+    /// Makes sure that an image is there, and that the customer may use it.
     pub(super) async fn prepare(
         &self,
         image: &str,
         pull: Pull,
-        credentials: Vec<DockerCredentials>,
+        access: &RegistryAccess,
         logs: &Logs,
-    ) -> Result<Image, Error> {
-        if let Some(found) = self.usable(image, pull).await? {
-            return Ok(found);
-        }
+    ) -> Result<Image, PullFailure> {
+        let customer = access.customer.map_or_else(|| "self".to_owned(), |node| node.to_string());
         let _turn = self.turn(image).await;
-        if let Some(found) = self.usable(image, pull).await? {
+        if let Some(found) = self.usable(image, pull, Some(&customer)).await.map_err(|error| failure(image, &error))? {
             return Ok(found);
         }
-        // Without credentials of its own, Podman would use the provider's for images of other domains.
-        let none = (pull == Pull::Always).then(DockerCredentials::default);
-        let mut credentials = credentials.into_iter();
-        let mut tried = credentials.next().or(none);
-        loop {
-            let pulled = self.pull(image, tried, logs).await;
-            tried = credentials.next();
-            match pulled {
-                Err(error) if tried.is_some() && PullFailure::of(&error) == PullFailure::Login => {}
-                other => return other,
+        let recent = self.recent.lock().await.find(access, image, now()).transpose()?;
+        if let Some(id) = recent
+            && let Ok(Some(found)) = self.find(image).await
+            && found.id == id
+        {
+            return Ok(found);
+        }
+        let logins = credentials(image, &access.logins).into_iter().map(|login| (Some(login), Some(&*customer)));
+        // The last attempt has no login, so that an expired one doesn't block a public image. Without empty credentials, Podman
+        // would use the provider's for images of other domains.
+        let anonymous = ((pull == Pull::Always).then(DockerCredentials::default), None);
+        let attempts: Vec<_> = logins.chain([anonymous]).collect();
+        let mut result = Err(PullFailure::Login);
+        for (login, owner) in attempts {
+            let pulled = self.pull(image, login, owner, logs).await.map_err(|error| failure(image, &error));
+            // Any other failure says more than a refused login.
+            if pulled.is_ok() || matches!(result, Err(PullFailure::Login)) {
+                result = pulled;
+            }
+            if !result.as_ref().is_err_and(|failure| failure.may_depend_on_login()) {
+                break;
             }
         }
+        self.recent.lock().await.record(access, image, result.clone().map(|found| found.id), now());
+        result
     }
 
-    async fn pull(&self, image: &str, credentials: Option<DockerCredentials>, logs: &Logs) -> Result<Image, Error> {
+    async fn pull(
+        &self,
+        image: &str,
+        credentials: Option<DockerCredentials>,
+        owner: Option<&str>,
+        logs: &Logs,
+    ) -> Result<Image, Error> {
         // Asking the registry about an image that is there takes no room.
         let is_new = self.find(image).await?.is_none();
         if is_new {
@@ -318,13 +357,14 @@ impl Images {
             downloaded = self.download(image, credentials, logs) => downloaded?,
             refusal = shortage, if is_watched => return refusal,
         }
-        self.accept(image, is_new).await
+        self.accept(image, is_new, owner).await
     }
 
     async fn download(&self, image: &str, credentials: Option<DockerCredentials>, logs: &Logs) -> Result<(), Error> {
         let options = CreateImageOptionsBuilder::default().from_image(&with_tag(image)).build();
         let mut layers = BTreeMap::new();
-        let mut progress = std::pin::pin!(self.docker.create_image(Some(options), None, credentials));
+        let docker = self.docker.clone().with_timeout(RESPONSE_TIMEOUT);
+        let mut progress = std::pin::pin!(docker.create_image(Some(options), None, credentials));
         let mut shown = 0;
         while let Some(info) = progress.try_next().await? {
             let detail = info.progress_detail.unwrap_or_default();
@@ -348,6 +388,11 @@ impl Images {
     }
 }
 
+fn failure(image: &str, error: &Error) -> PullFailure {
+    tracing::warn!(image, %error, "cannot get an image");
+    PullFailure::of(error)
+}
+
 fn refused(reason: &str) -> Error {
     Error::DockerStreamError { error: reason.to_owned() }
 }
@@ -359,6 +404,7 @@ impl From<ImageInspect> for Image {
         let is_root = matches!(user.split(':').next(), None | Some("" | "0" | "root"));
         Self {
             id: found.id.unwrap_or_default(),
+            architecture: found.architecture.unwrap_or_default(),
             is_root,
             user,
             check: config.healthcheck.and_then(|health| image_check::probe(health, config.shell)),

@@ -1,7 +1,7 @@
 //! Plans the containers of a pod, from its images and from what an earlier run has left in the engine.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use bollard::errors::Error;
 use driver::library::{self, Library, not_copied};
@@ -12,19 +12,22 @@ use jiff::Timestamp;
 use rear_proto::library::Reference;
 use rear_proto::pod::{Container, Value};
 
-use super::copying::Noting;
-use super::credentials::credentials;
+use super::copying::{Noting, without_digest};
 use super::devices::{self, Claim};
 use super::engine::{label, time};
-use super::errors::{PullFailure, lost, public_message};
+use super::errors::{PullFailure, lost, other_architecture, public_message};
 use super::images::Image;
 use super::labels::SPEC;
 use super::member::Member;
 use super::parts::Parts;
 use super::pod_folder::{self, DIGEST, STARTED_AT};
-use super::reuse;
 use super::volumes::Volumes;
 use super::workload::Workload;
+use super::{platforms, reuse};
+
+/// How often an image of another architecture counts as a temporary failure. The owner tries another provider after three failures,
+/// and allows each further provider one more, so the workload fails at the fourth one.
+const MAX_MISMATCHES: u32 = 5;
 
 /// A pod with its images.
 pub(super) struct Members {
@@ -40,6 +43,8 @@ pub(super) struct Members {
 pub(super) struct Planner<'a> {
     pub(super) workload: &'a Workload,
     pub(super) library: &'a dyn Library,
+    /// The attempts that have found an image of another architecture.
+    pub(super) mismatches: AtomicU32,
 }
 
 /// The namespace that the node's earlier run has started for the same specification.
@@ -83,7 +88,12 @@ impl Planner<'_> {
             let found = engine.find(&name).await.map_err(lost)?;
             let found = found.filter(|it| is_adopted || keeps_images && reuse::is_unchanged(it, spec, &digest, &gpus));
             let found = found.unwrap_or_default();
-            let present = found.image.as_deref().or(is_adopted.then_some(&container.image));
+            let saved = engine.saved(&name).filter(|saved| is_adopted || keeps_images && saved.digest == digest);
+            let present = saved
+                .as_ref()
+                .map(|saved| &*saved.image)
+                .or(found.image.as_deref())
+                .or(is_adopted.then_some(&container.image));
             let image = self.image(container, &secrets, present).await?;
             let mounts = volumes.mounts(spec, container, &image, &folders).map_err(Ended::Final)?;
             // A container that keeps its files may not have started in this namespace yet.
@@ -160,9 +170,9 @@ impl Planner<'_> {
         {
             image
         } else if Reference::is_one(&container.image) {
-            self.library_image(&container.image).await?
+            self.runnable(container, self.library_image(&container.image).await?)?
         } else {
-            self.registry_image(container, secrets).await?
+            self.runnable(container, self.registry_image(container, secrets).await?)?
         };
         if container.non_root && container.user.unwrap_or(u32::from(!image.is_root)) == 0 {
             let reason = format!("image '{}' runs as root, which the pod forbids: set a user id", container.image);
@@ -179,10 +189,34 @@ impl Planner<'_> {
             (false, true) => Pull::Always,
             (false, false) => spec.pull,
         };
-        let prepared = engine.images.prepare(reference, pull, credentials(reference, secrets), logs).await;
-        prepared.map_err(|error| {
-            tracing::warn!(id = spec.id, %error, "cannot get an image");
-            PullFailure::of(&error).end(reference, spec)
+        if let Some(found) = engine.images.usable(reference, pull, None).await.map_err(lost)? {
+            return Ok(found);
+        }
+        let mut access = self.library.registry_access(&spec.id).await;
+        access.logins = [secrets, &access.logins].concat();
+        engine.images.prepare(reference, pull, &access, logs).await.map_err(|failure| {
+            if failure == PullFailure::OtherPlatform {
+                self.mismatch(failure.reason(reference))
+            } else if access.is_incomplete && failure.may_depend_on_login() {
+                Ended::Failure(Reason::new(Cause::NotStarted, failure.reason(reference)))
+            } else {
+                failure.end(reference, spec)
+            }
         })
+    }
+
+    fn runnable(&self, container: &Container, image: Image) -> Result<Image, Ended> {
+        if platforms::can_run(&image.architecture) {
+            return Ok(image);
+        }
+        Err(self.mismatch(other_architecture(without_digest(&container.image), &image.architecture)))
+    }
+
+    fn mismatch(&self, reason: String) -> Ended {
+        if self.mismatches.fetch_add(1, Ordering::Relaxed) < MAX_MISMATCHES {
+            Ended::Failure(Reason::new(Cause::NotStarted, reason))
+        } else {
+            Ended::Final(reason)
+        }
     }
 }

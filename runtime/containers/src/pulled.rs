@@ -8,6 +8,8 @@ const KEEP_MS: u64 = 3_600_000;
 const MAX_UNUSED: usize = 8;
 /// The start of the word with the time since which an image is unused.
 const UNUSED: &str = "unused-since=";
+/// The start of each word with an owner.
+const OWNER: &str = "owner=";
 
 /// A reference that this node has pulled.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub(super) struct Pulled {
     pub(super) unused_since: Option<u64>,
     /// Whether its last workload has ended since the last pull. The next one then asks the registry, as if the image were gone.
     pub(super) is_stale: bool,
+    /// The customers that have pulled it with a login; empty if it is public. Others have to ask the registry.
+    pub(super) owners: BTreeSet<String>,
 }
 
 /// The pulled images by reference.
@@ -45,8 +49,10 @@ fn read(text: &str) -> List {
         let mut words = line.split(' ');
         let image = words.next()?.to_owned();
         let unused_since = words.clone().find_map(|word| word.strip_prefix(UNUSED)?.parse().ok());
-        let ids = words.filter(|word| !word.starts_with(UNUSED)).map(str::to_owned).collect();
-        Some((image, Pulled { users: 0, ids, unused_since, is_stale: unused_since.is_some() }))
+        let owners = words.clone().filter_map(|word| word.strip_prefix(OWNER)).map(str::to_owned).collect();
+        let ids =
+            words.filter(|word| !word.starts_with(UNUSED) && !word.starts_with(OWNER)).map(str::to_owned).collect();
+        Some((image, Pulled { users: 0, ids, unused_since, is_stale: unused_since.is_some(), owners }))
     };
     text.lines().filter_map(line).collect()
 }
@@ -56,9 +62,17 @@ pub(super) fn write(list: &List) -> String {
     let line = |(image, known): (&String, &Pulled)| {
         let ids: String = known.ids.iter().map(|id| format!(" {id}")).collect();
         let since = known.unused_since.map(|time| format!(" {UNUSED}{time}")).unwrap_or_default();
-        format!("{image}{ids}{since}\n")
+        let owners: String = known.owners.iter().map(|owner| format!(" {OWNER}{owner}")).collect();
+        format!("{image}{ids}{owners}{since}\n")
     };
     list.iter().map(line).collect()
+}
+
+/// Returns whether a customer may use the image with this id, under any name; `None` stands for every customer.
+pub(super) fn permits(list: &List, id: &str, customer: Option<&str>) -> bool {
+    let mut entries = list.values().filter(|known| known.ids.contains(id)).peekable();
+    entries.peek().is_none()
+        || entries.any(|it| it.owners.is_empty() || customer.is_some_and(|name| it.owners.contains(name)))
 }
 
 /// Starts the time of images that have lost their last workload, and returns whether there were some.
@@ -129,5 +143,12 @@ mod tests {
         let mut list = read(&format!("web {UNUSED}{}\n", u64::MAX));
         mark_unused(&mut list, 0);
         assert_eq!(expired(&list, KEEP_MS), ["web"]);
+    }
+
+    #[test]
+    fn private_image_is_only_for_its_owners_also_after_a_restart() {
+        let list = parse(write(&read("private sha256:1 owner=ann\npublic sha256:2\n")).as_bytes()).unwrap();
+        assert_eq!([Some("ann"), Some("bob"), None].map(|it| permits(&list, "sha256:1", it)), [true, false, false]);
+        assert!(permits(&list, "sha256:2", None) && permits(&list, "sha256:3", None));
     }
 }

@@ -110,7 +110,7 @@ impl PodTask {
         let Workload { spec, lifecycle, folder, data, .. } = &*self.workload;
         lifecycle.report(Status::Starting).await;
         let mut retries = Restarts::new(Restart::OnFailure, self.backoff);
-        let planner = Planner { workload: &self.workload, library: &*self.library };
+        let planner = Planner { workload: &self.workload, library: &*self.library, mismatches: 0.into() };
         let members = loop {
             match planner.plan().await {
                 Ok(members) => break members,
@@ -166,6 +166,7 @@ impl PodTask {
         logs.note(reason.text());
         lifecycle.report(backing_off(reason, after)).await;
         tokio::time::sleep(after).await;
+        self.workload.until_admitted(self.backoff).await;
         if needs_room.swap(false, Ordering::Relaxed) {
             engine.disk.until(true).await;
         }
@@ -175,7 +176,7 @@ impl PodTask {
 
     /// Runs the pod in one namespace; `Err` if that could not be created or has ended, or the pod has filled the disk.
     async fn run_once(&self, members: &Members) -> Result<Status, Ended> {
-        let Workload { spec, engine, folder, logs, data, .. } = &*self.workload;
+        let Workload { spec, folder, logs, data, .. } = &*self.workload;
         let is_adopted = members.is_adopted.swap(false, Ordering::Relaxed);
         let names = PodNames::new(Arc::clone(spec), Arc::clone(&self.network), folder.clone(), Arc::clone(logs));
         let ((volumes, started_at), mut names) =
@@ -194,7 +195,7 @@ impl PodTask {
         let excess = tokio::select! {
             excess = self.workload.until_excess() => excess,
             status = self.run_containers(members, &volumes) => return Ok(status),
-            _ = engine.wait(&namespace, started_at.as_deref()) => {
+            _ = self.workload.wait(&namespace, started_at.as_deref()) => {
                 let reason = interruptions::stopped();
                 return if data.resumes(spec.restart) { Err(Ended::Failure(reason)) } else { Ok(Status::Failed { reason }) };
             }

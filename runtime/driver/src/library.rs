@@ -19,6 +19,20 @@ pub struct StoredImage {
     pub layers: Vec<PathBuf>,
 }
 
+/// How a workload pulls its images from registries.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct RegistryAccess {
+    /// The customer's node; `None` for this node's own workloads.
+    pub customer: Option<kernel::NodeId>,
+    /// Workloads of a customer with the same key may share one check of an image.
+    pub submission: Option<kernel::Key>,
+    /// The customer's logins, each in the format of Docker's `config.json`.
+    pub logins: Vec<Vec<u8>>,
+    /// Whether the customer didn't respond, so that logins may be missing.
+    pub is_incomplete: bool,
+}
+
 /// Gets images and files for workloads from the libraries of their customers.
 #[async_trait]
 pub trait Library: Send + Sync {
@@ -37,6 +51,11 @@ pub trait Library: Send + Sync {
     /// Returns the bytes that are on this machine, and all bytes, while one of the calls above copies a revision.
     fn progress(&self, _id: &str, _reference: &str) -> Option<(u64, u64)> {
         None
+    }
+
+    /// Asks the customer of a workload for its current registry logins.
+    async fn registry_access(&self, _id: &str) -> RegistryAccess {
+        RegistryAccess::default()
     }
 }
 

@@ -70,13 +70,6 @@ impl Objects {
         if !values.is_empty() {
             objects.secrets.push(secret(format!("{name}-values"), values, None)?);
         }
-        let mut pulls = Vec::new();
-        for (number, value) in spec.pod.pull_secrets.iter().enumerate() {
-            let credentials = BTreeMap::from([(".dockerconfigjson".to_owned(), bundled(spec, *value)?)]);
-            let name = format!("{name}-pull-{number}");
-            pulls.push(LocalObjectReference { name: name.clone() });
-            objects.secrets.push(secret(name, credentials, Some("kubernetes.io/dockerconfigjson"))?);
-        }
         let group = |id: &u32| i64::from(*id);
         objects.pod = PodObject {
             metadata: ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() },
@@ -98,7 +91,6 @@ impl Objects {
                     nameservers: Some(vec![resolution.name_server]),
                     ..PodDNSConfig::default()
                 }),
-                image_pull_secrets: Some(pulls).filter(|pulls| !pulls.is_empty()),
                 automount_service_account_token: Some(false),
                 enable_service_links: Some(false),
                 runtime_class_name: spec.oci_runtime.clone(),
@@ -115,7 +107,20 @@ impl Objects {
             }),
             status: None,
         };
+        for value in &spec.pod.pull_secrets {
+            objects.add_login(name, bundled(spec, *value)?)?;
+        }
         Ok(objects)
+    }
+
+    /// Gives the pod with this name another pull secret.
+    pub(super) fn add_login(&mut self, name: &str, config: Vec<u8>) -> Result<(), String> {
+        let pulls = self.pod.spec.get_or_insert_default().image_pull_secrets.get_or_insert_default();
+        let name = format!("{name}-pull-{}", pulls.len());
+        pulls.push(LocalObjectReference { name: name.clone() });
+        let credentials = BTreeMap::from([(".dockerconfigjson".to_owned(), config)]);
+        self.secrets.push(secret(name, credentials, Some("kubernetes.io/dockerconfigjson"))?);
+        Ok(())
     }
 
     /// Returns one volume of the pod, and adds the object that it needs.

@@ -110,9 +110,10 @@ fn unfinished(pod: &Pod, status: &PodStatus, memory: &str) -> Status {
         let last = container.last_state.as_ref().and_then(|last| failure(last, memory));
         let reason = match why.as_str() {
             "CrashLoopBackOff" => last.unwrap_or_else(|| Reason::new(Cause::Exited(0), "finished successfully")),
-            "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
-                Reason::new(Cause::NotStarted, format!("cannot get image '{}'", container.image))
-            }
+            "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => Reason::new(
+                Cause::NotStarted,
+                format!("cannot get image '{}'{}", container.image, pull_problem(&message)),
+            ),
             "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => {
                 Reason::new(Cause::NotStarted, format!("cannot start container '{}'", container.name))
             }
@@ -169,6 +170,21 @@ fn failure(state: &ContainerState, memory: &str) -> Option<Reason> {
             Some(Reason::new(Cause::OutOfMemory, format!("out of memory: its limit is {memory}")))
         }
         (code, _) => Some(Reason::new(Cause::Exited(code), format!("exited with code {code}"))),
+    }
+}
+
+/// Returns the explanation for a failed pull. The kubelet's own message may describe the provider's network.
+fn pull_problem(message: &str) -> &'static str {
+    let message = message.to_lowercase();
+    let has = |parts: &[&str]| parts.iter().any(|part| message.contains(part));
+    if has(&["toomanyrequests", "too many requests"]) {
+        ": the pull rate limit of its registry is reached"
+    } else if has(&["no match for platform", "no image found in"]) {
+        ": it isn't built for the provider's architecture"
+    } else if has(&["unauthorized", "access denied", "authentication required"]) {
+        ": if it is private, run `docker login` and pass --with-registry-auth, or name `imagePullSecrets`"
+    } else {
+        ""
     }
 }
 
@@ -264,5 +280,14 @@ mod tests {
         assert!(matches!(meaning(json!({"phase": "Failed", "reason": "NodeShutdown"})), Meaning::Lost(_)));
         let disrupted = json!([{"type": "DisruptionTarget", "status": "True"}]);
         assert!(matches!(meaning(json!({"phase": "Failed", "conditions": disrupted})), Meaning::Lost(_)));
+    }
+
+    #[test]
+    fn rate_limit_has_its_own_reason() {
+        let waiting = json!({"waiting": {"reason": "ErrImagePull", "message": "429 Too Many Requests"}});
+        let found = meaning(json!({"phase": "Pending", "containerStatuses": container(waiting, json!({}))}));
+        assert!(
+            matches!(found, Meaning::Status(Status::BackingOff { reason, .. }) if reason.text().contains("rate limit"))
+        );
     }
 }

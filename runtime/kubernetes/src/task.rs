@@ -197,7 +197,7 @@ impl PodTask {
     }
 
     /// Creates the pod, unless it runs already, from before a restart of this node.
-    async fn create(&self, objects: Objects, owner: OwnerReference, shares_services: bool) -> Result<(), Ended> {
+    async fn create(&self, mut objects: Objects, owner: OwnerReference, shares_services: bool) -> Result<(), Ended> {
         let Workload { spec, cluster, key, data, .. } = &*self.workload;
         self.check_claims(&objects.claims).await?;
         let (digest, refusal) = (spec.digest(), |error| self.refusal(&error));
@@ -217,6 +217,9 @@ impl PodTask {
             self.remove_pod().await;
             // Whoever has deleted the pod may have deleted a claim during its grace period.
             self.check_claims(&objects.claims).await?;
+        }
+        for login in self.library.registry_access(&spec.id).await.logins {
+            objects.add_login(&key.1, login).map_err(Ended::Final)?;
         }
         let owners = Some(vec![owner]);
         let Objects { mut pod, secrets, claims } = objects;

@@ -199,6 +199,10 @@ fn relax(
         },
         Filter::Word(Field::Location, WordTest::Is(word)) => leave_out("location", word),
         Filter::Word(Field::Architecture, WordTest::Is(word)) => leave_out("architecture", word),
+        Filter::Word(Field::Architecture, WordTest::In(needed)) => {
+            let (needed, offered) = (needed.join(" or "), flavour.kind.architecture()?);
+            Some((None, format!("rebuild the {needed} image with `docker build --platform linux/{offered}`"), 0))
+        }
         Filter::Word(Field::Tags, WordTest::Is(word)) => leave_out("tags", word),
         Filter::Gpu(wanted) => {
             let gpus = rear_proto::gpu::Description::of(flavour)?;

@@ -83,6 +83,7 @@ async fn append(library: &Library, id: UploadId, request: Request) -> Result<u64
         library.make_room(announced).await;
     }
     let (store, now) = (library.store().clone(), library.now());
+    let library = library.clone();
     let storing = on_disk(move || {
         let mut append_all = || {
             let (needed, free) = (announced.unwrap_or(0), store.free());
@@ -90,7 +91,7 @@ async fn append(library: &Library, id: UploadId, request: Request) -> Result<u64
                 return Err(StoreError::Full { needed, free });
             }
             let mut length = store.append(id, offset, &[], now)?;
-            while let Some(piece) = received.blocking_recv() {
+            while let Some(piece) = library.next_piece(&mut received, axum::body::Bytes::len) {
                 length = store.append(id, None, &piece, now)?;
             }
             Ok(length)

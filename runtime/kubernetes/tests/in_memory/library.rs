@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use driver::library::{Library, StoredImage};
+use driver::library::{Library, RegistryAccess, StoredImage};
 use driver::pod::{PodSpec, Pull};
 use driver::{Cause, Stream};
 use kubernetes::receive_files;
@@ -31,6 +31,12 @@ struct Shelf(TempDir);
 
 #[async_trait]
 impl Library for Shelf {
+    async fn registry_access(&self, _id: &str) -> RegistryAccess {
+        let mut access = RegistryAccess::default();
+        access.logins = vec![b"{}".to_vec()];
+        access
+    }
+
     async fn image(&self, id: &str, reference: &str) -> Result<StoredImage, Refusal> {
         let folder = self.folder(id, reference).await?;
         Ok(StoredImage { config: folder.join("config"), layers: vec![folder.join("layer")] })
@@ -212,4 +218,11 @@ async fn each_run_of_the_init_container_gets_the_files_once() {
         pass(30).await;
         assert_eq!(provider.calls("GET", "/attach"), faults() + run);
     }
+}
+
+#[tokio::test]
+async fn login_of_the_customer_becomes_a_pull_secret() {
+    let provider = start(Setup::inside(), None).await;
+    let pod = provider.run(with_image("ghcr.io/team/web:1")).await;
+    assert_eq!(provider.object(&pod)["spec"]["imagePullSecrets"], json!([{"name": "web-pull-0"}]));
 }

@@ -1,0 +1,74 @@
+//! What a provider needs to pull and run the images of a workload. A change of these alone never replaces a replica.
+
+use kernel::Digest;
+use serde::{Deserialize, Serialize};
+
+use super::{Image, Intent, Workload};
+
+/// The architectures and the registry logins for the images of a workload.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ImageNeeds {
+    /// The architectures that can run all its library images; empty if unknown.
+    pub architectures: Vec<String>,
+    /// A bundle whose values have the format of Docker's `config.json`.
+    pub logins: Option<Digest>,
+    /// Whether other nodes may get the logins.
+    pub shares_logins: bool,
+}
+
+impl ImageNeeds {
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Image {
+    /// Returns the references of its container images.
+    pub fn references(&self) -> Vec<&str> {
+        match self {
+            Self::Oci(reference) => vec![reference],
+            Self::Pod(pod) => pod.all_containers().map(|container| &*container.image).collect(),
+            Self::Wasm { .. } => Vec::new(),
+        }
+    }
+}
+
+impl Intent {
+    /// Returns its workloads, and then those of each schedule.
+    pub fn all_workloads(&self) -> impl Iterator<Item = &Workload> {
+        let scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
+        self.workloads.iter().chain(scheduled).map(|component| &component.workload)
+    }
+
+    pub fn all_workloads_mut(&mut self) -> impl Iterator<Item = &mut Workload> {
+        let scheduled = self.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+        self.workloads.iter_mut().chain(scheduled).map(|component| &mut component.workload)
+    }
+
+    /// Returns the architectures to which the images of a workload restrict its providers; empty for any. The user's own choice
+    /// takes precedence, because that provider may have an emulator.
+    pub fn architectures(&self, workload: &str) -> &[String] {
+        let component = self.component(workload).filter(|_| self.place.architecture.is_none());
+        component.map_or(&[], |it| &it.workload.image_needs.architectures)
+    }
+
+    /// Gives each workload with unchanged images the needs that it has in `stored`, so that the two intents can be compared.
+    pub(crate) fn keep_image_needs(&mut self, stored: &Self) {
+        for workload in self.all_workloads_mut() {
+            let is_same =
+                |it: &&Workload| it.name == workload.name && it.image.references() == workload.image.references();
+            if let Some(known) = stored.all_workloads().find(is_same) {
+                workload.image_needs.clone_from(&known.image_needs);
+            }
+        }
+    }
+}
+
+/// Tells the user what to do about a provider whose architecture is `offered`, if an image needs one of `needed`.
+pub fn rebuild_remedy(needed: &[String], offered: &str) -> String {
+    format!(
+        "rebuild the image with `docker build --platform linux/{offered}`, or add a node with {}",
+        needed.join(" or ")
+    )
+}
