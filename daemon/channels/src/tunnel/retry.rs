@@ -40,6 +40,22 @@ where
     }
 }
 
+/// Repeats `attempt` only while too many streams are opening at once. Unlike [`retry`], it suits a remote end that waits itself.
+pub(super) async fn while_busy<T, F>(max_wait: Duration, mut attempt: impl FnMut() -> F) -> Result<T, Failure>
+where
+    F: Future<Output = Result<T, Failure>>,
+{
+    let (mut pause, mut waited) = (FIRST_RETRY_PAUSE, Duration::ZERO);
+    loop {
+        match attempt().await {
+            Err(Failure::ClosedEarly(_) | Failure::Busy) if waited < max_wait => {}
+            result => return result,
+        }
+        sleep(pause).await;
+        (pause, waited) = ((pause * 2).min(MAX_RETRY_PAUSE), waited + pause);
+    }
+}
+
 /// Returns whether a retry may succeed: after an overload, and after a restart, when a node doesn't know its workloads
 /// yet.
 fn is_retryable(failure: &Failure) -> bool {
@@ -61,5 +77,18 @@ fn is_retryable(failure: &Failure) -> bool {
         | Failure::TooLarge { .. }
         | Failure::Malformed(_)
         | Failure::Unexpected => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_busy_end_is_tried_again_and_not_forever() {
+        let mut results = vec![Ok(()), Err(Failure::Refused(Code::Unavailable.into())), Err(Failure::Busy)];
+        let result = while_busy(FIRST_TIMEOUT, || std::future::ready(results.pop().unwrap())).await;
+        assert!(matches!(result, Err(Failure::Refused(_))));
+        assert!(while_busy(FIRST_TIMEOUT, || async { Err::<(), _>(Failure::Busy) }).await.is_err());
     }
 }

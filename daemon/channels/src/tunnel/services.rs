@@ -36,6 +36,7 @@ use super::{
     messages::{self, Purpose, ServicePort, Verdict},
     metered::MeteredStream,
     more_ports::{ListedAll, ListedMore, MoreList},
+    retry::while_busy,
     router::Router,
     secure::Secure,
     service_list::{ListedBackend, ListedPort, ListedService, ServiceList, listed_name},
@@ -156,7 +157,9 @@ impl Tunnels {
             Protocol::Tcp => Purpose::Service { workload, to },
             Protocol::Udp => Purpose::UdpService { workload, to },
         };
-        Ok(admission.attach(dial::accepted(&self.0, &router, purpose, Some(Arc::new(slot))).await?))
+        let slot = Arc::new(slot);
+        let attempt = || dial::accepted(&self.0, &router, purpose.clone(), Some(Arc::clone(&slot)));
+        Ok(admission.attach(while_busy(max_wait(protocol, OPEN_TIMEOUT), attempt).await?))
     }
 
     /// Opens a connection to a service of this node's own intent, for a workload under the `recipient`'s contract or on this
