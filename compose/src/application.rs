@@ -29,9 +29,10 @@ pub(crate) fn read(
     }
     let mut services: Vec<_> = chosen.into_iter().map(|(name, field)| Service::read(name, field, top)).collect();
     let builds = images::resolve(&mut services, top, name.as_deref().unwrap_or("app"), project.building);
-    top.cx.sent.borrow_mut().builds = builds;
     order::resolve(&mut services, top, &project.without);
     volumes::resolve(&mut services);
+    services.iter().for_each(|service| images::note_stale_mounts(service, &builds));
+    top.cx.sent.borrow_mut().builds = builds;
     ports::choose_local(&mut services, project.may_listen);
     let groups = groups::form(&services);
     let (mut workloads, mut bundles) = (Vec::new(), Vec::new());
