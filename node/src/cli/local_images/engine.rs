@@ -13,12 +13,15 @@ use orchestrator::local_images::library_name;
 use serde::{Deserialize, de::IgnoredAny};
 use tokio::{process::Command, time::error::Elapsed};
 
+use super::oci::{self, Descriptor};
 use crate::{cells::Cell as _, terminal};
 
 /// The variable that names the program.
 const PROGRAM: &str = "TOMBOLO_DOCKER";
 /// Long enough for an engine that starts on demand.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The index of a build for one platform has about 860 bytes. Those of Docker Hub's official images are several times larger.
+const MAX_BUILT_INDEX: u64 = 1024;
 
 #[derive(Clone)]
 pub(super) struct Engine(String);
@@ -40,12 +43,15 @@ struct Inspected {
     repo_tags: Option<Vec<String>>,
     repo_digests: Option<Vec<String>>,
     identity: Option<Identity>,
+    /// Only set in the containerd image store.
+    descriptor: Option<Descriptor>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Identity {
     build: Vec<IgnoredAny>,
+    pull: Vec<IgnoredAny>,
 }
 
 impl Inspected {
@@ -55,8 +61,17 @@ impl Inspected {
         // Engines also find images by the start of their ids, and Podman by the end of their names.
         let has_name = self.repo_tags.iter().flatten().any(|tag| library_name(tag) == name);
         let has_digest = self.repo_digests.iter().flatten().any(|it| it.split('@').next() == Some(&name.0));
-        // In the containerd image store, all images have digests.
-        has_name && (!has_digest || self.identity.as_ref().is_some_and(|it| !it.build.is_empty()))
+        has_name && (!has_digest || self.looks_built())
+    }
+
+    /// In the containerd image store, all images have digests, and Docker 28 doesn't record their origin.
+    fn looks_built(&self) -> bool {
+        match (&self.identity, &self.descriptor) {
+            (Some(Identity { build, pull }), _) if !build.is_empty() || !pull.is_empty() => !build.is_empty(),
+            (_, Some(root)) if root.media_type == oci::INDEX => root.size <= MAX_BUILT_INDEX,
+            (_, Some(root)) => root.media_type != oci::DOCKER_INDEX,
+            (_, None) => false,
+        }
     }
 }
 
@@ -172,6 +187,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn builds_in_the_containerd_store_have_a_single_platform() {
+        for (kind, size, is_built) in [
+            (oci::INDEX, 855, true),
+            (oci::MANIFEST, 3000, true),
+            (oci::INDEX, 9000, false),
+            (oci::DOCKER_INDEX, 700, false),
+        ] {
+            let root = json!({"mediaType": kind, "digest": "sha256:0", "size": size});
+            let image =
+                json!({"Id": "0", "RepoTags": ["app:latest"], "RepoDigests": ["app@sha256:0"], "Descriptor": root});
+            assert_eq!(Inspected::deserialize(&image).unwrap().is_unpublished("app"), is_built, "{image}");
+        }
+    }
 
     #[test]
     fn pulled_images_are_left_to_their_registry() {
