@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use bollard::{
     Docker,
+    errors::Error,
     models::{SystemInfo, SystemVersion},
 };
 use futures::future::BoxFuture;
@@ -11,14 +12,14 @@ use gpus::{Problem, Sources, Survey};
 use rear_proto::gpu::{Device, Fault, Version};
 use tokio::sync::watch;
 
-use super::finding::{connect, find_engine};
+use super::finding::{client, find_engine};
 use super::responses::read;
 
 /// The name by which Podman lists itself among its components.
 const PODMAN: &str = "Podman Engine";
 /// The first version of Podman that reads requests for devices.
 const FIRST_PODMAN: [u32; 2] = [5, 4];
-/// Time for the engine to describe itself.
+/// Time for the engine to describe itself while somebody waits.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before an engine that has never responded is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
@@ -41,6 +42,7 @@ pub(super) struct GpuWatch {
     /// The engine's latest description of itself. It also holds while the engine restarts.
     support: Option<Support>,
     latest: Vec<Device>,
+    timeout: Duration,
 }
 
 /// Returns the GPUs that the engine of this machine can give to containers. `folders` have the CDI files, unless the engine
@@ -48,14 +50,14 @@ pub(super) struct GpuWatch {
 pub fn find_gpus(folders: Vec<PathBuf>) -> BoxFuture<'static, Survey> {
     Box::pin(async move {
         let Ok(socket) = find_engine() else { return Survey::default() };
-        let Ok(Ok(docker)) = tokio::time::timeout(TIMEOUT, connect(&socket)).await else { return Survey::default() };
+        let Ok(docker) = client(&socket) else { return Survey::default() };
         GpuWatch::new(docker, folders).check().await
     })
 }
 
 impl GpuWatch {
     pub(super) const fn new(docker: Docker, folders: Vec<PathBuf>) -> Self {
-        Self { docker, folders, support: None, latest: Vec::new() }
+        Self { docker, folders, support: None, latest: Vec::new(), timeout: TIMEOUT }
     }
 
     pub(super) async fn check(&mut self) -> Survey {
@@ -87,6 +89,8 @@ impl GpuWatch {
 
     /// Publishes the result of each check, until nobody reads them.
     pub(super) async fn run(mut self, interval: Duration, results: watch::Sender<Vec<Device>>) {
+        // An engine completes abandoned calls, so they would pile up in a slow one.
+        self.timeout = self.docker.timeout();
         // Without the engine, all GPUs would seem to be gone, and their contracts would end.
         while self.support.is_none() && !results.is_closed() {
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -105,8 +109,8 @@ impl GpuWatch {
     }
 
     async fn ask_engine(&mut self) {
-        let described = async { tokio::try_join!(self.docker.version(), async { read(self.docker.info().await) }) };
-        if let Ok(Ok((version, info))) = tokio::time::timeout(TIMEOUT, described).await {
+        let described = async { Ok::<_, Error>((self.docker.version().await?, read(self.docker.info().await)?)) };
+        if let Ok(Ok((version, info))) = tokio::time::timeout(self.timeout, described).await {
             self.support = Some(Support::of(version, info));
         }
     }

@@ -39,7 +39,7 @@ use crate::task::CLOSING_TIMEOUT;
 use crate::{Containers, ContainersConfig};
 
 /// Time after which an engine counts as hung. A busy one can take many seconds.
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time for the pod, which usually needs a second or two. An emulated machine can need minutes.
 const POD_TIMEOUT: Duration = Duration::from_secs(240);
 /// The owner of all trial pods, in place of a node's id.
@@ -109,9 +109,9 @@ impl Trial {
             }
         };
         tokio::select! {
-            cleaned = timeout(RESPONSE_TIMEOUT, clean(&driver, &workspace)) => match cleaned {
-                Ok(Ok(())) => workspace.remove(),
-                _ => tracing::warn!("cannot remove the trial pod; the next trial will do that"),
+            cleaned = timeout(RESPONSE_TIMEOUT, clean(&driver, &workspace)) => match cleaned.unwrap_or(Err(Error::RequestTimeoutError)) {
+                Ok(()) => workspace.remove(),
+                Err(error) => tracing::warn!(%error, "cannot remove the trial pod; the next trial will do that"),
             },
             () = self.closing.cancelled().then(|()| sleep(CLOSING_TIMEOUT)) => {}
         }
