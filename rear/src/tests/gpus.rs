@@ -120,7 +120,7 @@ fn offer_that_the_machine_cannot_supply_is_refused() {
     n.restart();
     for (characteristics, sentence) in [
         (json!({ "gpu": 1, "runtimes": ["wasm"] }), "runs no containers"),
-        (json!({ "gpu": "1500m" }), "no whole number"),
+        (json!({ "gpu": "1500m" }), "not a whole number"),
         (json!({ "gpu": 1 }), "doesn't say which GPUs"),
         (json!({ "gpu": 1, "gpuModel": "A100" }), "describes GPUs that this machine lacks"),
         (json!({ "gpu": 1, "gpuModel": "L40S", "gpuMemory": "48Gi" }), "describes GPUs that this machine lacks"),
