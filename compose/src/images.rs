@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::Path};
 
 use orchestrator::{
     intent::MAX_WORKLOADS,
-    local_images::{ARCHIVE_PREFIX, Source, library_name},
+    local_images::{ARCHIVE_PREFIX, Source, escaped, library_name},
 };
 
 use crate::{
@@ -77,7 +77,7 @@ fn archive(service: &Field<'_>) -> Option<String> {
     let found =
         field.ok(found.ok_or_else(|| format!("the file {written} doesn't exist: create it with 'docker save'")))?;
     field.ok(field.cx.check_travel(&found.path))?;
-    Some(format!("{ARCHIVE_PREFIX}{}", field.cx.shown(&found.path)))
+    Some(escaped(&format!("{ARCHIVE_PREFIX}{}", field.cx.shown(&found.path))))
 }
 
 impl<'a> Planner<'a, '_> {

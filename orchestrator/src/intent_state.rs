@@ -518,7 +518,8 @@ impl IntentState {
     pub(crate) fn reason(&self) -> Option<&str> {
         let is_live = self.target == TargetState::Live;
         let is_stopped = is_live && self.replicas.iter().all(Replica::is_service) && self.intent.schedules.is_empty();
-        let restart_reason = self.restart_reason.as_deref().or(self.schedule_trouble.as_deref()).filter(|_| is_live);
+        let restart_reason = self.restart_reason.as_deref().filter(|_| self.phase() != Phase::Succeeded);
+        let restart_reason = restart_reason.or(self.schedule_trouble.as_deref()).filter(|_| is_live);
         let own = self.reason.as_ref().map(|why| &*why.text).or(self.order_reason.as_deref());
         self.job_wait()
             .or(restart_reason)

@@ -9,7 +9,7 @@ use rear_proto::{
 
 use crate::{
     Manager,
-    intent::{Image, Intent, Workload},
+    intent::{Component, Image, Intent, Workload},
     selector::selector,
     survey::{Offer, Provider},
 };
@@ -60,6 +60,31 @@ impl<'a> Source<'a> {
     }
 }
 
+/// Makes the path of an archive a valid image name, by writing each other byte as `@` and two hex digits. Other names are unchanged.
+pub fn escaped(image: &str) -> String {
+    let is_archive = matches!(Source::of(image), Source::Archive(_));
+    let escape = |byte: u8| match char::from(byte) {
+        plain if plain.is_ascii_alphanumeric() || "._-/:".contains(plain) => plain.to_string(),
+        _ => format!("@{byte:02x}"),
+    };
+    if is_archive { image.bytes().map(escape).collect() } else { image.to_owned() }
+}
+
+/// Reverses [`escaped`].
+pub fn unescaped(name: &str) -> String {
+    let decode = || {
+        let mut parts = name.split('@');
+        let mut bytes = parts.next()?.as_bytes().to_vec();
+        for part in parts {
+            let (digits, rest) = part.split_at_checked(2)?;
+            bytes.push(u8::from_str_radix(digits, 16).ok()?);
+            bytes.extend(rest.bytes());
+        }
+        String::from_utf8(bytes).ok()
+    };
+    decode().unwrap_or_else(|| name.to_owned())
+}
+
 /// Podman adds this host to the names of the images that it builds.
 fn without_localhost(image: &str) -> &str {
     image.strip_prefix("localhost/").unwrap_or(image)
@@ -85,6 +110,10 @@ impl Intent {
         })
     }
 
+    pub(crate) fn has_imported_image(&self) -> bool {
+        self.users_of_image(|name| name.starts_with(&format!("{REGISTRY}/{IMPORTED}"))).next().is_some()
+    }
+
     fn users_of_image(&self, is_it: impl Fn(&str) -> bool) -> impl Iterator<Item = &Workload> {
         self.all_workloads().filter(move |workload| workload.image.references().into_iter().any(&is_it))
     }
@@ -99,8 +128,12 @@ impl Manager {
         if live.users_of_image(|name| name == image).next().is_none() {
             return live.users_of_image(|name| name.starts_with(&imported)).next().map(|_| Route::Library);
         }
-        // If it has never found a place, the missing image may be the reason.
-        (state.remaining_wait(now).is_none() && live.place == update.place).then_some(Route::Name)
+        // An image in this node's engine is of no use to the replicas that a larger application places elsewhere.
+        let size = |it: &Component| (it.replicas, it.workload.resources);
+        let may_outgrow = live.users_of_image(|name| name == image).any(|it| it.images.is_some())
+            && !live.workloads.iter().map(size).eq(update.workloads.iter().map(size));
+        // If it has never been placed, the missing image may be the reason.
+        (state.remaining_wait(now).is_none() && live.place == update.place && !may_outgrow).then_some(Route::Name)
     }
 }
 
@@ -126,6 +159,13 @@ pub fn route(intent: &Intent, image: &str, all: &[Provider], others: &[Provider]
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn archives_may_have_any_path() {
+        for (written, name) in [("Ü b@20.tar", "@c3@9c@20b@4020.tar"), ("app@sha256:00", "app@sha256:00")] {
+            assert_eq!([escaped(written), unescaped(name)], [name, written]);
+        }
+    }
 
     #[test]
     fn only_names_that_cannot_be_pushed_may_mean_a_local_image() {

@@ -153,6 +153,8 @@ pub struct TasksView {
     pub input: Option<String>,
     /// Where the user took that from, if it has several sources.
     pub sources: Vec<String>,
+    /// Whether it runs a copy of one of the user's local images.
+    pub has_imported_image: bool,
     /// Whether its tasks share a container whose folders should be reset between them.
     pub resets_folder: bool,
 }

@@ -20,7 +20,7 @@ use super::{
 pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<LocalImagesBody>) -> Answer<LocalImages> {
     let LocalImagesBody { intent, replace, names, present, buildable, missing } = body;
     let intent = posted_intent::parsed(&state, intent).await?;
-    let available = [&*present, &buildable].concat();
+    let available: Vec<_> = present.keys().cloned().chain(buildable).collect();
     let all = if available.is_empty() { Vec::new() } else { survey::take(&state).await? };
     let decide = move |managers: &Managers, now| {
         let (orchestrator, others) = (&managers.orchestrator, others(managers, now));
@@ -42,7 +42,9 @@ pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<LocalI
             Route::Name => false,
             // The client may use a different engine than the node.
             Route::OwnEngine => {
-                buildable.contains(&image) || posted_intent::image_ids(vec![image.clone()]).await.is_none()
+                let own = posted_intent::image_ids(vec![image.clone()]).await.unwrap_or_default();
+                // Podman's command line omits `sha256:`.
+                !own.first().zip(present.get(&image)).is_some_and(|(own, id)| own.ends_with(id))
             }
             Route::Library => true,
         };

@@ -32,13 +32,13 @@ pub(super) async fn check_images(state: &State, intent: &Intent) -> Result<(), P
     check_architectures(state, intent).await
 }
 
-/// Rejects a new intent if all providers have the wrong architecture for one of its images, unless the user has asked it to wait longer.
+/// Rejects new images if all providers have the wrong architecture for one of them, unless the user has asked to wait longer.
 async fn check_architectures(state: &State, intent: &Intent) -> Result<(), Problem> {
     let is_free = |it: &Component| intent.architectures(&it.workload.name).is_empty();
-    let name = intent.name.clone();
+    let posted = intent.clone();
     if intent.wait.is_some_and(|wait| wait > DEFAULT_WAIT)
         || intent.workloads.iter().all(is_free)
-        || state.0.agent.read(move |managers, _| managers.orchestrator.has_containers(&name)).await?
+        || state.0.agent.read(move |managers, _| managers.orchestrator.has_images(&posted)).await?
     {
         return Ok(());
     }

@@ -35,6 +35,9 @@ pub struct Tasks {
     /// The original sources of its input, each as `SOURCE[:PATH]`; left out unless there are several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sources: Vec<String>,
+    /// Whether it runs an imported copy of a local image; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub imported: bool,
 }
 
 /// A task that runs.

@@ -78,8 +78,8 @@ pub struct LocalImagesBody {
     pub replace: bool,
     /// The names that it may have, as in `POST /v1/applications`.
     pub names: Option<Vec<String>>,
-    /// The intent's images that the client's engine has built.
-    pub present: Vec<String>,
+    /// The intent's images that the client's engine has built, with their ids.
+    pub present: std::collections::BTreeMap<String, String>,
     /// Those that the client can build.
     pub buildable: Vec<String>,
     /// Those that the client has looked for, but not found.

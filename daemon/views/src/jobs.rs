@@ -41,6 +41,7 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         ended: has_ended,
         input,
         sources,
+        imported: view.has_imported_image,
         out: out.iter().map(ToString::to_string).collect(),
         out_files: files.into_iter().map(|file| file.path).collect(),
     }

@@ -24,7 +24,7 @@ use daemon::api::schema::{ApiError, LocalImages, LocalImagesBody};
 use kernel::Digest;
 use orchestrator::{
     intent::Intent,
-    local_images::{IMPORTED, Source, library_name},
+    local_images::{IMPORTED, Source, library_name, unescaped},
 };
 use rear_proto::library::REGISTRY;
 
@@ -92,7 +92,7 @@ impl Plan {
                 _ if images.contains_key(name) => continue,
                 (Some(build), _) => Local::Built(build.image.clone()),
                 (None, Source::Archive(path)) => {
-                    let path = folder.join(path);
+                    let path = folder.join(unescaped(path));
                     path.metadata().with_context(|| format!("cannot read {}", path.display()))?;
                     Local::Archive(path)
                 }
@@ -115,7 +115,9 @@ impl Plan {
             .iter()
             .map(|it| format!("would build {} from {}, and send it to providers", it.image, it.context));
         let others = self.images.iter().filter_map(|(name, local)| match local {
-            Local::Archive(_) | Local::Requested(_) => Some(format!("would send the local image {name} to providers")),
+            Local::Archive(_) | Local::Requested(_) => {
+                Some(format!("would send the local image {} to providers", unescaped(name)))
+            }
             Local::Present(_) => Some(format!("would send the local image {name} to providers that need it")),
             Local::Built(_) | Local::Missing => None,
         });
@@ -170,11 +172,11 @@ impl Plan {
             Replaces::SameName => (true, None),
             Replaces::OneOf(names) => (true, Some(names)),
         };
-        let select = |is_it: &dyn Fn(&Local) -> bool| -> Vec<_> {
-            self.images.iter().filter(|(_, local)| is_it(local)).map(|(name, _)| name.clone()).collect()
-        };
-        let present = select(&|local| matches!(local, Local::Present(_)));
-        let missing = select(&|local| replace && matches!(local, Local::Missing));
+        let id = |local: &Local| if let Local::Present(image) = local { Some(image.id.clone()) } else { None };
+        let present: BTreeMap<_, _> =
+            self.images.iter().filter_map(|(name, it)| Some((name.clone(), id(it)?))).collect();
+        let missing = self.images.iter().filter(|(_, local)| replace && matches!(local, Local::Missing));
+        let missing: Vec<_> = missing.map(|(name, _)| name.clone()).collect();
         let buildable: Vec<_> = self.builds.iter().filter(|it| it.is_optional).map(|it| it.image.clone()).collect();
         if present.is_empty() && buildable.is_empty() && missing.is_empty() {
             return Ok(BTreeSet::new());
@@ -217,7 +219,7 @@ async fn send(
     input: Input,
     (item, revision): &(String, String),
 ) -> anyhow::Result<Digest> {
-    let name = name.cell();
+    let name = unescaped(name).cell();
     terminal::eprint_line(&format!(
         "note: providers get your local image {name} and can read its contents, even in another organisation"
     ));

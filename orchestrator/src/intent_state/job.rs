@@ -318,6 +318,7 @@ impl IntentState {
             out: job.limits.worker.iter().flat_map(|worker| worker.out.clone()).collect(),
             input: job.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
             sources: job.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
+            has_imported_image: self.intent.has_imported_image(),
             resets_folder: job.limits.worker.as_ref().is_some_and(|worker| !worker.shared_folder),
         })
     }

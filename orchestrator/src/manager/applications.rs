@@ -56,6 +56,13 @@ impl Manager {
         workloads.any(|it| matches!(it.workload.image, Image::Oci(_) | Image::Pod(_)))
     }
 
+    /// Returns whether a live intent of the same name already has all the images of this one.
+    pub fn has_images(&self, intent: &Intent) -> bool {
+        let live = self.live().filter(|(_, it)| it.name == intent.name).flat_map(|(_, it)| it.all_workloads());
+        let known: Vec<_> = live.flat_map(|it| it.image.references()).collect();
+        intent.all_workloads().flat_map(|it| it.image.references()).all(|image| known.contains(&image))
+    }
+
     /// Returns whether an intent is the same as when it was submitted or changed last, and nothing of it has failed.
     pub fn is_submitted(&self, id: &IntentId, intent: &Intent) -> bool {
         let Some(state) = self.intents.get(id).filter(|state| state.failure().is_none()) else { return false };

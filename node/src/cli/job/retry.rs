@@ -75,6 +75,9 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     } else if tasks.input.is_some() {
         note(name, "retrying with the copy of the input that was sent earlier; pass --in to send changed files");
     }
+    if tasks.imported {
+        note(name, "retrying with the copy of the image that was sent earlier; start a new job to use a rebuilt one");
+    }
     if !checkpoints.is_empty() && !args.from_start {
         note(name, "resuming from checkpoints; to start over, stop the job and retry it with --from-start");
     }

@@ -237,7 +237,7 @@ impl RunArgs {
         // In a pod, `$(NAME)` would stand for a variable.
         let literal = |text: &String| text.replace('$', "$$");
         let env = self.variables.read()?.into_iter().map(|(name, value)| (name, literal(&value))).collect();
-        let mut workload = with(Image::Oci(image), env);
+        let mut workload = with(Image::Oci(orchestrator::local_images::escaped(&image)), env);
         let is_script = matches!(&*self.command, [only] if only.contains(char::is_whitespace));
         let shell = ["sh", "-c"].into_iter().filter(|_| is_script).map(str::to_owned);
         let command: Vec<_> = shell.chain(self.command.iter().map(literal)).collect();

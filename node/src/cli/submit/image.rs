@@ -8,7 +8,7 @@ use daemon::documents::{Described, Origin};
 use kernel::{Quantity, Span};
 use orchestrator::{
     intent::{Constraints, DEFAULT_WAIT, DataRules, MAX_REPLICAS, PERMITTED_HOSTS},
-    local_images::Source,
+    local_images::{Source, escaped},
     parse,
 };
 use rear_proto::{Money, Rate, Selector, price::Currency};
@@ -166,7 +166,7 @@ impl ImageArgs {
         let name = name.map_or_else(|| name_of(&image), str::to_owned);
         let workload = Workload {
             name: name.clone(),
-            image,
+            image: escaped(&image),
             args,
             resources: Resources { cpu: self.cpu, memory: self.memory, gpu: self.gpu },
             ports: self.ports(),

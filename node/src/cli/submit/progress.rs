@@ -183,12 +183,6 @@ fn report_failure(global: &Global, intent: &Intent, outcome: &str) {
     let name = intent.name.cell();
     let problem = cells::problem(intent).unwrap_or_else(|| unfinished(intent));
     terminal::eprint_line(&format!("tombolo: {name} {outcome}: {problem}"));
-    if intent.workloads.iter().any(|it| it.cause.as_deref() == Some("NotStarted") && it.contract.is_some()) {
-        let login = global.command("tombolo library login");
-        terminal::eprint_line(&format!(
-            "{DIM}an image of your own reaches other machines through the library: `{login}`{DIM:#}"
-        ));
-    }
     let command = |verb| global.command(&format!("tombolo {verb} {name}"));
     let has_started = intent.workloads.iter().any(|it| it.exit_code.is_some() || it.restarts > 0);
     let help = if has_started {

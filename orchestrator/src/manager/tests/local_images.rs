@@ -35,13 +35,19 @@ fn running_application_keeps_its_route() {
         let (mut harness, request, mut update) = (Harness::new(), RequestId(1), web("app"));
         let current =
             |harness: &Harness, update: &Intent| harness.manager.current_route(&ID, update, "app", harness.now);
-        harness.submit_intent(web(image));
+        let mut first = web(image);
+        first.workloads[0].workload.images = Some(Digest([2; 32]));
+        harness.submit_intent(first);
         assert_eq!(current(&harness, &update), elsewhere, "it hasn't run yet");
         harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
         harness.handle(ready(request, 7));
         harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
         harness.restart();
         assert_eq!(current(&harness, &update), Some(same_place));
+        let mut larger = web("app");
+        larger.workloads[0].replicas = 2;
+        assert_eq!(current(&harness, &larger), elsewhere);
+        assert_eq!(harness.manager.has_images(&larger), image == "app");
         update.place.domains.push("ben".to_owned());
         assert_eq!(current(&harness, &update), elsewhere);
     }
