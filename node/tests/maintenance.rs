@@ -293,7 +293,8 @@ async fn a_node_reports_a_full_disk_and_starts_again() {
         // The system may not permit it.
         Err(error) => return support::skip(&format!("cannot create a small disk: {error:#}")),
     }
-    node.expect(&["init", "--domain", "test", "--no-offer"]).await.unwrap();
+    // A container engine would not see this disk, and would fail its trial.
+    node.expect(&["init", "--domain", "test", "--no-offer", "--runtime", "wasm"]).await.unwrap();
     node.configure("listen = [\"/ip4/127.0.0.1/tcp/0\"]\nmdns = false\n[storage]\nfloor-mib = 2").unwrap();
     node.configure(&offer("1", "1Gi", 8)).unwrap();
     node.start().await.unwrap();
