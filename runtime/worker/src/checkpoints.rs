@@ -87,7 +87,7 @@ fn has_shrunk(packed: &Listing, name: &Path, size: u64) -> bool {
 
 /// Returns the files of the checkpoint folder, the outputs, and the list of deleted files.
 fn items(shared: &Shared, listing: &Listing, work: Option<&Folder>, written: &Written) -> io::Result<Vec<Item>> {
-    let deletions = resuming::deletions(shared, work)?;
+    let deletions = resuming::deletions(shared, listing, work, written)?;
     let (folder, work) = (shared.path("checkpoint"), shared.path("work"));
     let saved = listing.iter().map(|(name, it)| Item {
         path: folder.join(name),

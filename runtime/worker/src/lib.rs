@@ -11,7 +11,7 @@
 //! | `messages.rs`, `server.rs` | the messages between customer and worker; the worker's end of their connections |
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
-//! | `resuming.rs` | starting a task from its checkpoint |
+//! | `resuming.rs`, `deletions.rs` | starting a task from its checkpoint; when it must start over instead |
 //! | `signals.rs` | how the provider ends a task |
 //! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
@@ -24,6 +24,7 @@ mod baseline;
 mod checkpoints;
 mod clock;
 pub mod command;
+mod deletions;
 mod diagnosis;
 mod family;
 mod folder;

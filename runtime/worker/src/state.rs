@@ -14,6 +14,7 @@ use rear_proto::tasks::{Attempt, Brief, Plan, Progress, Share};
 
 use crate::{
     Settings, clock,
+    deletions::Deletions,
     folder::{self, Folder, Listing},
     journal::Journal,
     messages::{Assignment, Hello, Outcome, Packed, WINDOW, heartbeat},
@@ -55,6 +56,8 @@ pub(crate) struct State {
     pub(crate) checkpoint: Option<Arc<File>>,
     /// The files of its latest checkpoint, and the paths that were open for writing then, such as logs.
     pub(crate) saved: (Listing, BTreeSet<PathBuf>),
+    /// The input files that the running task has deleted. `None` before its first checkpoint.
+    pub(crate) deletions: Option<Deletions>,
     /// Its working folder, while its program runs.
     pub(crate) folder: Option<Arc<Folder>>,
     /// The attempts that have ended, as long as a plan may still name them.
@@ -91,6 +94,7 @@ impl Shared {
             running: None,
             checkpoint: None,
             saved: Default::default(),
+            deletions: None,
             folder: None,
             done: results.iter().filter_map(ended).collect(),
             bytes: results.iter().map(size).sum(),

@@ -62,7 +62,7 @@ fn resume(out: &str, [before, after]: [&str; 2], settings: &str) -> (String, Str
         archive::pack(["settings", "log"].map(|it| (at(it), it)), fs::File::create(at("input/1.tar")).unwrap())
             .unwrap();
         let script = format!(
-            "cat $TOMBOLO_CHECKPOINT/a && exec {after}; touch $TOMBOLO_CHECKPOINT/a; {before}; echo ready; exec sleep 600"
+            "cat $TOMBOLO_CHECKPOINT/a && exec {after}; {before}; touch $TOMBOLO_CHECKPOINT/a; echo ready; exec sleep 600"
         );
         let worker = Worker::start_in(folder, script);
         (worker.connect(brief(&[out])).0, worker)
@@ -87,7 +87,14 @@ fn resumed_task_keeps_its_edits_unless_the_input_file_has_changed() {
 }
 
 #[test]
-fn resumed_task_gets_its_deleted_files_back_and_names_them() {
-    let (files, notes) = resume("done", ["mv settings done; rm log", "ls"], "old");
+fn resumed_task_gets_back_the_files_that_it_deleted_in_preparation() {
+    let (files, notes) = resume("done", ["rm settings log", "ls"], "old");
     assert!(files == "done\nlog\nsettings\n" && notes.contains("moved (log, settings)"), "{files} {notes}");
+}
+
+#[test]
+fn task_that_consumes_its_input_starts_over() {
+    let consume = "echo once >>done/all; rm log; grep -q new settings && exec cat done/all";
+    let (output, notes) = resume("done", [consume, "echo resumed"], "new");
+    assert!(output == "once\n" && notes.contains("started over") && notes.contains("(log)"), "{output} {notes}");
 }
