@@ -57,7 +57,10 @@ impl Build {
             (Some(platform), _) => build.add("platform", platform),
             (None, []) => {}
             (None, [only]) => build.add("platform", only),
-            (None, _) => field.note("only your engine's platform is built: set the service's 'platform' for another"),
+            (None, _) => field.note(
+                "images are only built for your engine's platform: set the service's 'platform' to build for \
+             another one",
+            ),
         }
         for (name, entry) in field.map("additional_contexts") {
             let written = entry.text()?;
@@ -135,8 +138,9 @@ impl Build {
             self.add("secret", format!("id={id},src={}", secret_file(&file, file.text()?)?));
             return Some(());
         }
-        let source =
-            declared.ok(declared.get("environment").ok_or("a build needs its value: set 'file' or 'environment'"))?;
+        let source = declared.ok(declared
+            .get("environment")
+            .ok_or("the build needs this secret's value: set 'file' or 'environment'"))?;
         let name = source.text()?;
         let missing = || format!("the variable {name} is not set: set it in the shell or in .env");
         let value = source.ok(source.item.origin.variables.get(name, source.cx).ok_or_else(missing))?;

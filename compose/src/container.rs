@@ -53,7 +53,7 @@ fn read_command(service: &Field<'_>, container: &mut Container) {
     if entry_point.iter().any(|word| !word.is_empty()) {
         container.command = entry_point;
     } else if container.args.is_empty() {
-        field.refuse("an empty one needs a program: set 'command'");
+        field.refuse("an empty entrypoint needs a command: set 'command'");
     } else {
         container.command = std::mem::take(&mut container.args);
     }

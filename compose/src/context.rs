@@ -77,7 +77,7 @@ impl<'a> Context<'a> {
             return Ok(());
         }
         let path = path.display();
-        Err(format!("{path} is no part of the project: to send it to providers, add '--allow {path}'"))
+        Err(format!("{path} is outside the project: to send it to providers, add '--allow {path}'"))
     }
 
     /// Checks that an allowed folder has no hidden files of the home folder below it, for readers that can't skip them.

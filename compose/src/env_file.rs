@@ -31,7 +31,10 @@ pub(crate) fn parse(text: &str, is_raw: bool) -> Result<Vec<Line>, (usize, Strin
         let (name, value) = line.split_once(['=', ':']).map_or((line, None), |(name, value)| (name, Some(value)));
         let name = name.trim();
         if name.is_empty() || !name.chars().all(|letter| letter.is_alphanumeric() || "_.-[]".contains(letter)) {
-            return Err((number, "this is no variable: write NAME=value, or start a comment with #".to_owned()));
+            return Err((
+                number,
+                "this line doesn't define a variable: write NAME=value, or start a comment with #".to_owned(),
+            ));
         }
         let value = match value {
             None => Written::Inherited,

@@ -45,7 +45,7 @@ fn read_file(entry: &Field<'_>, variables: &mut Variables) -> Option<()> {
     let (written, is_raw) = (named.text()?, entry.word("format") == Some("raw"));
     let exists = entry.ok(entry.item.origin.variables.read(&named.path(written)?, is_raw, variables, entry.cx))?;
     if !exists && is_required {
-        entry.refuse(format!("{written} doesn't exist: create it, often from a sample beside it"));
+        entry.refuse(format!("{written} doesn't exist: create it (the project may include a sample to copy)"));
     }
     Some(())
 }

@@ -191,7 +191,8 @@ impl<'a> Field<'a> {
     pub(crate) fn path(&self, written: &str) -> Option<PathBuf> {
         let Some(folder) = &self.item.origin.folder else {
             self.refuse(format!(
-                "{written} is a path of your machine, but this text has no folder: run 'tombolo submit FOLDER'"
+                "{written} is a local path, but the compose file was submitted without its folder: run \
+                 'tombolo submit FOLDER'"
             ));
             return None;
         };
@@ -219,7 +220,7 @@ impl<'a> Field<'a> {
             match used {
                 Use::Shell(name) => drop(sent.variables.insert(name.clone())),
                 Use::File(path, size) => drop(sent.files.insert(self.cx.shown(path), *size)),
-                Use::Missing(name) => self.cx.note(name, "the variable is not set, and counts as an empty text"),
+                Use::Missing(name) => self.cx.note(name, "the variable is not set, so it defaults to an empty string"),
             }
         }
     }

@@ -36,7 +36,7 @@ pub(crate) fn read(name: &str, service: &Field<'_>, environment: &BTreeMap<Strin
     };
     let request = reserved(service).or_else(implied);
     if let Some(field) = service.get("runtime").filter(|it| keys::has_effect(it) && runtime(service).is_none()) {
-        field.note("left out: each machine has its own setting");
+        field.note("left out: the provider controls this setting");
     }
     if request.is_none() && environment.get(VISIBLE_DEVICES).is_some_and(|it| !selects_none(&it.text)) {
         service.note(format!("{VISIBLE_DEVICES} alone doesn't request a GPU: add 'gpus: all'"));
@@ -74,7 +74,7 @@ fn reserved(service: &Field<'_>) -> Option<Request> {
         let is_known = |name: &String| matches!(&**name, "gpu" | "compute" | "utility" | "video" | "graphics");
         let is_gpu = entry.texts("capabilities").iter().any(is_known) || vendor(entry).is_some();
         if !is_gpu {
-            entry.refuse("GPUs are the only devices of containers: add the capability 'gpu', or remove it");
+            entry.refuse("GPUs are the only supported devices: add the capability 'gpu', or remove it");
         }
         is_gpu
     });
@@ -99,7 +99,7 @@ fn count(entry: &Field<'_>) -> Option<u32> {
         Some(count) => count.number(),
         None if ids > 0 => u32::try_from(ids).ok(),
         None => {
-            entry.note("the service gets one GPU: 'count' sets another number");
+            entry.note("the service gets one GPU: set 'count' to request more");
             Some(1)
         }
     }
@@ -118,7 +118,7 @@ fn devices<'a>(name: &str, service: &Field<'a>) -> BTreeMap<&'a str, Device<'a>>
         Some((source, device?))
     };
     let Some(field) = service.get("devices").filter(keys::has_effect) else { return BTreeMap::new() };
-    field.note("these become a request for GPUs, whose device files may have other numbers");
+    field.note("these devices are treated as a request for GPUs, which may be numbered differently at the provider");
     field.items().iter().filter_map(read).collect()
 }
 
@@ -155,7 +155,7 @@ fn of_runtime(service: &Field<'_>, environment: &BTreeMap<String, Filled>) -> Op
     // CUDA images set the variable themselves.
     let selected = environment.get(variable).map_or("all", |value| value.text.trim());
     if selected == "all" {
-        service.get("runtime")?.note("this asks for one GPU: 'gpus' with a 'count' sets another number");
+        service.get("runtime")?.note("this asks for one GPU: use 'gpus' with a 'count' to request more");
     }
     let count = selected.split_terminator(',').count() as u64;
     (!selects_none(selected)).then_some(Request { count, vendor: Some(vendor) })

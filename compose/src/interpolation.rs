@@ -63,7 +63,8 @@ fn split_name(text: &str) -> (&str, &str) {
 }
 
 fn evaluate(expression: &str, lookup: &mut dyn Lookup, depth: usize) -> Result<String, String> {
-    let invalid = || format!("'${{{expression}}}' is no variable: write '${{NAME:-default}}', or '$$' for a '$'");
+    let invalid =
+        || format!("'${{{expression}}}' is not a valid variable: write '${{NAME:-default}}', or '$$' for a '$'");
     let (name, rest) = split_name(expression);
     if name.is_empty() {
         return Err(invalid());

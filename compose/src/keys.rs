@@ -13,25 +13,25 @@ const CHECKED: &str = "extra_hosts ipc labels network_mode pid privileged securi
 const IGNORED: &str = "annotations attach develop isolation label_file logging pull_refresh_after";
 
 const NOTED: [(&str, &str); 9] = [
-    ("ulimits pids_limit storage_opt userns_mode uts credential_spec cgroup", "each machine has its own setting"),
-    ("sysctls", "containers cannot change settings of the kernel"),
-    ("init", "the program is the first process of its container"),
+    ("ulimits pids_limit storage_opt userns_mode uts credential_spec cgroup", "the provider controls this setting"),
+    ("sysctls", "containers cannot change kernel settings"),
+    ("init", "the program runs as the container's first process, without an init process"),
     ("dns dns_opt dns_search domainname mac_address", "the provider sets up the network"),
-    ("external_links", "only services of this application have names"),
+    ("external_links", "only services in this application can be reached by name"),
     (
         "blkio_config cgroup_parent cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpuset",
         "'cpus' sets the limit",
     ),
     ("mem_swappiness memswap_limit oom_kill_disable oom_score_adj", "'mem_limit' sets the limit"),
-    ("stop_signal", "the image chooses the signal"),
-    ("pre_stop", "the program gets its signal at once"),
+    ("stop_signal", "the image's stop signal is used"),
+    ("pre_stop", "the stop signal is sent without running a hook first"),
 ];
 
 const REFUSED: [(&str, &str); 4] = [
-    ("device_cgroup_rules", "the devices of a machine are not available to containers"),
-    ("use_api_socket", "the engine of a machine is not available to containers"),
-    ("provider models", "providers have no plugins of Docker"),
-    ("post_start", "no command can run after the start"),
+    ("device_cgroup_rules", "containers cannot use the host's devices"),
+    ("use_api_socket", "containers cannot use the host's container engine"),
+    ("provider models", "Docker plugins aren't supported"),
+    ("post_start", "post-start hooks aren't supported"),
 ];
 
 pub(crate) fn check(name: &str, service: &Field<'_>) {
@@ -45,7 +45,7 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
         present(keys).for_each(|field| refuse(name, &field, why));
     }
     if let Some(field) = service.get("privileged").filter(|_| service.is_set("privileged")) {
-        refuse(name, &field, "containers cannot get all rights on a machine");
+        refuse(name, &field, "privileged containers aren't supported");
     }
     if let Some(field) = service.get("pid").filter(has_effect) {
         refuse(name, &field, "containers cannot see other processes");
@@ -61,7 +61,7 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
     if let Some(field) = service.get("security_opt")
         && service.texts("security_opt").iter().any(|option| !option.starts_with("no-new-privileges"))
     {
-        field.note("left out: each machine has its own profile");
+        field.note("left out: the provider chooses the security profile");
     }
     if let Some(labels) =
         service.get("labels").filter(|it| it.entries().iter().any(|(key, _)| key.starts_with("traefik.")))
@@ -72,7 +72,7 @@ pub(crate) fn check(name: &str, service: &Field<'_>) {
         deploy.check_keys(
             "endpoint_mode labels mode placement replicas resources restart_policy rollback_config update_config",
         );
-        deploy.get("placement").inspect(|it| it.note("left out: 'where' in 'x-tombolo' chooses the place"));
+        deploy.get("placement").inspect(|it| it.note("left out: use 'where' in 'x-tombolo' to control placement"));
     }
 }
 
@@ -94,10 +94,13 @@ fn check_network(name: &str, service: &Field<'_>) {
     if let Some((field, mode)) = service.get("network_mode").zip(service.word("network_mode")) {
         match mode {
             "host" if service.list("ports").is_empty() => field.refuse(format!(
-                "containers cannot use the network of a machine: list its ports under 'ports', or add '--without {name}'"
+                "containers cannot use the host's network: list the service's ports under 'ports', or add \
+                 '--without {name}'"
             )),
             "host" => field.note("left out: the service has its own network, and its ports can be reached"),
-            _ if mode.starts_with("container:") => refuse(name, &field, "other containers are not available"),
+            _ if mode.starts_with("container:") => {
+                refuse(name, &field, "a service cannot join the network of a container outside the application")
+            }
             _ => {}
         }
     }
@@ -109,9 +112,9 @@ fn check_network(name: &str, service: &Field<'_>) {
         let all = if hosts.is_list() { hosts.items() } else { hosts.entries().into_iter().map(|(_, it)| it).collect() };
         let is_own = all.iter().any(|host| host.item.text().is_some_and(|text| text.contains("host-gateway")));
         hosts.note(if is_own {
-            "left out: containers cannot reach your machine, which host-gateway means"
+            "left out: host-gateway refers to your machine, which containers cannot reach"
         } else {
-            "left out: only services and hosts of the internet have names"
+            "left out: only the names of services and internet hosts can be resolved"
         });
     }
 }

@@ -184,6 +184,9 @@ fn name(project: &Project, variables: &Variables, cx: &Context<'_>) -> Option<Fi
 fn note_override(project: &Project, first: &Path, cx: &Context<'_>) {
     let unused = choice::override_of(first, cx.machine).filter(|_| project.files.len() == 1);
     if let Some(unused) = unused {
-        cx.note(&cx.shown(&unused), "left out: name it after the first file, or submit the folder");
+        cx.note(
+            &cx.shown(&unused),
+            "left out: to use this file, list it after the main compose file, or submit the folder",
+        );
     }
 }

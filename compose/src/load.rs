@@ -65,14 +65,17 @@ impl<'a> Loader<'a> {
         for document in documents.ok()? {
             let mut item = Item::read(&document, &origin, cx);
             if !matches!(item.value, Value::Map(_)) {
-                Field::new(cx, &origin.name, &item).refuse("this is no compose file: it needs the key 'services'");
+                Field::new(cx, &origin.name, &item).refuse("this is not a compose file: it needs the key 'services'");
                 return None;
             }
             item.get_mut("services").into_iter().flat_map(Item::entries_mut).for_each(|(_, service)| lengthen(service));
             merge(&mut file, item, "");
         }
         if file.get_mut("services").is_some_and(|services| services.entries_mut().len() > MAX_SERVICES) {
-            cx.refuse(&origin.name, format!("a file can have {MAX_SERVICES} services: submit several applications"));
+            cx.refuse(
+                &origin.name,
+                format!("a file can have at most {MAX_SERVICES} services: submit several applications"),
+            );
             return None;
         }
         Some(file)
@@ -82,7 +85,7 @@ impl<'a> Loader<'a> {
     fn text(&mut self, path: &Path, field: &Field<'_>) -> Option<String> {
         self.files += 1;
         if self.files > MAX_FILES {
-            field.refuse(format!("a project can have {MAX_FILES} files: use fewer of them"));
+            field.refuse(format!("a project can have at most {MAX_FILES} files: use fewer of them"));
             return None;
         }
         let missing = || format!("the file {} doesn't exist: create it", self.cx.shown(&plain(path)));
@@ -113,7 +116,8 @@ impl<'a> Loader<'a> {
         let Some(extends) = field.get("extends") else { return Some(own) };
         if depth == MAX_DEPTH {
             extends.refuse(format!(
-                "the services extend each other in a circle, or more than {MAX_DEPTH} levels deep: remove one 'extends'"
+                "the services extend each other in a cycle, or more than {MAX_DEPTH} levels deep: remove one \
+                 'extends'"
             ));
             return None;
         }
@@ -159,7 +163,10 @@ impl<'a> Loader<'a> {
         field.check_variables();
         for entry in field.items() {
             if depth == MAX_DEPTH {
-                return entry.refuse(format!("the files include each other in a circle, or more than {MAX_DEPTH} levels deep: remove one 'include'"));
+                return entry.refuse(format!(
+                    "the files include each other in a cycle, or more than {MAX_DEPTH} levels deep: remove one \
+                 'include'"
+                ));
             }
             let Some(mut project) = self.included(&entry, depth) else { continue };
             for key in SECTIONS {

@@ -121,7 +121,8 @@ pub(crate) fn read<'a>(
             "tmpfs" => Some(memory(field.at(&["tmpfs", "size"]).and_then(|size| amounts::bytes(&size)))),
             "image" if Reference::is_one(entry.source) => Some(Source::Library(entry.source.to_owned())),
             "image" => field.ok(Err(
-                "only files of the library are available, such as library.internal/heart:3: publish them there",
+                "only library items, such as library.internal/heart:3, can be mounted as images: publish the \
+                 files to the library",
             )),
             other => field.ok(Err(format!("the type '{other}' is not available: use volume, bind, tmpfs or image"))),
         };
@@ -187,7 +188,7 @@ fn volume(
     declared.get("x-tombolo").inspect(|settings| settings.check_keys("size"));
     let is_external = declared.get("external").is_some_and(|external| external.is_map() || declared.is_set("external"));
     if is_external || declared.get("driver_opts").is_some() {
-        declared.note("it is a new volume at the provider, without the files that it has here");
+        declared.note("the provider creates a new volume, without the files from your machine");
     }
     let folder = field.get("volume").and_then(|volume| volume.word("subpath"));
     let store = Store::Named(source.to_owned(), folder.map(str::to_owned));
@@ -201,8 +202,8 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
         let is_engine = path.ends_with("docker.sock") || path.ends_with("podman.sock");
         let is_system = path == Path::new("/") || SYSTEM.iter().any(|system| path.starts_with(system));
         let why = match (is_engine, is_system && !cx.is_inside(path)) {
-            (true, _) => format!("the engine of a machine ({written}) is not available to containers"),
-            (false, true) => format!("{written} of a machine is not available to containers"),
+            (true, _) => format!("the host's container engine ({written}) is not available to containers"),
+            (false, true) => format!("the host's {written} is not available to containers"),
             (false, false) => return Some(()),
         };
         keys::refuse(name, field, &why);
@@ -227,7 +228,7 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
     match found.kind {
         Kind::File { .. } => {
             if !entry.read_only {
-                cx.note(written, "containers get a copy that they can only read");
+                cx.note(written, "containers get a read-only copy");
             }
             files.pop().map(Source::File)
         }
@@ -236,7 +237,11 @@ fn bind(name: &str, entry: &Entry<'_>, field: &Field<'_>, size: Option<u64>) -> 
             Some(Source::Kept { store: Store::Folder(found.path), size, start })
         }
         Kind::Special => {
-            keys::refuse(name, field, &format!("{written} is a socket or a device, which cannot travel"));
+            keys::refuse(
+                name,
+                field,
+                &format!("{written} is a socket or a device, which cannot be copied to a provider"),
+            );
             None
         }
     }

@@ -48,10 +48,10 @@ pub(crate) fn apply(groups: &[Group<'_>], services: &[Service<'_>], workloads: &
         let (name, aliases) = (name.to_lowercase(), &mut workloads[at].aliases);
         match owners.get(&name) {
             Some(owner) if owner.is_none_or(|owner| owner == at) => {}
-            Some(_) => field.note(format!("the name '{name}' leads to another service")),
-            None if !is_alias(&name) => field.note(format!("left out: '{name}' is no name of a host")),
+            Some(_) => field.note(format!("the name '{name}' already refers to another service")),
+            None if !is_alias(&name) => field.note(format!("left out: '{name}' is not a valid host name")),
             None if aliases.len() == MAX_ALIASES => {
-                field.note(format!("left out: a workload has at most {MAX_ALIASES} further names"));
+                field.note(format!("left out: a workload can have at most {MAX_ALIASES} aliases"));
             }
             None => {
                 aliases.push(name.clone());

@@ -29,7 +29,7 @@ pub(crate) enum Role {
 pub(crate) fn resolve<'a>(services: &mut [Service<'a>], top: &Field<'a>, without: &[String]) {
     let names: Vec<_> = services.iter().map(|service| service.name).collect();
     let missing = |field: &Field<'_>, name: &str| match top.at(&["services", name]) {
-        Some(_) => field.refuse(format!("'{name}' doesn't run: name one of its profiles with '--profile'")),
+        Some(_) => field.refuse(format!("'{name}' isn't enabled: select one of its profiles with '--profile'")),
         None => field.refuse(format!("there is no service '{name}': remove it")),
     };
     for number in 0..services.len() {
@@ -37,7 +37,7 @@ pub(crate) fn resolve<'a>(services: &mut [Service<'a>], top: &Field<'a>, without
         if let Some((field, host)) = own.get("network_mode").zip(services[number].host("network_mode"))
             && !names.contains(&host)
         {
-            field.refuse(format!("no service '{host}' runs: remove it"));
+            field.refuse(format!("there is no enabled service '{host}': remove it"));
         }
         for (name, field) in own.map("depends_on") {
             field.check_keys("condition required restart");
@@ -49,7 +49,7 @@ pub(crate) fn resolve<'a>(services: &mut [Service<'a>], top: &Field<'a>, without
                 continue;
             };
             if leads_to(service, number, |from| services[from].needs.iter().map(|need| need.service).collect()) {
-                field.refuse("the services wait for each other in a circle: remove one 'depends_on'");
+                field.refuse("the services wait for each other in a cycle: remove one 'depends_on'");
                 continue;
             }
             let needed = &mut services[service];

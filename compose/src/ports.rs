@@ -30,7 +30,9 @@ pub(crate) fn read<'a>(service: &Field<'a>) -> Vec<Published<'a>> {
         for port in read_entry(&field).unwrap_or_default() {
             match ports.iter().find(|known| (known.target, known.protocol) == (port.target, port.protocol)) {
                 Some(known) if known.local == port.local => {}
-                Some(_) => field.note(format!("left out: port {} has one number on this machine", port.target)),
+                Some(_) => {
+                    field.note(format!("left out: port {} can only be published on one local port", port.target))
+                }
                 None if ports.len() == MAX_PORTS => {
                     field.note(format!("some ports are left out: a service publishes at most {MAX_PORTS}"));
                 }
@@ -48,7 +50,7 @@ fn read_entry<'a>(field: &Field<'a>) -> Option<Vec<Published<'a>>> {
         "udp" => Protocol::Udp,
         other => return field.ok(Err(format!("the protocol '{other}' is not available: use tcp or udp"))),
     };
-    let invalid = |text| format!("'{text}' is no port from 1 to 65535: write a mapping such as 8080:80");
+    let invalid = |text| format!("'{text}' is not a port from 1 to 65535: write a mapping such as 8080:80");
     let targets = field.ok(range(target).ok_or_else(|| invalid(target)))?;
     let locals =
         if matches!(local, "" | "0") { None } else { Some(field.ok(range(local).ok_or_else(|| invalid(local)))?) };
@@ -104,7 +106,7 @@ pub(crate) fn choose_local(services: &mut [Service<'_>], may_listen: fn(u16) -> 
         for port in ports {
             let Some(local) = port.local else { continue };
             let why = match taken.insert((port.protocol, local), *name) {
-                Some(other) => format!("port {local} of this machine already leads to {other}"),
+                Some(other) => format!("local port {local} is already forwarded to {other}"),
                 None if may_listen(local) => continue,
                 None => format!("this user may not listen on port {local}"),
             };

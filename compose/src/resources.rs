@@ -26,12 +26,12 @@ pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Resources {
     };
     match (cpu, memory) {
         (None, None) => service.note(format!(
-            "a service gets {} cpu and {} memory: 'cpus' and 'mem_limit' set other limits",
+            "a service gets {} cpu and {} memory: set 'cpus' and 'mem_limit' to change this",
             resources.cpu, resources.memory
         )),
-        (None, Some(_)) => service.note(format!("a service gets {} cpu: 'cpus' sets another limit", resources.cpu)),
+        (None, Some(_)) => service.note(format!("a service gets {} cpu: set 'cpus' to change this", resources.cpu)),
         (Some(_), None) => {
-            service.note(format!("a service gets {} memory: 'mem_limit' sets another limit", resources.memory));
+            service.note(format!("a service gets {} memory: set 'mem_limit' to change this", resources.memory));
         }
         (Some(_), Some(_)) => {}
     }
@@ -47,7 +47,7 @@ fn limit(
     let amount = |field: &Option<Field<'_>>| field.as_ref().and_then(read).filter(|amount| !amount.is_zero());
     let (one, other) = (amount(&short), amount(&long));
     if let Some(short) = short.filter(|_| one.zip(other).is_some_and(|(one, other)| one != other)) {
-        short.refuse("'deploy.resources' has another amount: keep one of them");
+        short.refuse("'deploy.resources' specifies a different amount: keep one of them");
     }
     one.or(other)
 }
@@ -59,7 +59,7 @@ fn cpus(field: &Field<'_>) -> Option<Quantity> {
 fn bytes(field: &Field<'_>) -> Option<Quantity> {
     let bytes = amounts::bytes(field)?;
     if (1..LEAST_MEMORY).contains(&bytes) {
-        field.refuse(format!("{bytes} bytes are less than the least limit of 6m: add a unit, as in 512m"));
+        field.refuse(format!("{bytes} bytes is below the minimum of 6m: add a unit, as in 512m"));
     }
     Some(Quantity::bytes(bytes))
 }

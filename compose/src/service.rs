@@ -83,7 +83,7 @@ fn restart(service: &Field<'_>) -> Restart {
             "on-failure" | "" => Some(Restart::OnFailure),
             "no" | "none" | "false" => Some(Restart::Never),
             _ => text.strip_prefix("on-failure:").map(|_| {
-                field.note("the number is left out: the service starts again after each failure");
+                field.note("the retry limit is ignored: the service restarts after every failure");
                 Restart::OnFailure
             }),
         })

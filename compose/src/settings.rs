@@ -27,7 +27,7 @@ pub(crate) fn reach<'a>(service: &Field<'a>, top: &Field<'a>) -> Vec<String> {
         return vec![NO_HOSTS.to_owned()];
     }
     let Some(field) = setting(&[service, top], "reach") else {
-        top.note("containers reach only those hosts of the internet that their provider permits, by default none");
+        top.note("containers can only reach internet hosts that their provider allows (none by default)");
         return vec![PERMITTED_HOSTS.to_owned()];
     };
     let entries = if field.is_list() { field.items() } else { vec![field] };
@@ -86,7 +86,7 @@ pub(crate) fn apply(top: &Field<'_>, services: &[Service<'_>], intent: &mut Inte
         };
         let known = intent.place.architecture.get_or_insert_with(|| architecture.to_owned());
         if known != architecture {
-            platform.refuse(format!("another service needs {known}: an application has one architecture"));
+            platform.refuse(format!("another service needs {known}: all services must use the same architecture"));
         }
     }
     gpus::restrict(top, services.iter().map(|service| service.gpus), &mut intent.place);

@@ -34,15 +34,19 @@ pub(crate) fn resolve(services: &mut [Service<'_>]) {
         let is_around =
             |other: &Store| matches!(other, Store::Folder(outer) if outer != path && path.starts_with(outer));
         if written.iter().any(is_around) {
-            field
-                .note(format!("it doesn't see the files that containers write into the mounted folder around {shown}"));
+            field.note(format!(
+                "this mount won't show files that containers write through the mount of a parent folder of {shown}"
+            ));
         }
         match (written.contains(store), start) {
             (true, Start::Files(_)) => field.cx.note(
                 &shown,
-                "a volume at the provider starts with a copy of its files; later changes stay on each side",
+                "its files are copied to a volume at the provider; later changes aren't synchronised in \
+                 either direction",
             ),
-            (true, _) => field.cx.note(&shown, "an empty volume takes its place; the files stay at the provider"),
+            (true, _) => {
+                field.cx.note(&shown, "an empty volume is mounted instead; files written to it stay at the provider")
+            }
             (false, Start::Files(files)) => *source = Source::Folder(std::mem::take(files)),
             (false, Start::Missing) => field.refuse(format!("{shown} doesn't exist: create it")),
             (false, Start::Empty | Start::Image) => *source = Source::Folder(Vec::new()),
@@ -76,7 +80,7 @@ fn inherited<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<Mounted
         let Some(text) = field.text() else { continue };
         let (name, mode) = text.split_once(':').unwrap_or((text, ""));
         let Some(other) = services.iter().find(|other| other.name == name) else {
-            field.refuse(format!("no service '{name}' runs: remove it"));
+            field.refuse(format!("there is no enabled service '{name}': remove it"));
             continue;
         };
         let shared = other.mounts.iter().filter(|mount| !matches!(mount.source, Source::Memory(_)));
@@ -121,8 +125,9 @@ impl Volumes {
             return Mount { volume: known.clone(), ..mount };
         }
         if self.volumes.len() == MAX_VOLUMES {
-            let text =
-                format!("a workload can have {MAX_VOLUMES} volumes and mounted files: mount whole folders instead");
+            let text = format!(
+                "a workload can have at most {MAX_VOLUMES} volumes and mounted files: mount whole folders instead"
+            );
             field.cx.refuse("volumes", text);
             return mount;
         }
@@ -143,9 +148,10 @@ impl Volumes {
                 self.seeds.extend(from.map(|from| Seed { volume: mount.volume.clone(), from }));
                 if size.is_none() {
                     let size = Quantity::bytes(DEFAULT_SIZE);
-                    field
-                        .cx
-                        .note("volumes", format!("each holds {size}: 'x-tombolo: {{ size: 20Gi }}' sets another size"));
+                    field.cx.note(
+                        "volumes",
+                        format!("each volume holds up to {size}: set 'x-tombolo: {{ size: 20Gi }}' to change this"),
+                    );
                 }
                 VolumeSource::Kept { size: size.unwrap_or(DEFAULT_SIZE) }
             }

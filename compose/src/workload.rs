@@ -92,9 +92,9 @@ fn container(service: &Service<'_>, volumes: &mut Volumes, contents: &mut Conten
 /// Makes a container one that the next ones wait for. They wait for its startup probe only.
 fn sidecar(service: &Service<'_>, mut container: Container) -> Container {
     if container.image_check {
-        service
-            .field
-            .note("the others of its workload don't wait for the image's health check: set 'healthcheck.test'");
+        service.field.note(
+            "other services in the same workload don't wait for the image's health check: set 'healthcheck.test'",
+        );
     }
     let probe = container.readiness_probe.take();
     let startup_probe = probe.map(|probe| Probe { period: START_PERIOD, failures: START_FAILURES, ..probe });
@@ -113,7 +113,7 @@ fn read_pod_keys(service: &Service<'_>, pod: &mut Pod) {
             Some(Err(_)) if service.gpus.count > 0 && matches!(group.text(), Some("video" | "render")) => {
                 group.note("left out: the provider gives access to the GPU");
             }
-            Some(Err(_)) => group.note("left out: write the number of the group"),
+            Some(Err(_)) => group.note("left out: use the numeric group id"),
             None => {}
         }
     }
@@ -145,9 +145,8 @@ fn add_ports(service: &Service<'_>, component: &mut Component) {
 pub(crate) fn check_size(group: &Group<'_>, pod: &Pod, bundle: usize) {
     let field = &group.first.field;
     if bundle > MAX_BUNDLE {
-        field.refuse(format!("its files have more than {} MiB together: {LIBRARY}", MAX_BUNDLE >> 20));
+        field.refuse(format!("its files exceed {} MiB in total: {LIBRARY}", MAX_BUNDLE >> 20));
     } else if pod.to_json().len() > MAX_POD {
-        field
-            .refuse(format!("its settings and the names of its files have more than {} KiB: {LIBRARY}", MAX_POD >> 10));
+        field.refuse(format!("its settings and file names exceed {} KiB: {LIBRARY}", MAX_POD >> 10));
     }
 }

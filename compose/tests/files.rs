@@ -35,7 +35,7 @@ fn paths_become_files_or_volumes() {
     assert!(matches!(&seed.from, SeedSource::Files(files) if app.value("web", &files[0].content) == "cc"));
     let sent: Vec<_> = app.0.sent.files.iter().map(|(path, size)| (&**path, *size)).collect();
     assert_eq!(sent, [("a.conf", 1), ("conf/c", 2), ("www/a/deep", 4), ("www/b", 1)]);
-    app.has_note("data: an empty volume takes its place");
+    app.has_note("data: an empty volume is mounted instead");
     web("volumes: ['./cert.pem:/c', './www:/www:ro']").is_refused(&["cert.pem doesn't exist", "www doesn't exist"]);
 }
 
@@ -60,7 +60,7 @@ fn files_outside_of_the_folder_travel_only_with_consent() {
     ];
     for project in projects {
         let project = project.file("/home/ada/.ssh/key", "KEY=1");
-        project.is_refused(&["no part of the project", "--allow /home/ada/.ssh"]);
+        project.is_refused(&["outside the project", "--allow /home/ada/.ssh"]);
         project.with(|it| it.allowed = vec!["/home/ada/.ssh".into()]).runs();
     }
 }

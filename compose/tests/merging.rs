@@ -82,7 +82,7 @@ fn a_service_extends_one_whose_paths_start_at_its_own_file() {
     assert_eq!(app.names(), ["web", "worker"]);
     assert_eq!(app.env("worker"), ["A=1", "B=2"]);
     assert_eq!(app.contents("worker", "/page"), ["inner"]);
-    sample("services: { a: { extends: b }, b: { extends: a } }").is_refused(&["in a circle"]);
+    sample("services: { a: { extends: b }, b: { extends: a } }").is_refused(&["in a cycle"]);
     web("extends: nothing").is_refused(&["compose.yaml has no service 'nothing'"]);
 }
 
@@ -97,7 +97,7 @@ volumes: { data: }";
     assert_eq!((&*app.container("db").image, &*app.container("web").image), ("db:17", "nginx"));
     assert!(app.container("web").args.is_empty());
     assert_eq!(app.contents("db", "/init"), ["sql"]);
-    sample("include: [compose.yaml, compose.yaml]").is_refused(&["in a circle"]);
+    sample("include: [compose.yaml, compose.yaml]").is_refused(&["in a cycle"]);
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn limits_have_defaults_and_units_of_1024() {
     assert_eq!(resources("").memory, Quantity::bytes(1 << 30));
     let limited = resources("mem_limit: 1536mb, deploy: { resources: { limits: { memory: 1.5G, cpus: '0.5' } } }");
     assert_eq!((limited.memory, limited.cpu), (Quantity::bytes(1536 << 20), Quantity::millis(500)));
-    web("mem_limit: 1g, deploy: { resources: { limits: { memory: 2g } } }").is_refused(&["another amount"]);
+    web("mem_limit: 1g, deploy: { resources: { limits: { memory: 2g } } }").is_refused(&["a different amount"]);
     web("mem_limit: 512, cpus: many").is_refused(&["add a unit", "'many'"]);
     let devices = "deploy: { resources: { reservations: { devices: [{ capabilities: [gpu], device_ids: [0, 3] }] } } }";
     assert_eq!([resources(devices).gpu, resources("gpus: all").gpu], [2, 1].map(Quantity::units));
@@ -98,7 +98,7 @@ fn all_names_of_a_service_lead_to_all_its_ports() {
     assert_eq!(app.names(), ["web", "my-db"]);
     assert_eq!(app.component("my-db").aliases, ["my_db", "shop-db", "db.example.org", "sql", "database"]);
     assert!(app.component("my-db").workload.all_ports && app.component("web").aliases.is_empty());
-    app.has_note("the name 'web' leads to another service");
+    app.has_note("the name 'web' already refers to another service");
 }
 
 const ORDERED: &str = "services:
@@ -116,7 +116,7 @@ fn workloads_wait_for_health_and_success() {
     assert_eq!(app.component("web").after, [("migrate".to_owned(), Condition::Succeeded)].into());
     assert_eq!(app.component("migrate").after, [("db".to_owned(), Condition::Ready)].into());
     assert!(app.container("db").image_check && !app.container("cache").image_check);
-    sample(&ORDERED.replace("db: { image: a", "db: { depends_on: [web], image: a")).is_refused(&["in a circle"]);
+    sample(&ORDERED.replace("db: { image: a", "db: { depends_on: [web], image: a")).is_refused(&["in a cycle"]);
 }
 
 #[test]

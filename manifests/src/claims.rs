@@ -41,9 +41,13 @@ pub(crate) fn size(claim: &PersistentVolumeClaimSpec, at: &At) -> Option<u64> {
         volume_attributes_class_name: _,
         volume_name: _,
     } = claim;
-    at.refuse_if(volume_mode.as_deref() == Some("Block"), "volumeMode", "disks are not available: use Filesystem");
+    at.refuse_if(
+        volume_mode.as_deref() == Some("Block"),
+        "volumeMode",
+        "block devices are not supported: use Filesystem",
+    );
     let has_source = data_source.is_some() || data_source_ref.is_some();
-    at.refuse_if(has_source, "dataSource", "volumes are empty at first: copy the files in an init container");
+    at.refuse_if(has_source, "dataSource", "volumes always start empty: copy the files in an init container");
     let requests = resources.as_ref().and_then(|resources| resources.requests.as_ref());
     let at = at.field("resources.requests.storage");
     match requests.and_then(|requests| requests.get("storage")) {

@@ -47,7 +47,7 @@ pub(crate) fn read(container: &Written, inherited: Inherited, at: &At, scope: &m
         return Container::default();
     };
     let has_devices = volume_devices.as_ref().is_some_and(|devices| !devices.is_empty());
-    at.refuse_if(has_devices, "volumeDevices", "disks are not available: mount a volume");
+    at.refuse_if(has_devices, "volumeDevices", "block devices are not supported: mount a volume");
     let has_rules = restart_policy_rules.as_ref().is_some_and(|rules| !rules.is_empty());
     at.note_if(has_rules, "restartPolicyRules", "left out: the exit code has no influence on restarts");
     let limits = scope.shares.limits_of(name);

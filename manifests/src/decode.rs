@@ -188,7 +188,7 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         match &self.node.value {
             Value::Text { text, .. } => self.placed(visitor.visit_str(text)),
             Value::Null => self.placed(visitor.visit_str("")),
-            Value::Bool { .. } | Value::Number { .. } => Err(self.wrong("expected a text: put the value in quotes")),
+            Value::Bool { .. } | Value::Number { .. } => Err(self.wrong("expected a string: put the value in quotes")),
             Value::List(_) | Value::Map(_) => Err(self.wrong("expected a text")),
         }
     }

@@ -59,17 +59,13 @@ pub(crate) fn projected(source: &ProjectedVolumeSource, at: &At, scope: &mut Sco
         at.refuse_if(
             cluster_trust_bundle.is_some(),
             "clusterTrustBundle",
-            "there is no cluster with certificates: use a ConfigMap",
+            "cluster trust bundles are not supported: use a ConfigMap",
         );
-        at.refuse_if(
-            pod_certificate.is_some(),
-            "podCertificate",
-            "there is no cluster with certificates: use a Secret",
-        );
+        at.refuse_if(pod_certificate.is_some(), "podCertificate", "pod certificates are not supported: use a Secret");
         at.note_if(
             service_account_token.is_some(),
             "serviceAccountToken",
-            "left out: there is no cluster for which a pod needs a token",
+            "left out: pods have no access to a cluster's API, so they get no token",
         );
         if let Some(ConfigMapProjection { items, name, optional }) = config_map {
             let source = Source { kind: Kind::ConfigMap, name, items: items.as_ref(), optional: *optional };

@@ -31,15 +31,16 @@ impl GpuConditions {
     pub(crate) fn add_resource(&mut self, name: &str, at: &At) {
         let filters = resource_filters(name).unwrap_or_default();
         if filters.is_empty() {
-            return at.note("no offer states this vendor: it can get a GPU of any");
+            return at.note("offers can't be filtered by this vendor, so the container may get a GPU from any vendor");
         }
         if name.starts_with("nvidia.com/mig-") {
-            at.note("it gets a MIG slice with at least this memory: offers don't state a slice's part of the cores");
+            at.note("it gets a MIG slice with at least this much memory, but its share of the GPU's cores may differ");
         }
         match self.resource.get_or_insert_with(|| (name.to_owned(), filters.clone())) {
             (_, known) if *known == filters => filters.into_iter().for_each(|filter| self.add(filter, at)),
             (other, _) => at.refuse(format!(
-                "another container has '{other}', but an application has one kind of GPU: submit them as two applications"
+                "another container has '{other}', but an application can only use one kind of GPU: submit \
+                 them as two applications"
             )),
         }
     }
@@ -54,7 +55,7 @@ impl GpuConditions {
         if !known.is_empty() && !is_possible {
             let known: Vec<_> = known.into_iter().map(|known| Filter::Gpu(known.clone()).to_string()).collect();
             return at.refuse(format!(
-                "'{}' contradicts '{}' elsewhere: an application has one kind of GPU",
+                "'{}' contradicts '{}' elsewhere: an application can only use one kind of GPU",
                 Filter::Gpu(filter),
                 known.join(", ")
             ));

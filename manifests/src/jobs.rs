@@ -140,11 +140,11 @@ fn obstacle(job: &Template, all: &[Template]) -> Option<Obstacle> {
     } else if words.any(|word| word.contains(NUMBER_PLACEHOLDER)) {
         ("its command contains '{#}', which stands for the number of a task", "move that text into a script")
     } else if job.name.len() > MAX_JOB_NAME {
-        ("its name leaves no room for the numbers of tasks", "shorten it")
+        ("its name is too long to append task numbers to", "shorten it")
     } else if all.iter().any(is_namesake) {
         ("another workload has its name, or that of one of its pods", "rename one of them")
     } else if all.iter().any(|other| other.tasks.is_some()) {
-        ("only one Job of an application can run its pods in turn", "submit it as an application of its own")
+        ("only one Job in an application can queue its pods", "submit it as an application of its own")
     } else {
         return None;
     };

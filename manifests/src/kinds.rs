@@ -107,7 +107,7 @@ pub(crate) fn classify(api_version: &str, kind: &str) -> Class {
             "this is not a Kubernetes object: submit the output of 'kubectl kustomize FOLDER' instead".to_owned(),
         ),
         ("tombolo", _) => {
-            Class::Refused("an intent cannot be mixed with objects of Kubernetes: submit it alone".to_owned())
+            Class::Refused("an intent cannot be mixed with Kubernetes objects: submit it alone".to_owned())
         }
         _ => match CLUSTER_GROUPS.iter().find(|(known, _)| *known == group) {
             Some((_, note)) => Class::LeftOut(note),

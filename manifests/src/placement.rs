@@ -99,7 +99,9 @@ impl Conditions {
             };
             let others = GpuFilters(self.gpus.filters.iter().filter(is_of_others).cloned().collect());
             if !others.is_empty() {
-                at.note(format!("it gets GPUs with '{others}', too: an application has one kind of GPU"));
+                at.note(format!(
+                    "its GPUs must also match '{others}', because an application can only use one kind of GPU"
+                ));
             }
         }
         self.place.gpu = GpuFilters(std::mem::take(&mut self.gpus.filters));
@@ -133,7 +135,11 @@ impl Conditions {
             at.refuse("alternatives are not supported: keep one of them");
             return;
         };
-        at.refuse_if(match_fields.is_some(), "matchFields", "machines have other names than in a cluster: remove it");
+        at.refuse_if(
+            match_fields.is_some(),
+            "matchFields",
+            "providers can't be selected by a cluster's node names: remove it",
+        );
         for (index, rule) in match_expressions.iter().flatten().enumerate() {
             let NodeSelectorRequirement { key, operator, values } = rule;
             let at = at.item(0).field("matchExpressions").item(index);
@@ -176,7 +182,7 @@ impl Conditions {
                 }
             }
             None if PROVISION.contains(&label) || label.starts_with("node-role.kubernetes.io/") => {
-                at.note("left out: it only tells how a cluster gets its machines");
+                at.note("left out: it only controls how a cluster provisions its nodes");
             }
             None => at.refuse(format!(
                 "machines have no label '{label}': remove it, or use a tag of their offers with the annotation \
@@ -204,14 +210,19 @@ impl Conditions {
                 },
                 AWAY => match text.parse::<Span>() {
                     Ok(away) if self.away.is_none_or(|known| known == away) => self.away = Some(away),
-                    Ok(_) => at.refuse("another workload has another time: an application has only one".to_owned()),
+                    Ok(_) => at.refuse(
+                        "another workload sets a different duration: use the same one throughout the application"
+                            .to_owned(),
+                    ),
                     Err(error) => at.refuse(error.to_string()),
                 },
                 PRIORITY => match text.parse::<Priority>() {
                     Ok(priority) if self.priority.is_none_or(|known| known == priority) => {
                         self.priority = Some(priority)
                     }
-                    Ok(_) => at.refuse("another workload has another priority: an application has only one"),
+                    Ok(_) => at.refuse(
+                        "another workload sets a different priority: use the same one throughout the application",
+                    ),
                     Err(error) => at.refuse(error),
                 },
                 _ => {

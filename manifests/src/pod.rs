@@ -42,7 +42,7 @@ pub(crate) fn convert(scope: &mut Scope<'_>) -> Pod {
     for (index, container) in init_containers.iter().flatten().enumerate() {
         let at = at.field("initContainers").item(index);
         if sets_kernel(container) {
-            at.note("left out: it changes settings of the kernel, which belong to the machine");
+            at.note("left out: it changes the host's kernel settings");
             continue;
         }
         pod.init_containers.push(containers::read(container, inherited, &at, scope));
@@ -132,12 +132,12 @@ fn check(spec: &PodSpec, at: &At) {
         priority: _,
     } = spec;
     at.refuse_if(containers.is_empty(), "containers", "a pod needs at least one container");
-    at.refuse_if(*host_pid == Some(true), "hostPID", "pods cannot see the processes of a machine: remove it");
-    at.refuse_if(*host_ipc == Some(true), "hostIPC", "pods cannot share memory with a machine: remove it");
+    at.refuse_if(*host_pid == Some(true), "hostPID", "pods cannot see the host's processes: remove it");
+    at.refuse_if(*host_ipc == Some(true), "hostIPC", "pods cannot share memory with the host: remove it");
     at.refuse_if(
         is_any(host_aliases.as_ref()),
         "hostAliases",
-        "names cannot be added: write a Service, or use the address itself",
+        "host aliases are not supported: define a Service, or use the address directly",
     );
     at.refuse_if(hostname_override.is_some(), "hostnameOverride", "not supported: use hostname");
     at.refuse_if(
@@ -152,8 +152,12 @@ fn check(spec: &PodSpec, at: &At) {
     );
 
     let place = "left out: placement depends on price and resources";
-    at.note_if(is_any(ephemeral_containers.as_ref()), "ephemeralContainers", "left out: they are for debugging");
-    at.note_if(dns_config.is_some(), "dnsConfig", "left out: names of Services are always found");
+    at.note_if(
+        is_any(ephemeral_containers.as_ref()),
+        "ephemeralContainers",
+        "left out: ephemeral containers are only for debugging",
+    );
+    at.note_if(dns_config.is_some(), "dnsConfig", "left out: Service names resolve without DNS settings");
     at.note_if(
         *host_network == Some(true),
         "hostNetwork",
@@ -162,11 +166,15 @@ fn check(spec: &PodSpec, at: &At) {
     at.note_if(
         node_name.as_ref().is_some_and(|name| !name.is_empty()),
         "nodeName",
-        "left out: it names a machine of a cluster",
+        "left out: providers can't be selected by a cluster's node names",
     );
     at.note_if(priority_class_name.is_some(), "priorityClassName", place);
-    at.note_if(is_any(readiness_gates.as_ref()), "readinessGates", "left out: only probes count");
-    at.note_if(runtime_class_name.is_some(), "runtimeClassName", "left out: each machine has its own runtime");
+    at.note_if(is_any(readiness_gates.as_ref()), "readinessGates", "left out: only probes determine readiness");
+    at.note_if(
+        runtime_class_name.is_some(),
+        "runtimeClassName",
+        "left out: the provider chooses the container runtime",
+    );
     at.note_if(!matches!(scheduler_name.as_deref(), None | Some("" | "default-scheduler")), "schedulerName", place);
     at.note_if(is_any(scheduling_gates.as_ref()), "schedulingGates", "left out: the pod starts at once");
     at.note_if(
@@ -174,7 +182,7 @@ fn check(spec: &PodSpec, at: &At) {
         "schedulingGroup",
         "left out: all replicas of an application start together",
     );
-    at.note_if(*set_hostname_as_fqdn == Some(true), "setHostnameAsFQDN", "left out: machines have short names");
+    at.note_if(*set_hostname_as_fqdn == Some(true), "setHostnameAsFQDN", "left out: pods always have short host names");
     // Clusters add these two by themselves.
     let is_added = |toleration: &Toleration| {
         matches!(toleration.key.as_deref(), Some("node.kubernetes.io/not-ready" | "node.kubernetes.io/unreachable"))

@@ -12,10 +12,10 @@ use rear_proto::limits::MAX_PORTS;
 use crate::report::At;
 
 /// The note on ports of other protocols.
-pub(crate) const NO_SCTP: &str = "ports of SCTP are left out: only those of TCP and UDP can be reached";
+pub(crate) const NO_SCTP: &str = "SCTP ports are left out: only TCP and UDP are supported";
 /// The note on UDP ports that an application doesn't demand. Many have some that they can do without.
-const OPTIONAL_UDP: &str = "UDP works only between providers with the runtime udp, which clusters and earlier versions lack: to \
-                            use no others, add the annotation tombolo.io/selector: runtime=udp";
+const OPTIONAL_UDP: &str = "UDP works only between providers with the runtime udp, which clusters and earlier versions lack: to require \
+ such a provider, add the annotation tombolo.io/selector: runtime=udp";
 
 /// The ports of a pod.
 #[derive(Debug, Default)]
@@ -115,7 +115,7 @@ impl Ports {
         }
         let left_out: Vec<_> = self.0.iter().skip(MAX_PORTS).map(|port| port.number.to_string()).collect();
         if self.0.iter().skip(MAX_PORTS).any(|port| port.is_served && port.protocol.is_tcp()) {
-            at.refuse(format!("Services lead to more than {MAX_PORTS} of its ports: remove some"));
+            at.refuse(format!("Services target more than {MAX_PORTS} of its ports: remove some"));
         }
         at.note(format!("left out: the ports {}, since a workload has at most {MAX_PORTS}", left_out.join(", ")));
         self.0.truncate(MAX_PORTS);

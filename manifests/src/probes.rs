@@ -31,7 +31,7 @@ pub(crate) fn read(probe: &Written, ports: &Ports, at: &At) -> Option<Probe> {
     at.note_if(
         termination_grace_period_seconds.is_some(),
         "terminationGracePeriodSeconds",
-        "left out: a container always gets the time of its pod to stop",
+        "left out: the pod's grace period always applies",
     );
     let resolve = |port: &IntOrString, at: At| {
         let found = ports.resolve(port);
@@ -93,7 +93,7 @@ pub(crate) fn pre_stop(lifecycle: &Lifecycle, at: &At) -> Option<PreStop> {
         "postStart",
         "not supported: run the command before the program, or in a sidecar",
     );
-    at.note_if(stop_signal.is_some(), "stopSignal", "left out: the image chooses the signal");
+    at.note_if(stop_signal.is_some(), "stopSignal", "left out: the image's stop signal is used");
     let LifecycleHandler { exec, http_get, sleep, tcp_socket } = pre_stop.as_ref()?;
     let at = at.field("preStop");
     at.note_if(http_get.is_some(), "httpGet", "left out: only commands can run before a container stops");

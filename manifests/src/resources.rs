@@ -201,7 +201,7 @@ fn amounts(written: Option<&BTreeMap<String, Written>>, at: &At, gpu_resources: 
                     at.refuse("GPUs need a whole number: for a part of a card, use nvidia.com/mig-1g.5gb");
                 }
                 if !amounts.gpu.is_zero() {
-                    at.refuse("a container has one kind of GPU: keep one of them");
+                    at.refuse("a container can only use one kind of GPU: keep one of them");
                 }
                 if gpu_resources.iter().all(|(known, _)| known != name) {
                     gpu_resources.push((name.to_owned(), at));

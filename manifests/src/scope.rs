@@ -43,9 +43,9 @@ impl<'a> Scope<'a> {
         let data = self.values.get(kind, &self.template.namespace, name);
         if data.is_none() && optional != Some(true) {
             match self.values.namespace_of(kind, name) {
-                Some(other) => {
-                    at.refuse(format!("'{name}' is in the namespace '{other}', but the pod is not: use one"))
-                }
+                Some(other) => at.refuse(format!(
+                    "'{name}' is in the namespace '{other}', but the pod is not: put both in the same namespace"
+                )),
                 None => self.values.miss(kind, name, key, at),
             }
         }

@@ -9,7 +9,7 @@ use crate::report::At;
 
 /// Capabilities for speed or for logs. Programs check whether they have them.
 const OPTIONAL: &[&str] = &["AUDIT_WRITE", "FSETID", "IPC_LOCK", "SYS_NICE"];
-const PROFILE: &str = "left out: each machine has its own profile";
+const PROFILE: &str = "left out: the provider chooses the security profile";
 const WINDOWS: &str = "Windows is not supported: use images for Linux";
 
 /// The settings of a pod that its containers inherit.
@@ -41,7 +41,7 @@ pub(crate) fn read_pod(context: &PodSecurityContext, pod: &mut Pod, at: &At) -> 
     check_profiles(app_armor_profile.as_ref(), se_linux_options.as_ref(), seccomp_profile.as_ref(), at);
     at.refuse_if(windows_options.is_some(), "windowsOptions", WINDOWS);
     let has_settings = sysctls.as_ref().is_some_and(|settings| !settings.is_empty());
-    at.note_if(has_settings, "sysctls", "left out: pods cannot change settings of the kernel");
+    at.note_if(has_settings, "sysctls", "left out: pods cannot change kernel settings");
     pod.fs_group = id(*fs_group, &at.field("fsGroup"));
     let groups = supplemental_groups.iter().flatten();
     pod.groups = groups.filter_map(|group| id(Some(*group), &at.field("supplementalGroups"))).collect();
@@ -146,7 +146,7 @@ fn check_profiles(
 fn id(id: Option<i64>, at: &At) -> Option<u32> {
     let id = u32::try_from(id?);
     if id.is_err() {
-        at.refuse("ids of users and groups are numbers from 0 to 4294967295");
+        at.refuse("user and group ids must be numbers from 0 to 4294967295");
     }
     id.ok()
 }

@@ -64,7 +64,8 @@ fn find(object: &Object, namespace: &str, templates: &[Template], ports: &mut [P
     } = spec(at)?;
     let at = at.field("spec");
     if type_.as_deref() == Some("ExternalName") {
-        at.field("type").refuse("outside names cannot be services: let the workloads use the outside name itself");
+        at.field("type")
+            .refuse("ExternalName Services are not supported: use the external name directly in the workloads");
         return None;
     }
     let is_open = matches!(type_.as_deref(), Some("NodePort" | "LoadBalancer"))
@@ -146,12 +147,12 @@ fn read_port(
         }
         (Some(_), Some(_)) if !protocol.is_tcp() => {
             at.note(
-                "left out: its workloads have this UDP port at different numbers: write a Service for each of them",
+                "left out: its workloads use different numbers for this UDP port: write a Service for each of them",
             );
             None
         }
         (Some(_), Some(_)) => {
-            at.refuse("its workloads have this port at different numbers: write a Service for each of them");
+            at.refuse("its workloads use different numbers for this port: write a Service for each of them");
             None
         }
         (Some(target_number), None) => {
@@ -171,7 +172,7 @@ pub(crate) fn entries(found: &[Found], namespace: &str, templates: &[Template], 
     for service in main.into_iter().chain(others) {
         for (name, numbers, workloads) in service.names(templates, ports) {
             if numbers.is_empty() {
-                service.at.field("ports").note("left out: there is no port of TCP or UDP");
+                service.at.field("ports").note("left out: there is no TCP or UDP port");
                 continue;
             }
             let own = &service.namespace;

@@ -114,7 +114,7 @@ pub(crate) fn fact(field: &ObjectFieldSelector, at: &At, scope: &mut Scope<'_>) 
     let value = match field_path.as_str() {
         "metadata.name" => Value::PodName,
         "metadata.uid" => {
-            at.note("the name of the replica stands for its id");
+            at.note("the replica's name is used as its uid");
             Value::PodName
         }
         "metadata.namespace" => Value::Text(template.namespace.clone()),
@@ -127,7 +127,7 @@ pub(crate) fn fact(field: &ObjectFieldSelector, at: &At, scope: &mut Scope<'_>) 
         }
         "status.podIP" | "status.podIPs" => Value::PodIp,
         "status.hostIP" | "status.hostIPs" => {
-            at.refuse("the address of the machine is not available: use status.podIP, or remove the variable");
+            at.refuse("the host's address is not available: use status.podIP, or remove the variable");
             return None;
         }
         _ => match (keyed("metadata.labels"), keyed("metadata.annotations")) {

@@ -19,7 +19,7 @@ const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const TIME_ZONES: &str = "/usr/share/zoneinfo";
 /// Size of volumes in memory without a limit, as engines give to `/dev/shm`.
 const DEFAULT_MEMORY: u64 = 64 << 20;
-const KEPT: &str = "its content stays at the provider, by default for a week after the contract";
+const KEPT: &str = "its content stays at the provider, by default for a week after the contract ends";
 /// The fields of a volume that `source` reads. It refuses all others, including those of later versions of Kubernetes.
 const KNOWN: &[&str] = &[
     "configMap",
@@ -105,7 +105,7 @@ pub(crate) fn read(scope: &mut Scope<'_>) -> Vec<Volume> {
             continue;
         }
         if scope.dispensable.contains(&volume.name) {
-            at.note("left out: there is no cluster for which a pod needs a token");
+            at.note("left out: pods have no access to a cluster's API, so they get no token");
             continue;
         }
         if own_claims(template).any(|name| *name == volume.name) {
@@ -125,8 +125,7 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
     let written = serde_json::to_value(volume).unwrap_or_default();
     let mut fields = written.as_object().into_iter().flat_map(serde_json::Map::keys);
     if let Some(field) = fields.find(|field| !KNOWN.contains(&field.as_str())) {
-        at.field(field)
-            .refuse("volumes outside of the machine are not available: use a persistentVolumeClaim or emptyDir");
+        at.field(field).refuse("external volumes are not supported: use a persistentVolumeClaim or emptyDir");
         return None;
     }
     if let Some(ImageVolumeSource { reference, pull_policy: _ }) = &volume.image {
@@ -134,7 +133,8 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         if Reference::is_one(&reference) {
             return Some(VolumeSource::Library { reference });
         }
-        let text = "only files of the library are available, such as library.internal/heart:3: publish them there";
+        let text = "only library items, such as library.internal/heart:3, can be mounted as images: publish the files \
+         to the library";
         at.field("image.reference").refuse(text);
         return None;
     }
@@ -143,7 +143,7 @@ fn source(volume: &Written, at: &At, scope: &mut Scope<'_>) -> Option<VolumeSour
         at.refuse_if(
             host_path.is_some(),
             "hostPath",
-            "folders of the machine are not available: use emptyDir, or a ConfigMap for files",
+            "host folders are not available: use emptyDir, or a ConfigMap for files",
         );
         at.refuse_if(git_repo.is_some(), "gitRepo", "not supported: clone the repository in an init container");
         return None;
@@ -214,7 +214,7 @@ pub(crate) fn mounts(mounts: &[VolumeMount], at: &At, scope: &Scope<'_>) -> Vec<
         } = mount;
         let at = at.field("volumeMounts").item(index);
         let propagates = !matches!(mount_propagation.as_deref(), None | Some("" | "None"));
-        at.note_if(propagates, "mountPropagation", "left out: pods cannot see mounts of the machine");
+        at.note_if(propagates, "mountPropagation", "left out: pods cannot see the host's mounts");
         at.refuse_if(
             sub_path_expr.as_ref().is_some_and(|path| !path.is_empty()),
             "subPathExpr",

@@ -156,7 +156,7 @@ pub(crate) fn read(object: &Object, namespace: &str) -> Option<Template> {
                 update_strategy: _,
             } = spec(at)?;
             if template.spec.as_ref().is_some_and(watches_machine) {
-                at.note("left out: it watches the machines of a cluster");
+                at.note("left out: it monitors a cluster's nodes");
                 return None;
             }
             at.note("runs once, not on each machine");

@@ -105,7 +105,10 @@ fn labels_of_machines_are_conditions() {
 fn invalid_labels_are_refused_by_name() {
     assert!(refused(&selecting("nvidia.com/gpu.memory: 24Gi")).contains("gpu.memory: '24Gi' is not a whole number"));
     assert!(refused(&selecting("nvidia.com/gpu.family: volt")).contains("use one of kepler"));
-    assert!(refused(&with_rule("key: nvidia.com/gpu.family, operator: In, values: [volta, hopper]")).contains("a gap"));
+    assert!(
+        refused(&with_rule("key: nvidia.com/gpu.family, operator: In, values: [volta, hopper]"))
+            .contains("consecutive")
+    );
 }
 
 #[test]
@@ -134,6 +137,9 @@ fn an_application_has_one_kind_of_gpu() {
         refused(&beside(&l4, &selecting("nvidia.com/gpu.product: A100"))).contains("contradicts 'gpu-model=NVIDIA-L4'")
     );
     assert!(refused(&annotated(&any, "tombolo.io/selector: gpu-vendor=amd")).contains("contradicts"));
-    assert!(notes(&converted(&beside(&l4, &any))).contains("Deployment other: spec.template.spec: it gets GPUs with"));
+    assert!(
+        notes(&converted(&beside(&l4, &any)))
+            .contains("Deployment other: spec.template.spec: its GPUs must also match")
+    );
     converted(&beside(&l4, &selecting("cloud.google.com/gke-accelerator: nvidia-l4")));
 }

@@ -127,5 +127,5 @@ fn annotation_sets_the_priority() {
     assert_eq!(converted(&job("", "", "")).intent.priority, Priority::Normal);
     assert_eq!(converted(&with("sum", "high")).intent.priority, Priority::High);
     assert!(refused(&with("sum", "urgent")).contains("use low, normal or high"));
-    assert!(refused(&documents(&[&with("one", "low"), &with("two", "high")])).contains("has only one"));
+    assert!(refused(&documents(&[&with("one", "low"), &with("two", "high")])).contains("use the same one"));
 }

@@ -37,7 +37,7 @@ fn well_known_labels_are_conditions_on_the_place() {
         "{other}"
     );
     let spot = converted(&deployment("nodeSelector: { cloud.google.com/gke-spot: 'true' }", ""));
-    assert!(notes(&spot).contains("left out: it only tells how a cluster gets its machines"));
+    assert!(notes(&spot).contains("left out: it only controls how a cluster provisions its nodes"));
 }
 
 #[test]

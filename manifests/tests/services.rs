@@ -48,7 +48,7 @@ fn named_targets_exclude_workloads_without_them_and_refuse_different_numbers() {
     let application = converted(&documents(&[&one, &two(""), &service]));
     assert_eq!(application.intent.services, [expected("back", &[(80, 8080)], &["one"])]);
     let other = two("ports: [{ name: http, containerPort: 9090 }]");
-    assert!(refused(&documents(&[&one, &other, &service])).contains("different numbers: write a Service for each"));
+    assert!(refused(&documents(&[&one, &other, &service])).contains("for this port: write a Service for each"));
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn named_udp_target_with_different_numbers_is_left_out() {
     let at = |name, port: u16| named(name, &format!("ports: [{{ name: dns, containerPort: {port}, protocol: UDP }}]"));
     let application = converted(&documents(&[&at("one", 53), &at("two", 5353), &service]));
     assert_eq!(application.intent.services, [expected("back", &[(80, 80)], &["one", "two"])]);
-    assert!(notes(&application).contains("left out: its workloads have this UDP port at different numbers"));
+    assert!(notes(&application).contains("left out: its workloads use different numbers for this UDP port"));
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn services_without_a_workload_are_left_out() {
     assert_eq!(application.intent.services, []);
     assert!(notes(&application).contains("Service back: spec.selector: left out: it selects no workload"));
     assert!(
-        refused(&with("", "type: ExternalName, externalName: example.org")).contains("use the outside name itself")
+        refused(&with("", "type: ExternalName, externalName: example.org")).contains("use the external name directly")
     );
 }
 
@@ -87,7 +87,7 @@ fn ports_of_tcp_and_udp_are_kept() {
     let udp = Port { protocol: Protocol::Udp, optional: true, ..Port::tcp("a", 53) };
     let ports = &component(&application, "web").workload.ports;
     assert_eq!(*ports, [Port::tcp("dns", 53), Port::tcp("port-9000", 9000), udp]);
-    for note in ["ports of SCTP are left out", "hostPort is left out", "tombolo.io/selector: runtime=udp"] {
+    for note in ["SCTP ports are left out", "hostPort is left out", "tombolo.io/selector: runtime=udp"] {
         assert!(notes(&application).contains(note), "{note}");
     }
 }

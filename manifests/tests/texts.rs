@@ -110,7 +110,7 @@ fn numbers_and_booleans_are_no_texts_without_quotes() {
         let map = format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{ name: c }}\ndata: {{ KEY: {value} }}");
         documents(&[&deployment("", "envFrom: [{ configMapRef: { name: c } }]"), &map])
     };
-    assert!(refused(&map("1.10")).contains("ConfigMap c: data.KEY: expected a text: put the value in quotes"));
+    assert!(refused(&map("1.10")).contains("ConfigMap c: data.KEY: expected a string: put the value in quotes"));
     assert!(refused(&map("true")).contains("put the value in quotes"));
     for (written, value) in [("'1.10'", "1.10"), ("yes", "yes"), ("on", "on"), ("1.2.3", "1.2.3")] {
         assert_eq!(variable(&converted(&map(written)), "KEY").as_deref(), Some(value));

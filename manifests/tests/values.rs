@@ -139,7 +139,7 @@ fn facts_about_the_pod_are_values() {
     ] {
         assert_eq!(value(path), expected, "{path}");
     }
-    assert!(refused(&fact("status.hostIP")).contains("the address of the machine is not available"));
+    assert!(refused(&fact("status.hostIP")).contains("the host's address is not available"));
     assert!(refused(&fact("spec.other")).contains("pods have no such field"));
 }
 

@@ -83,10 +83,8 @@ fn ephemeral_claims_are_kept_volumes_of_their_own() {
 #[test]
 fn folders_and_disks_outside_of_the_pod_are_refused() {
     let volume = |source: &str| refused(&deployment(&format!("volumes: [{{ name: v, {source} }}]"), MOUNT));
-    assert!(
-        volume("hostPath: { path: /var }").contains("volumes[0].hostPath: folders of the machine are not available")
-    );
-    assert!(volume("nfs: { server: a, path: / }").contains("volumes[0].nfs: volumes outside of the machine"));
+    assert!(volume("hostPath: { path: /var }").contains("volumes[0].hostPath: host folders are not available"));
+    assert!(volume("nfs: { server: a, path: / }").contains("volumes[0].nfs: external volumes"));
     assert!(volume("csi: { driver: a }").contains("volumes[0].csi: "));
 }
 
@@ -105,7 +103,7 @@ fn tokens_of_accounts_are_left_out_with_their_mounts() {
         &format!("volumeMounts: [{{ name: kube-api-access-x2, mountPath: {path}, readOnly: true }}]"),
     ));
     assert!(pod(&application, "web").volumes.is_empty() && web(&application).mounts.is_empty());
-    assert!(notes(&application).contains("left out: there is no cluster for which a pod needs a token"));
+    assert!(notes(&application).contains("left out: pods have no access to a cluster's API, so they get no token"));
 }
 
 #[test]

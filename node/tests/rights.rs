@@ -47,7 +47,7 @@ async fn limited_tokens_get_no_secret_and_no_file_of_the_daemon() {
     }
     assert!(answered > 35, "only {answered} calls have succeeded");
 
-    let no_folder = "this text has no folder";
+    let no_folder = "submitted without its folder";
     for (manifest, reason) in [
         (format!("services: {{ a: {{ image: x, env_file: {file} }} }}"), no_folder),
         (format!("services: {{ a: {{ image: x, volumes: ['{file}:/f'] }} }}"), no_folder),

@@ -202,13 +202,16 @@ impl Manager {
         if let Some(run) = &intent.run
             && self.run(run.clone()).is_none()
         {
-            let text = format!("schedule '{}' is gone, so it starts no run", run.schedule);
+            let text = format!("schedule '{}' no longer exists, so it can't start a run", run.schedule);
             return Err(Refusal::new(Code::NotFound, text));
         }
         let capacity =
             intent.within.map(|id| (id, self.intents.get(&id).map_or(CapacityState::Gone, IntentState::capacity)));
         if let Some((id, CapacityState::Gone | CapacityState::Closed)) = capacity {
-            return Err(Refusal::new(Code::Unavailable, format!("intent {id} has no capacity for others")));
+            return Err(Refusal::new(
+                Code::Unavailable,
+                format!("intent {id} has no capacity that other intents can use"),
+            ));
         }
         if self.intents.len() >= self.config.intents && !self.forget_oldest_ended(cx) {
             let text = format!("this node has reached its limit of {} intents; delete some", self.intents.len());
@@ -302,7 +305,7 @@ impl Manager {
         id: IntentId,
         change: fn(&mut IntentState, &mut Context<'_>) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        let mut result = Err(Refusal::new(Code::NotFound, format!("no provider keeps data of intent {id}")));
+        let mut result = Err(Refusal::new(Code::NotFound, format!("no provider has data for intent {id}")));
         self.with(cx, id, |state, context| result = change(state, context));
         result
     }

@@ -93,7 +93,7 @@ impl Account {
             return too_large("values", MAX_VALUES);
         }
         if !self.values.keys().all(|name| is_name(name)) {
-            return malformed("has a value whose name is not of capital letters, digits and '_'");
+            return malformed("has a value whose name contains characters other than capital letters, digits and '_'");
         }
         if self.values.values().any(|value| value.contains('\0')) {
             return malformed("has a value with a zero byte");

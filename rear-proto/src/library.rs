@@ -82,8 +82,8 @@ macro_rules! name {
     };
 }
 
-name!(ItemName, "is no name of an item: use small letters and digits, with single . _ - or / between them");
-name!(RevisionName, "is no name of a revision: use at most 128 letters, digits, and . _ -");
+name!(ItemName, "is not a valid item name: use lower-case letters and digits, separated by a single . _ - or /");
+name!(RevisionName, "is not a valid revision name: use at most 128 letters, digits, and . _ -");
 
 /// The registry in references to the library, such as `library.internal/heart:3`.
 pub const REGISTRY: &str = "library.internal";
@@ -136,7 +136,7 @@ impl FromStr for Reference {
         let wrong = || {
             let shown: String = text.chars().take(80).collect();
             let form = format!("use {REGISTRY}/ITEM:REVISION");
-            Refusal::new(Code::Malformed, format!("'{shown}' is no reference to the library: {form}"))
+            Refusal::new(Code::Malformed, format!("'{shown}' is not a valid library reference: {form}"))
         };
         let path = text.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')).ok_or_else(wrong)?;
         let (item, target) = if let Some((item, digest)) = path.split_once('@') {

@@ -105,7 +105,7 @@ pub(crate) fn read(rules: &[(Rule, At)]) -> Vec<(GpuFilter, &At)> {
             _ => Err(format!("the rule {operator} is not supported for '{key}': use In")),
         };
         match filters {
-            Ok(filters) if filters.is_empty() => at.note("left out: offers of GPUs cannot be chosen by this rule"),
+            Ok(filters) if filters.is_empty() => at.note("left out: this rule can't be used to select GPUs"),
             Ok(filters) => found.extend(filters.into_iter().map(|filter| (filter, at))),
             Err(why) => at.refuse(why),
         }
@@ -162,7 +162,7 @@ fn beyond(fact: Fact, is_above: bool, values: &[String]) -> Result<Vec<GpuFilter
         Fact::ComputeMajor => vec![GpuFilter::Compute(versions)],
         Fact::DriverMajor => vec![GpuFilter::Driver(versions)],
         Fact::Replicas | Fact::Machine | Fact::ComputeMinor => Vec::new(),
-        Fact::Model | Fact::Family | Fact::Driver => return Err("this label has no number: use In".to_owned()),
+        Fact::Model | Fact::Family | Fact::Driver => return Err("this label is not numeric: use In".to_owned()),
     })
 }
 
@@ -205,7 +205,7 @@ fn span(values: &[String], read: fn(&str) -> Result<u32, String>) -> Result<(u32
 fn series(values: &[String], read: fn(&str) -> Result<u32, String>) -> Result<(u32, u32), String> {
     let (low, high) = span(values, read)?;
     if !(low..high).all(|between| values.iter().any(|text| read(text) == Ok(between))) {
-        return Err("alternatives with a gap are not supported: add the values between them, or keep one".to_owned());
+        return Err("the values must be consecutive: add the values between them, or keep one".to_owned());
     }
     Ok((low, high))
 }

@@ -28,7 +28,7 @@ impl Intent {
     /// Checks that each alias leads to one workload.
     pub(super) fn check_aliases(&self) -> Checked {
         if self.schedules.iter().flat_map(|schedule| &schedule.workloads).any(|it| !it.aliases.is_empty()) {
-            return wrong("schedules", "the workloads of a schedule cannot have aliases: remove them");
+            return wrong("schedules", "scheduled workloads cannot have aliases: remove them");
         }
         let count = self.workloads.iter().map(|component| component.aliases.len()).sum();
         if count == 0 {
@@ -45,7 +45,10 @@ impl Intent {
             most(&path, "aliases", aliases.len(), MAX_ALIASES)?;
             for alias in aliases {
                 if !workload.all_ports {
-                    return wrong(path, "only a workload with all ports can have aliases: add 'all' to its ports");
+                    return wrong(
+                        path,
+                        "only a workload that opens all ports can have aliases: add 'all' to its ports",
+                    );
                 }
                 if !is_alias(alias) {
                     let shown: String = alias.chars().take(MAX_LABEL).flat_map(char::escape_debug).collect();

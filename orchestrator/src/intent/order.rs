@@ -24,7 +24,7 @@ impl Intent {
     /// Checks that each workload can start some time.
     pub(super) fn check_order(&self) -> Checked {
         if self.schedules.iter().flat_map(|schedule| &schedule.workloads).any(|it| !it.after.is_empty()) {
-            return wrong("schedules", "the workloads of a schedule cannot have 'after': remove it");
+            return wrong("schedules", "scheduled workloads cannot have 'after': remove it");
         }
         let path = |at: usize| format!("spec.workloads[{at}].after");
         for (at, component) in self.workloads.iter().enumerate() {

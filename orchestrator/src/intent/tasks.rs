@@ -193,7 +193,7 @@ impl Component {
             return wrong(format!("{path}.restart"), "a task must end: use on-failure or never");
         }
         if workload.all_ports || !self.shared.is_empty() {
-            return wrong(format!("{path}.ports"), "tasks cannot have all ports, or share ports in a network");
+            return wrong(format!("{path}.ports"), "tasks cannot open all ports, or share ports in a network");
         }
         if matches!(&workload.image, Image::Pod(pod) if pod.keeps_data()) {
             return wrong(path, "tasks cannot have persistent volumes: return their files with 'out'");

@@ -275,7 +275,7 @@ impl IntentState {
             return;
         }
         if replica.awaits_result() {
-            let text = format!("node {node} no longer has its result, and 'restart: never' allows no second run");
+            let text = format!("node {node} no longer has its result, and 'restart: never' prevents running it again");
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(context, index, Status::Failed { reason }, Vec::new());
         }
@@ -388,7 +388,7 @@ impl IntentState {
         }
         let cut_off: Vec<_> = (0..self.replicas.len()).filter(|index| self.replicas[*index].is_cut_off()).collect();
         if cut_off.is_empty() {
-            let text = format!("intent '{}' has no data that waits at a provider", self.intent.name);
+            let text = format!("intent '{}' isn't waiting for data at any provider", self.intent.name);
             return Err(Refusal::new(Code::NotFound, text));
         }
         for index in cut_off {

@@ -92,8 +92,9 @@ impl IntentState {
         }
         let may_have_result = self.replicas[index].needed_data().is_some();
         if may_have_run && self.target == TargetState::Live && runs_once && !may_have_result {
-            let text =
-                format!("it lost its provider while it was running, and 'restart: never' allows no second run: {why}");
+            let text = format!(
+                "it lost its provider while it was running, and 'restart: never' prevents running it again: {why}"
+            );
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(context, index, Status::Failed { reason }, Vec::new());
         }

@@ -240,7 +240,7 @@ impl IntentState {
             return refusal(format!("intent '{}' is live", self.intent.name));
         }
         if self.kept_data().is_empty() {
-            return refusal(format!("no provider keeps data of intent '{}': submit it again", self.intent.name));
+            return refusal(format!("no provider has data for intent '{}': submit it again", self.intent.name));
         }
         if !self.releases.is_empty() {
             let text = format!("intent '{}' is still being stopped", self.intent.name);

@@ -90,7 +90,8 @@ impl IntentState {
         } else if needs_contract && replica.data.is_some_and(|data| data.kept_for == Span::ZERO) {
             let key = replica.ephemeral_key();
             return refuse(&format!(
-                "its provider would delete its image's volume with the contract. Keep its resources, or start empty with {key} and --delete-data"
+                "its provider would delete its image's volume when the contract is replaced. Leave its \
+                 resources unchanged, or start empty with {key} and --delete-data"
             ));
         } else {
             return Ok(needs_contract.then_some(Parting::Returns));
@@ -124,24 +125,25 @@ impl IntentState {
         let replica = &self.replicas[index];
         let before = self.intent.component(&replica.component)?;
         let Some(after) = new.intent.component(&replica.component) else {
-            return Some(format!("its data would go with it. Keep the workload, or {ANEW}"));
+            return Some(format!("its data would be deleted too. Keep the workload, or {ANEW}"));
         };
         let (old, changed) = (&before.workload, &after.workload);
         let stays = new.replicas.iter().any(|it| it.workload == replica.workload);
         let is_in_engine = replica.data.is_some_and(|data| data.is_in_engine);
         let why = if before.replicas != after.replicas {
-            format!("each replica has its own volumes. Keep their number at {}, or {ANEW}", before.replicas)
+            format!("each replica has its own volumes. Keep the number of replicas at {}, or {ANEW}", before.replicas)
         } else if stays && old.comparable() == changed.comparable() && !self.has_newer_image(&new.intent, replica) {
             return None;
         } else if !matches!((&old.image, &changed.image), (Image::Pod(a), Image::Pod(b)) if have_same_volumes(a, b, is_in_engine))
         {
             format!(
-                "it finds its data only with the same persistent volumes. Keep their names, paths, sizes and order, or {ANEW}"
+                "changing its persistent volumes would disconnect it from its data. Keep their names, paths, \
+                 sizes and order, or {ANEW}"
             )
         } else if old.resources != changed.resources {
-            format!("its data stays under a contract for {}. Keep these resources, or {ANEW}", old.resources)
+            format!("its data is tied to a contract for {}. Keep these resources, or {ANEW}", old.resources)
         } else if changed.runs_once() {
-            "it is a job that may run only once. Wait for its end, or give it another restart policy".to_owned()
+            "it is a job that may run only once. Wait for it to finish, or give it another restart policy".to_owned()
         } else if replica.data.is_none_or(|data| data.kept_for == Span::ZERO) {
             format!("its provider may remove the data when it stops. Leave it as it is, or {ANEW}")
         } else if self.is_silent(index) {

@@ -81,7 +81,7 @@ impl IntentState {
         while let Some(at) = self.idle.iter().position(|idle| idle.awaits(&self.replicas[index])) {
             let keep = self.keep(index, Stop::Removal);
             self.idle[at].lower(keep);
-            self.note_fresh_start(now, index, "it left with its previous provider");
+            self.note_fresh_start(now, index, "remained with its previous provider");
         }
     }
 

@@ -23,11 +23,16 @@ impl IntentState {
             } else {
                 let key = replica.ephemeral_key();
                 format!(
-                    "its image has a volume, so it stays with its provider; with {key} it moves, and keeps no files"
+                    "its image has a volume, so it stays with its provider; set {key} to let it move, at the \
+                     cost of losing its files"
                 )
             });
         } else if replica.own_data().is_some_and(|data| data.began_in_image) {
-            notes.push("if you have added a volume at the same path as its image's, it hides the earlier files until you submit it without volumes".to_owned());
+            notes.push(
+                "if you have added a volume at the same path as the image's own volume, the earlier files are \
+             hidden until you resubmit the workload without volumes"
+                    .to_owned(),
+            );
         }
         if replica.is_unprotected() {
             notes.push("its provider deletes its volumes when the contract ends: ask for an upgrade or for rear.keep-data, and save the files with `tombolo cp`".to_owned());

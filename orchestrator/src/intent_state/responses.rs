@@ -125,7 +125,7 @@ impl IntentState {
         if reason != EndReason::Released {
             self.note_lapse(index);
         }
-        self.handle_loss(context, index, if has_results { "fetching the results that wait".to_owned() } else { text });
+        self.handle_loss(context, index, if has_results { "fetching the remaining results".to_owned() } else { text });
     }
 
     pub(crate) fn status(&mut self, context: &mut Context<'_>, index: usize, status: Status) {

@@ -101,7 +101,7 @@ impl IntentState {
 /// Checks that another number of replicas costs a workload neither data nor results.
 fn check_scalable(Component { workload, replicas, tasks, .. }: &Component) -> Result<(), Refusal> {
     let why = if tasks.is_some() {
-        "it runs tasks, and its replicas come and go with them"
+        "it runs tasks, so its number of replicas is managed automatically"
     } else if *replicas > 0 && workload.declares_volumes() {
         "each replica has its own volumes, so a new one would lack the data, and a removed one would lose it. To stop it for a \
          while, use `tombolo delete`, which keeps the data, and then `tombolo intents restore`"

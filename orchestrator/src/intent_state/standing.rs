@@ -201,7 +201,7 @@ impl IntentState {
                     };
                     format!("no node{kind} has {} free for {name}{image}", amounts(&replica.workload.resources))
                 }
-                Code::PriceTooLow => format!("the offers for {name} cost more than its highest price"),
+                Code::PriceTooLow => format!("the offers for {name} cost more than its maximum price"),
                 Code::QuotaExceeded => {
                     format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
                 }

@@ -70,12 +70,14 @@ impl IntentState {
             self.slot_overdue(context, index, &Reason::new(Cause::NotStarted, why));
         } else if self.contract.is_some() || replica.has_volumes() || replica.needed_data().is_some() {
             let tie = if self.contract.is_some() { "contract" } else { "data" };
-            let text = format!("is overdue: {why}. It stays with its {tie}: check 'tombolo logs', or ask the provider");
+            let text = format!(
+                "is overdue: {why}. It can't move because of its {tie}: check 'tombolo logs', or ask the provider"
+            );
             self.reason = Some(format!("workload '{}' {text}", replica.workload.name).into());
             self.note_trouble(context.now, index, Trouble::Data(text));
             self.changed = true;
         } else if replica.runs_once() {
-            let reason = Reason::new(Cause::Lost, format!("{why}, and 'restart: never' allows no second try"));
+            let reason = Reason::new(Cause::Lost, format!("{why}, and 'restart: never' prevents another attempt"));
             context.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
         } else {
             // The intent doesn't fail for it.

@@ -103,7 +103,7 @@ impl Container {
         }
         // Any name may stand for root.
         if self.user.is_some() || self.group.is_some() || self.non_root {
-            return Err("it has a user's name, and also an id or nonRoot: use only one of them".to_owned());
+            return Err("it sets both a user name and a user id or nonRoot: use only one of them".to_owned());
         }
         Ok(())
     }
@@ -113,7 +113,10 @@ impl Seed {
     fn check(&self, pod: &Pod) -> Checked {
         let is_meant = |it: &Volume| it.name == self.volume && matches!(it.source, VolumeSource::Kept { .. });
         if !pod.volumes.iter().any(is_meant) {
-            return Err(format!("there is no kept volume '{}' for a seed", self.volume.escape_debug()));
+            return Err(format!(
+                "there is no persistent volume '{}' to copy the initial files to",
+                self.volume.escape_debug()
+            ));
         }
         let SeedSource::Files(files) = &self.from else { return Ok(()) };
         let mut mounts = pod.all_containers().flat_map(|container| &container.mounts);
@@ -241,7 +244,7 @@ fn label(what: &str, text: &str) -> Checked {
     if is_label && !text.starts_with('-') && !text.ends_with('-') {
         return Ok(());
     }
-    Err(format!("invalid {what} '{}': use small letters, digits and inner hyphens", text.escape_debug()))
+    Err(format!("invalid {what} '{}': use lower-case letters, digits and inner hyphens", text.escape_debug()))
 }
 
 fn argument(text: &str) -> Checked {

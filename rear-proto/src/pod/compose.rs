@@ -71,7 +71,7 @@ mod tests {
         };
         let part = r#","mounts":[{"volume":"data","path":"/a","subPath":"a"}]"#;
         for (container, rest, why) in [
-            ("", seed("tmp", "a"), "no kept volume 'tmp'"),
+            ("", seed("tmp", "a"), "no persistent volume 'tmp'"),
             ("", seed("data", "../a"), "invalid path"),
             ("", seed("data", "a"), "no bundle"),
             (part, seed("data", "a"), "as a whole"),

@@ -95,7 +95,8 @@ impl<'a> Reader<'a> {
                 return Ok(filters);
             }
             if !self.take(",") {
-                return Err(self.wrong("put a comma between filters, and quotes around words with spaces or signs"));
+                return Err(self
+                    .wrong("put a comma between filters, and quotes around words with spaces or special characters"));
             }
         }
     }
@@ -299,7 +300,7 @@ impl<'a> Reader<'a> {
             return self.read_quoted();
         }
         match self.take_while(is_bare) {
-            "" => Err(self.wrong("a word is expected here; put quotes around one with spaces or signs")),
+            "" => Err(self.wrong("a word is expected here; put quotes around one with spaces or special characters")),
             word => Ok(word.to_owned()),
         }
     }

@@ -134,7 +134,7 @@ fn a_job_that_may_run_once_is_not_placed_again() {
         assert_eq!(requests_in(&harness.handle(ended(request))), ["undeploy 1 job contract 1"]);
         let view = harness.view();
         assert_eq!(view.phase, Phase::Failed);
-        assert!(view.reason.unwrap().contains("'restart: never' allows no second run"));
+        assert!(view.reason.unwrap().contains("'restart: never' prevents running it again"));
     }
     // A job that may restart gets a new place.
     let mut harness = Harness::new();

@@ -60,7 +60,7 @@ fn a_replica_that_must_not_run_twice_fails_instead_of_moving() {
     once.workloads[0].workload.restart = Restart::Never;
     let request = harness.submit_intent(once)[0];
     place(&mut harness, request, 1);
-    let why = "its provider has not started it within 6m, and 'restart: never' allows no second try";
+    let why = "its provider has not started it within 6m, and 'restart: never' prevents another attempt";
     assert_eq!(wait(&mut harness).1, [format!("give up 1: {why}")]);
 }
 
@@ -74,5 +74,5 @@ fn a_replica_with_volumes_stays_and_is_reported() {
     let request = harness.submit_intent(database)[0];
     place(&mut harness, request, 1);
     (0..61).for_each(|_| assert_eq!(requests_in(&harness.wake()), [""; 0]));
-    assert!(harness.view().standing.problem.unwrap().contains("within 1h. It stays with its data"));
+    assert!(harness.view().standing.problem.unwrap().contains("within 1h. It can't move because of its data"));
 }

@@ -173,15 +173,15 @@ fn changes_that_endanger_the_data_are_refused_with_their_obstacle() {
     }
     type Edit = fn(&mut Intent);
     let edits: [(Edit, &str); 9] = [
-        (|it| it.workloads[0].replicas = 2, "Keep their number at 1"),
+        (|it| it.workloads[0].replicas = 2, "Keep the number of replicas at 1"),
         (|it| it.workloads[0].workload.name = "other".into(), "Keep the workload"),
         (|it| it.workloads[0].workload.resources.cpu = Quantity::units(2), "Keep these resources"),
         (|it| it.workloads[0].workload.restart = Restart::Never, "it is a job"),
         (|it| it.place.domains = vec!["elsewhere".into()], "another provider"),
-        (|it| pod_of(it).volumes[0].source = VolumeSource::Kept { size: 2 }, "same persistent volumes"),
-        (|it| pod_of(it).volumes.insert(0, scratch()), "same persistent volumes"),
-        (|it| pod_of(it).containers[0].mounts[0].sub_path = Some("new".into()), "same persistent volumes"),
-        (|it| pod_of(it).containers[0].mounts[0].path = "/new".into(), "same persistent volumes"),
+        (|it| pod_of(it).volumes[0].source = VolumeSource::Kept { size: 2 }, "changing its persistent volumes"),
+        (|it| pod_of(it).volumes.insert(0, scratch()), "changing its persistent volumes"),
+        (|it| pod_of(it).containers[0].mounts[0].sub_path = Some("new".into()), "changing its persistent volumes"),
+        (|it| pod_of(it).containers[0].mounts[0].path = "/new".into(), "changing its persistent volumes"),
     ];
     let refuses = |harness: &mut Harness, intent, obstacle: &str| {
         let out = change(harness, intent);
@@ -243,7 +243,7 @@ fn a_volume_keeps_its_position_until_an_engine_has_run_it() {
     stopped(&mut harness, true);
     let scratch = Volume { name: "scratch".into(), source: VolumeSource::Empty { memory: false, size: 0 } };
     pod_of(&mut intent).volumes.insert(0, scratch);
-    assert!(change(&mut harness, intent.clone())[0].contains("same persistent volumes"));
+    assert!(change(&mut harness, intent.clone())[0].contains("changing its persistent volumes"));
     status(&mut harness, 1, Status::Running);
     assert_eq!(change(&mut harness, intent), [STOP]);
 }

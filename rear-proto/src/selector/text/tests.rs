@@ -88,12 +88,13 @@ fn invalid_selectors_are_refused_with_position_and_reason() {
         ),
         (
             "domain in ()",
-            "at character 1, 'domain in ()': a word is expected here; put quotes around one with spaces or signs",
+            "at character 1, 'domain in ()': a word is expected here; put quotes around one with spaces or \
+             special characters",
         ),
         (
             "location=New York",
-            "at character 1, 'location=New York': put a comma between filters, and quotes around words with spaces or \
-             signs",
+            "at character 1, 'location=New York': put a comma between filters, and quotes around words with \
+             spaces or special characters",
         ),
         ("tags=\"gpu", "at character 1, 'tags=\"gpu': the quotes are not closed"),
         ("tags=\"a\\x\"", "at character 1, 'tags=\"a\\x\"': use a backslash only before \", \\, n, t or u{…}"),
