@@ -29,33 +29,36 @@ kernel::settings! {
         pub release_answer_within: Span,
 
         // -- relaying --------------------------------------------------------------------------------------
-        /// As a relay: how much earlier a sold contract ends than the bought one behind it; less if *activate within*
-        /// is under ten times as long.
+        /// As a relay, which resells capacity: how much earlier the contract that it sells ends than the contract that
+        /// it bought. The margin is at most a tenth of the order's `activate-within`.
         ///
         /// Thus the provider's end of a chain never ends first. The margin is at most a tenth of the shortest time
         /// promised.
         pub nesting_margin: Span,
-        /// As a relay: the part of a request's timeout that is kept for its own work and for the way back.
+        /// As a relay: the part of a request's timeout that it reserves for its own work and for sending the response.
         ///
         /// Its own work is a disk sync.
         pub hop_margin: Span,
 
         // -- the three clocks ------------------------------------------------------------------------------
-        /// As a buyer: how long a contract may wait for its peering; after that it lapses without cost.
+        /// As a buyer: the time allowed for activating a contract by connecting to its provider. After that, the
+        /// contract expires at no cost.
         ///
         /// An order can set a time of its own.
         pub activate_within: Span,
-        /// As a seller: the longest accepted *activate within*.
+        /// As a seller: the longest `activate-within` that a buyer may request.
         ///
         /// For that time, capacity may stand idle unpaid.
         pub max_activate_within: Span,
-        /// As a seller: how long a held reservation may be purchased.
+        /// As a seller: how long a buyer has to purchase a held reservation.
         pub purchase_within: Span,
-        /// How long the other party may be silent before it counts as lost; a keepalive is sent every third of it.
+        /// How long the other party may go without responding before it is considered unreachable. Keepalives are sent
+        /// three times in this period.
         ///
         /// A contract lasts for longer without contact, if its parties have agreed on that: see *max away*.
         pub lease: Span,
-        /// As a seller: the longest time for which a contract lasts without contact to its buyer; 0s ends it after a lease.
+        /// As a seller: how long a contract may continue while its buyer is unreachable. With 0s, it ends after one
+        /// `lease` period.
         ///
         /// For that time, workloads go on while the buyer's machine sleeps, and their capacity is not sold again.
         pub max_away: Span,
@@ -75,15 +78,16 @@ kernel::settings! {
         ///
         /// The default is the grace period of 10 s, plus the time that a kill may take.
         pub capacity_back_within: Span,
-        /// How long holds, and contracts that are not active yet, are firm: after it, those beyond `unused-share` end when another
-        /// order needs their room.
+        /// How long unused reservations (holds, and contracts that aren't active yet) are guaranteed. After that, those
+        /// that exceed `unused-share` are cancelled if another order needs the capacity.
         ///
         /// An intent activates its contract within that time.
         pub unused_grace: Span,
-        /// The part of an offer, or of a partner's quota, that holds and contracts keep without use after `unused-grace`, in per
-        /// cent; with 100, all stay firm.
+        /// Percentage of an offer, or of a partner's quota, that unused reservations may keep after `unused-grace`.
+        /// With 100, they are never cancelled for another order.
         pub unused_share: u8,
-        /// The longest pause before the next order of a buyer that repeatedly reserves an offer and doesn't use it; 0s for none.
+        /// Maximum time for which a buyer's orders are refused after it repeatedly reserves an offer without using it.
+        /// 0s disables this.
         ///
         /// The third lapse costs `unused-grace`, and each further one twice as much.
         pub max_pause: Span,
@@ -104,9 +108,9 @@ kernel::settings! {
         pub orders_per_hour_per_partner: u32,
 
         // -- memory ----------------------------------------------------------------------------------------
-        /// How long the key of an order is remembered after the order has ended.
+        /// How long an order's idempotency key, which identifies retries, is remembered after the order has ended.
         pub keys_kept: Span,
-        /// Maximum number of remembered keys; over it, the oldest are forgotten.
+        /// Maximum number of remembered keys. At the limit, the oldest are forgotten.
         ///
         /// That is safe: an order older than a minute is refused anyway, so a forgotten key can't be used twice.
         pub max_keys: usize,
@@ -121,7 +125,7 @@ kernel::settings! {
         ///
         /// Nobody owes anything for it. For contracts that an earlier version stored, the time counts from the upgrade.
         pub unused_kept: Span,
-        /// Maximum number of such contracts with one other node; over it, the oldest are dropped early.
+        /// Maximum number of such contracts with one other node. At the limit, the oldest are dropped early.
         pub max_unused_per_peer: usize,
         /// The same limit for all other nodes together.
         pub max_unused: usize,

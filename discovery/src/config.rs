@@ -21,7 +21,7 @@ kernel::settings! {
         /// Connections that existed before a restart are back within a second; a running intent that continues after
         /// the restart must not be told in the meantime that no node has room.
         pub first_contact: Span,
-        /// How long such a query waits for further connections after the first one.
+        /// How long a query made at startup waits for more connections after the first one.
         ///
         /// The others take about as long, since all endpoints are dialled at once.
         pub gather: Span,
@@ -35,7 +35,7 @@ kernel::settings! {
         /// The supernode knows the offers that the domain's nodes have advertised; the nodes themselves only report a
         /// change sooner, so half as many as without a supernode are enough.
         pub neighbours: usize,
-        /// How many of those are chosen at random; the others are the nearest.
+        /// How many of the `neighbours` are chosen at random; the others are the nearest.
         ///
         /// Without random ones, distant nodes would never be found, however free or cheap.
         pub explore: usize,
@@ -55,7 +55,7 @@ kernel::settings! {
         /// The wait is the 95th percentile of the supernode's response times; for a nearby supernode that is a
         /// millisecond or two, and a second query at each small delay would double the load of both.
         pub hedge_least: Span,
-        /// The part of a query's timeout that a supernode keeps for its own search and for the way back.
+        /// The part of a query's timeout that a supernode reserves for its own search and for sending the response.
         ///
         /// A response that arrives after the timeout is useless; a round trip across a continent takes 100 ms.
         pub relay_margin: Span,
@@ -69,7 +69,7 @@ kernel::settings! {
         ///
         /// The summaries are capacity digests.
         pub digests: bool,
-        /// How long an increase of capacity waits for further ones before partners are informed.
+        /// How long to batch increases in capacity before notifying partners.
         ///
         /// Until partners receive the digest, they may skip this domain although it has new capacity. The end of a
         /// contract frees several partitions within some tens of milliseconds, and users still perceive this delay as
@@ -87,7 +87,7 @@ kernel::settings! {
         /// With a hundred partners this is one small message in two seconds. A shorter interval is not needed: a lost
         /// digest is retried anyway, and a digest counts no longer once its connection has ended.
         pub digest_heartbeat: Span,
-        /// As a supernode: the margin added to the price of offers that cross the domain border, in either direction.
+        /// As a supernode: the margin added to the price of offers that it passes to or from other domains.
         ///
         /// Nothing by default: domains that share capacity do not aim to earn on each other's offers.
         pub margin: Margin,
@@ -95,7 +95,8 @@ kernel::settings! {
         ///
         /// Offers usually state a minute; this limit keeps an offer that states a month from outliving its node.
         pub longest_life: Span,
-        /// Maximum number of candidates; over it, those that expire first are dropped.
+        /// Maximum number of candidates (cached offers from other nodes). At the limit, those that expire first are
+        /// dropped.
         ///
         /// 100,000 small offers take some hundred megabytes, which is more than one domain's nodes offer.
         pub candidates: usize,
@@ -115,7 +116,7 @@ kernel::settings! {
         ///
         /// Over it, the oldest are dropped, and their repeats are simply answered again.
         pub queries: usize,
-        /// How long changed candidates wait to be written to the disk together.
+        /// How long to batch changes to candidates before writing them to disk.
         ///
         /// Nothing depends on them and they are reported again anyway, so losing a second of them in a crash does no
         /// harm.
@@ -124,7 +125,7 @@ kernel::settings! {
         pub explained: usize,
         /// Maximum number of rejected published offers that are remembered for explanations.
         pub disbelieved: usize,
-        /// How long changes of offers wait for further ones before supernodes, catalogues and subscribers are informed.
+        /// How long to batch changes to offers before notifying supernodes, catalogues and subscribers.
         ///
         /// Under load, offers change many times a second; data a second old is fresh enough for an index that RESERVE
         /// does not rely on.
@@ -135,7 +136,7 @@ kernel::settings! {
         pub feed_deadline: Span,
         /// Maximum number of offers sent to one node, and maximum number accepted from one catalogue.
         pub feed_offers: usize,
-        /// Lifetime of this node's own subscriptions, which are renewed at half of it.
+        /// Lifetime of this node's own subscriptions, which are renewed halfway through that time.
         ///
         /// A provider that has lost the subscription has it again by then; each renewal costs a snapshot.
         pub subscribe_within: Span,
@@ -156,7 +157,7 @@ kernel::settings! {
         pub catalogue_offers_per_domain: usize,
         /// As a catalogue: maximum number of stored offers of one supernode.
         pub catalogue_offers_per_publisher: usize,
-        /// At a supernode: the offers of which it wants to receive updates without queries. One
+        /// At a supernode: the offers for which partners or catalogues should send updates automatically. One
         /// `[[discovery.subscribe]]` table for each subscription; the first that matches applies. `to`: the local name
         /// of a partner, or "catalogues" for all catalogues. `selector`: which offers; all by default.
         pub subscribe: Vec<Subscribe>,

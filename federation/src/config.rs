@@ -10,12 +10,12 @@ kernel::settings! {
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
-        /// Lifetime of a certificate, which is renewed at half of it.
+        /// Lifetime of a certificate, which is renewed halfway through that time.
         ///
         /// 30 days: a node can be off for a fortnight without needing a new token, and a removed node is locked out
         /// after a month at the latest, even if no other node hears of its removal.
         pub certificate_life: Span,
-        /// Lifetime of the domain's description, which an issuer renews at half of it.
+        /// Lifetime of the domain's description, which an issuer renews halfway through that time.
         pub descriptor_life: Span,
         /// Lifetime of the list of issuers; only the domain's key can sign another one.
         ///
@@ -32,7 +32,8 @@ kernel::settings! {
         pub spread_every: Span,
         /// Delay before this node retries to renew its certificate.
         pub renew_retry: Span,
-        /// Maximum number of known members; over it, disconnected ones whose certificates expire first are forgotten.
+        /// Maximum number of known members. At the limit, disconnected ones whose certificates expire first are
+        /// forgotten.
         pub members: usize,
         /// Maximum number of members to which this node stays connected, apart from the domain's supernodes.
         ///
@@ -72,23 +73,23 @@ kernel::settings! {
         ///
         /// It includes the time to connect.
         pub accept_deadline: Span,
-        /// Whether partners may name this domain to their partners, and are told the names of others that allow the
-        /// same.
+        /// Whether partners may introduce this domain to their own partners. If so, this domain also tells them about
+        /// its other partners that allow introductions.
         pub introductions: bool,
         /// Whether domains may request a partnership without a token; an operator approves each request
         /// (`partner requests`).
         ///
         /// Off by default, since every node that can connect could send such requests.
         pub requests: bool,
-        /// Whether a partner that uses HTTP may renew its certificate without a command, if the authority or the key stays the
-        /// same.
+        /// Whether a partner that uses HTTP may renew its certificate without an operator's approval, if the authority
+        /// or the key stays the same.
         pub renewals: bool,
         /// Time for which the previous certificate of such a partner stays accepted after the new one was first seen.
         ///
         /// A week lets a partner with several machines install the new one on all of them.
         pub renewal_overlap: Span,
-        /// As a supernode: the only multiaddresses that other domains get, such as "/dns/edge.example.org/tcp/7401". Members
-        /// still get all addresses. None by default: then other domains get all, too.
+        /// As a supernode: the multiaddresses to announce to other domains, such as "/dns/edge.example.org/tcp/7401".
+        /// Members still get all addresses. If the list is empty, so do other domains.
         pub outer_addresses: Vec<String>,
         /// Maximum number of known partners, including recently removed ones.
         pub partners: usize,
@@ -96,7 +97,7 @@ kernel::settings! {
         ///
         /// Used invitations count, too.
         pub invitations: usize,
-        /// Maximum number of visitors that a catalogue knows at once.
+        /// Maximum number of nodes from other domains that a catalogue keeps track of.
         ///
         /// Each can bring 64 KiB of removals to remember.
         pub visitors: usize,

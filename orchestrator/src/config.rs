@@ -15,8 +15,8 @@ kernel::settings! {
         pub intents: usize,
         /// Number of deleted intents that stay visible, until the next restart.
         pub deleted_shown: usize,
-        /// Wait before retrying after the second loss in a row; it doubles with each further loss. The first loss
-        /// causes an immediate retry.
+        /// Delay before a replica is placed again after losing its provider twice in a row. It doubles with each
+        /// further loss. After the first loss, the replica is placed again immediately.
         ///
         /// After a first loss, other nodes are usually left.
         pub first_retry: Span,
@@ -24,15 +24,15 @@ kernel::settings! {
         ///
         /// Users would accept this delay once capacity is back.
         pub longest_retry: Span,
-        /// How long a replica must run before its earlier losses are forgotten.
+        /// How long a replica must run before its retry delay and its count of lost providers are reset.
         pub steady_after: Span,
         /// How many times in a row a replica may lose its provider before its intent fails, if the intent has never run and its
         /// time to wait for capacity is over.
         ///
         /// Users must learn that the intent can't start.
         pub losses_before_running: u32,
-        /// How long another node may take to start a container before the replica moves; a component gets a tenth of it, and each
-        /// further provider twice as much. 0s waits for ever.
+        /// How long a provider may take to start a container before the replica moves to another provider. The timeout
+        /// doubles with each move. WebAssembly components get a tenth of this time. 0s disables the timeout.
         ///
         /// An hour is enough to pull a large image and load a model.
         pub start_within: Span,

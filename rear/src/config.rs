@@ -11,7 +11,8 @@ use crate::offer::{BadOffer, Offer};
 const KEEP_DATA: Span = Span::secs(7 * 86_400);
 
 kernel::settings! {
-    /// Settings of the REAR Manager: capacity, and the choice between candidates.
+    /// Settings of the REAR Manager, which tracks this node's capacity and chooses between candidates (offers from
+    /// other nodes).
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Config {
@@ -26,28 +27,29 @@ kernel::settings! {
         pub max_age: Span,
         /// Maximum number of searches for a request: a first one, and wider ones after all candidates have refused.
         pub rounds: u32,
-        /// Tolerated increase of a price since it was seen, in per cent.
+        /// Percentage by which an offer's price may rise between finding the offer and ordering it.
         pub tolerance_percent: u64,
         /// Weights for ranking candidates.
         pub ranking: Weights,
-        /// How long after a start stored allocations wait to be claimed before they are released.
+        /// How long after a restart the node keeps saved allocations of capacity that nothing has claimed yet.
         ///
         /// Contracts and intents claim their allocations right after the start, so this is only a safety margin.
         pub settle: Span,
-        /// How long the data of a customer stays after its contract, and that of this node's own intents after their end; 0s
-        /// deletes it at once. Unless this is set, data of applications that still exist becomes overdue instead of expiring, in
-        /// this domain and under a free loan.
+        /// How long to keep a workload's data after its contract ends, or after one of this node's own intents ends. 0s
+        /// deletes it immediately. If you leave this unset, the data of applications that still exist is marked as
+        /// overdue instead of being deleted, provided that they belong to this domain or use a free loan.
         ///
         /// The time in which this node is off doesn't count.
         pub keep_data: Span,
-        /// The part of an offer's storage that such data may take, in per cent. Beyond it, the customers that keep the most get no
-        /// new volumes.
+        /// Percentage of an offer's storage that retained data may use. Above it, the customers with the most retained
+        /// data can't create new volumes.
         pub kept_storage: u64,
         /// Number of released allocations that are still shown.
         ///
         /// The default is about as many as a person scrolls through.
         pub released_shown: usize,
-        /// Maximum number of rated peers; over it, the one that was silent for the longest is forgotten.
+        /// Maximum number of peers whose ratings are stored. At the limit, the peer that has been inactive longest is
+        /// dropped.
         pub peers_rated: usize,
         /// Minimum interval between writes of a peer's rating to the disk.
         ///
@@ -74,7 +76,7 @@ kernel::settings! {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Weights {
-        /// How little of the partition is wasted.
+        /// How closely the capacity that must be bought matches what the workload needs.
         pub fit: u32,
         /// The price, compared with the other candidates.
         pub price: u32,

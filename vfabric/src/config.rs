@@ -20,10 +20,10 @@ kernel::settings! {
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
     pub struct Config {
-        /// The programs that this node runs: "wasm" for WebAssembly components, "oci" for containers, which needs
-        /// Docker or Podman. Others are refused. Offers have a list of their own.
+        /// The kinds of workload that this node runs: "wasm" for WebAssembly components, "oci" for containers, which
+        /// needs Docker or Podman. Other kinds are refused. Each offer also has its own list of runtimes.
         pub runtimes: Vec<String>,
-        /// Time limit for opening a peering; after it, the peering has failed.
+        /// Timeout for opening a peering, the session between a contract's customer and its provider.
         ///
         /// Retrying for longer is pointless: a contract without a peering lapses after *activate within*, 10 s.
         pub open_within: Span,
@@ -40,20 +40,20 @@ kernel::settings! {
         ///
         /// The default is enough for 64 MiB over a link of 2 Mbit/s.
         pub ship_within: Span,
-        /// The wait before the first repeat of a request; it doubles with each further one.
+        /// Delay before the first retry of a request. It doubles with each retry.
         ///
         /// Each wait varies randomly by a quarter.
         pub first_retry: Span,
-        /// The longest wait between two repeats, which continue until the contract ends.
+        /// Maximum delay between retries, which continue until the contract ends.
         pub longest_retry: Span,
-        /// The longest grace period that a workload gets to stop before it is killed. While this has its default value, one that
-        /// asks for none gets 10 seconds, or 30 if it comes from a manifest.
+        /// The longest grace period that a workload gets to stop before it is killed. If you keep the default, a
+        /// workload that doesn't specify a grace period gets 10 seconds, or 30 if it comes from a manifest.
         ///
         /// The default is long enough for a database to write out its memory.
         pub grace: Span,
         /// How long a stopped workload may still exist before an error is reported. A long grace period extends this.
         pub stuck_after: Span,
-        /// Maximum number of replicas under one contract, if its partition states no number of pods.
+        /// Maximum number of replicas under one contract, unless the contract specifies a number of pods.
         pub workloads_per_contract: u32,
         /// Maximum number of pending log requests of one contract.
         ///

@@ -27,7 +27,7 @@ pub use self::{
 };
 
 kernel::settings! {
-    /// All settings of a node: general ones, its offers, and a table for each part.
+    /// A node's general settings and offers, followed by a table for each component.
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Config {
@@ -35,20 +35,20 @@ kernel::settings! {
         /// stores the offers of its nodes; or "catalogue", which stores offers of other domains. It must match the node's
         /// certificate; only the first node of a domain may become a supernode.
         pub role: Role,
-        /// Whether `init` has chosen the role by itself. `tombolo node run` then starts this supernode with a warning, instead of
-        /// refusing it.
+        /// Whether `init` chose the role by default. If so, `tombolo node run` starts this supernode with a warning
+        /// instead of refusing to start it.
         pub role_is_default: bool,
-        /// The name of this node in tables and logs of its domain; by default, that of its machine. Partners don't learn
-        /// it, except from an invitation of `lend` in a domain named "home".
+        /// The name shown for this node within its domain. Defaults to the machine's name. Partners only see it in an
+        /// invitation from `tombolo lend`, and only if the domain is named "home".
         pub name: String,
         /// Multiaddresses on which to accept other nodes, over QUIC and TCP; port 0 lets the system choose. Behind a
         /// firewall, choose fixed ports and open them. `[]` for a node that only connects to others.
         pub listen: Vec<String>,
-        /// Whether to announce this node's addresses to others. With `false`, it connects to others itself, others
-        /// reach it through a supernode of its domain, it punches no holes, and it can't be found on the local network. A node
-        /// behind a router doesn't need that: its supernode notices it.
+        /// Whether to announce this node's addresses to others. With `false`, the node only makes outgoing connections,
+        /// and others reach it through a supernode of its domain. Hole punching and discovery on the local network are
+        /// disabled. You don't need to change this for a node behind a router, because its supernode detects that.
         pub announce: bool,
-        /// Further multiaddresses to announce, at which other networks reach this node, such as
+        /// Additional multiaddresses to announce, at which other networks can reach this node, such as
         /// "/dns/tombolo.example.org/tcp/7401" for a port that a router forwards.
         pub external_addresses: Vec<String>,
         /// Multiaddresses of nodes through which to find the domain; `init --join` takes them from the token.
@@ -56,22 +56,22 @@ kernel::settings! {
         /// Whether to find nodes, and be found, on the local network.
         pub mdns: bool,
         /// Address and port of the local API; port 0 lets the system choose. The API uses plain HTTP with a bearer
-        /// token: with another address than loopback, other machines can reach it.
+        /// token. Any address other than loopback exposes it to other machines.
         pub api: SocketAddr,
-        /// Addresses and ports that serve only the metrics, for a Prometheus on another machine; it needs a token with the
-        /// scope `read`. None by default: the local API has them, too.
+        /// Addresses and ports that serve only the metrics, for a Prometheus server on another machine. Requests need a
+        /// token with the `read` scope. The local API always serves the metrics too.
         pub metrics: Vec<SocketAddr>,
         /// The address of an OpenTelemetry collector that gets the steps of each intent as a trace, such as
         /// "http://127.0.0.1:4318/v1/traces". None by default.
         pub traces: String,
-        /// Addresses and ports of the gateway for partners that use HTTP, over mutual TLS; only at a supernode.
-        /// Partners are told the first one. None by default.
+        /// Addresses and ports of the gateway for partners that use HTTP, over mutual TLS. Only supernodes have a
+        /// gateway. The first address is announced to partners. None by default.
         pub gateway: Vec<SocketAddr>,
         /// The local address at which the ports of this node's own workloads are reachable.
         pub expose: IpAddr,
-        /// The flavours that this node offers: one `[[offer]]` table for each, and none for a node that only uses
-        /// offers of others. The amounts are the total capacity; the node subtracts the part in use itself.
-        /// `tombolo flavours offer FILE` adds offers without a restart.
+        /// The capacity that this node offers, with one `[[offer]]` table for each flavour (kind of capacity). Leave it
+        /// empty if the node only uses other nodes' offers. Enter the total capacity: the node subtracts what is in
+        /// use. `tombolo flavours offer FILE` adds offers without a restart.
         pub offer: Vec<Offer>,
         /// Connections to other nodes.
         pub transport: Transport,
@@ -81,7 +81,8 @@ kernel::settings! {
         pub library: Library,
         /// Limits and permissions of workloads.
         pub runtime: Runtime,
-        /// Capacity of other clusters as nodes of this node's own cluster.
+        /// Settings for virtual nodes, which make capacity from other clusters appear as nodes in your Kubernetes
+        /// cluster.
         pub virtual_nodes: VirtualNodes,
         /// The Orchestrator.
         pub orchestrator: orchestrator::Config,
@@ -107,7 +108,7 @@ kernel::settings! {
         pub ping_every: Span,
         /// Consecutive pings that must fail before a connection is closed; at least 2.
         pub ping_failures: u32,
-        /// The longest pause between two attempts to reconnect to a node; the pauses double up to it.
+        /// Maximum delay between attempts to reconnect to a node. The delay doubles until it reaches this value.
         pub redial_most: Span,
         /// Maximum number of connections, incoming and outgoing together.
         pub max_connections: u32,
@@ -123,26 +124,26 @@ kernel::settings! {
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Storage {
-        /// Free disk space in MiB below which this node refuses new contracts and files of the library; the rest is for
-        /// recording releases.
+        /// Minimum free disk space, in MiB. Below it, the node refuses new contracts and library files, so that it can
+        /// still record the end of existing contracts.
         pub floor_mib: u64,
     }
 }
 
 kernel::settings! {
-    /// The library.
+    /// Settings for the library, which stores images, data sets and other files for workloads.
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Library {
-        /// The most disk space that it takes.
+        /// Maximum disk space that the library may use.
         pub size: Quantity,
-        /// The part of its room that the files of customers leave to this node, in per cent, up to 50. A single customer leaves as
-        /// much again to the others.
+        /// Percentage of the library's space that is reserved for this node's own files, up to 50. Each customer must
+        /// also leave the same percentage for other customers.
         ///
         /// The room is the space that this node's own files leave.
         pub kept_share: u8,
-        /// The space for the files and images of a contract with less storage; it gets more only while the library has room for
-        /// others.
+        /// Library space allowed for a contract's files and images if the contract includes less storage than this. A
+        /// contract can only exceed its allowance while there is enough space for others.
         pub least_allowance: Quantity,
     }
 }

@@ -55,18 +55,18 @@ extensions! {
         /// Between supernodes of partners, one byte: whether the receiver's domain may use the flavours exposed to it (1 or
         /// 0), or 2 if it is no longer a partner.
         GRANTS_ACCESS: u8 = 4, encoded();
-        /// Empty: the previous HELLO got no response, so the sender lacks the members named there.
+        /// Empty: the previous HELLO got no response, so the sender is missing the member list from that response.
         UNANSWERED: () = 5, FLAG;
         /// From the supernode that manages the partner: the number of the last STATEMENT received (an option).
         LAST_RECEIVED: Option<Epoch> = 6, encoded();
-        /// Beside extension 2: the number of this HELLO in the sender's run, 8 bytes, big-endian. If a HELLO arrives after a
-        /// later one, the receiver ignores its addresses, and all its extensions except 1 and 5.
+        /// Sent with extension 2: the number of this HELLO in the sender's run, 8 bytes, big-endian. If a HELLO arrives
+        /// after a later one, the receiver ignores its addresses, and all its extensions except 1 and 5.
         NUMBER: u64 = 7, U64_BIG_ENDIAN;
         /// Between members: the sender's name, as plain UTF-8.
         NAME: String = 8, TEXT;
-        /// Beside extension 1: the names of those members in the same order, empty for a member without one.
+        /// Sent with extension 1: the names of those members in the same order, empty for a member without one.
         KNOWN_NAMES: Vec<String> = 9, encoded();
-        /// Between members: the only addresses of the sender that other domains may get.
+        /// Between members: which of the sender's addresses may be given to other domains.
         OUTER_ADDRESSES: Vec<String> = 10, encoded();
     }
     joined: Joined, "`Joined`" {
@@ -74,24 +74,27 @@ extensions! {
         SECRET: [u8; 32] = 1, encoded();
     }
     accept: Accept, "ACCEPT" {
-        /// Without a secret: a text for the other operator, as plain UTF-8, at most 512 bytes.
+        /// In a partner request, which has no secret: a message for the other operator, as plain UTF-8, at most 512
+        /// bytes.
         MESSAGE: String = 1, LOSSY_TEXT;
     }
     statement: Statement, "STATEMENT" {
-        /// Empty: the receiver may name the sender to its other partners.
+        /// Empty: the receiver may introduce the sender to its other partners.
         MAY_BE_NAMED: () = 1, FLAG;
-        /// The sender's partners that allow this: (domain, one of its supernodes with addresses), as many as fit.
+        /// The sender's partners that allow introductions: (domain, one of its supernodes with addresses), as many as
+        /// fit.
         NAMED: Vec<(Domain, Party)> = 2, encoded();
         /// Only in the stored statement of a partner over HTTP: its description, while that is incomplete.
         DESCRIPTION: Description = 3, encoded();
-        /// The sender shares all of its zones, including later ones: the quota of each.
+        /// The quota per zone, if the sender shares all of its current and future zones.
         SHARES_ALL: Quota = 4, encoded();
         /// The zones that the receiver has as a member of a federation, and should register (zone → 0, or 1 if it is also
         /// shared by name).
         FOR_FEDERATIONS: Vec<u8> = 5, BYTES;
-        /// The zones in the receiver's extension 5 that the sender has registered once.
+        /// The zones in the receiver's extension 5 that the sender has registered before.
         REGISTERED_FOR_FEDERATIONS: BTreeSet<ZoneId> = 6, encoded();
-        /// The sender registers all zones that the receiver shares: those that it has registered once.
+        /// Present if the sender automatically registers every zone that the receiver shares. Lists the zones that it
+        /// has registered before.
         FOLLOWS: BTreeSet<ZoneId> = 7, encoded();
         /// Only in a link's own statement inside KEEPING: the address, fingerprint, id and certificates of a partner over HTTP.
         HTTP_PARTNER: Vec<u8> = 100..=103, BYTES;
@@ -117,12 +120,12 @@ extensions! {
         WITH_DATA: FlavourId = 2, encoded();
     }
     reserve: Reserve, "RESERVE" {
-        /// In a repeat: milliseconds since the first try, 8 bytes. A relay that has restarted counts from the first try, as the
-        /// next hop does.
+        /// In a retry: milliseconds since the first attempt, 8 bytes. A relay that has restarted counts from the first
+        /// try, as the next hop does.
         AGE: Span = 1, MILLIS;
     }
     purchase: PurchaseRequest, "PURCHASE" {
-        /// In a repeat: milliseconds since the first try, 8 bytes.
+        /// In a retry: milliseconds since the first attempt, 8 bytes.
         AGE: Span = 1, MILLIS;
     }
     release: Release, "RELEASE" {
@@ -133,13 +136,13 @@ extensions! {
     order: Order, "an order" {
         /// The time without contact (*away*) that the buyer wants, in milliseconds, 8 bytes.
         AWAY: Span = 1, MILLIS;
-        /// For the buyer itself: the key of the order whose channel key this one uses again, 16 bytes.
+        /// Only read by the buyer: the key of the order whose channel key this one uses again, 16 bytes.
         CHANNEL: Key = 2, encoded();
-        /// For the buyer itself: the term of each renewal, if it differs from the order's, in milliseconds, 8 bytes.
+        /// Only read by the buyer: the term of each renewal, if it differs from the order's, in milliseconds, 8 bytes.
         RENEWAL: Span = 3, MILLIS;
         /// Empty: the buyer orders for itself, not as a relay.
         OWN: () = 4, FLAG;
-        /// From a relay, empty: the order returns to the data of an earlier one.
+        /// From a relay, empty: the buyer wants to reuse the data kept from an earlier order.
         RETURNS: () = 5, FLAG;
         /// From a supernode to a member of its domain: the partner that has ordered, its zone, its limit of storage there in bytes,
         /// and whether the zone is lent to it.
@@ -148,20 +151,21 @@ extensions! {
     hold: Reserved, "a hold" {
         /// The time without contact that the seller will grant, in milliseconds, 8 bytes.
         AWAY: Span = 1, MILLIS;
-        /// How long it is firm after the signing, in milliseconds, 8 bytes.
+        /// How long after signing the seller won't cancel it for another order, in milliseconds, 8 bytes.
         FIRM: Span = 2, MILLIS;
     }
     contract: Contract, "a contract" {
         /// The time without contact that the seller grants, in milliseconds, 8 bytes.
         AWAY: Span = 1, MILLIS;
-        /// How long it is firm after the signing, in milliseconds, 8 bytes.
+        /// How long after signing the seller won't cancel it for another order, in milliseconds, 8 bytes.
         FIRM: Span = 2, MILLIS;
     }
     fabric_request: FabricRequestMessage, "a request in a channel" {
-        /// In Deploy, Undeploy, Status and Returned: the message's version, which exposes outdated messages. A run number of 4
-        /// bytes, and a counter of 8.
+        /// In Deploy, Undeploy, Status and Returned: the message's version, used to detect outdated messages. It
+        /// consists of a 4-byte run number and an 8-byte counter.
         VERSION: Epoch = 1, EPOCH;
-        /// In Status: the cause of a failure or a restart, for programs. Its number in `rear-proto/src/cause.rs`, and an exit code.
+        /// In Status: the cause of a failure or a restart, encoded as its number in `rear-proto/src/cause.rs`, and an
+        /// exit code.
         CAUSE: Cause = 2, encoded();
         /// In Undeploy, empty: the workload's data stays, for a later order with the same channel key.
         KEEP_DATA: () = 5, FLAG;
@@ -169,8 +173,8 @@ extensions! {
         LIQO: String = 6, TEXT;
         /// In Deploy: the accounts of the workload. A seller sends the account of a contract on port 0 of the service.
         ACCOUNTS: Vec<u8> = 16..=27, BYTES;
-        /// In Undeploy, beside extension 5, empty: the owner has not deleted the workload. Its stopped containers stay, and its data
-        /// may become overdue instead of expiring.
+        /// In Undeploy, empty, sent with extension 5: the owner has not deleted the workload. Its stopped containers
+        /// stay, and its data may become overdue instead of expiring.
         WANTED: () = 28, FLAG;
         /// In Deploy, one byte of flags. 1: an image's `VOLUME` is persistent, and an unchanged container keeps its own files. 2: run
         /// again after a stop by the provider, even with `restart: never`. 4: don't start without the volumes of an earlier run.
@@ -194,16 +198,18 @@ extensions! {
         VERSION: Epoch = 1, EPOCH;
         /// Empty: the provider remembers ended workloads across restarts, so it never starts one with `restart: never` twice.
         REMEMBERS_ENDS: () = 2, FLAG;
-        /// Empty: the provider knows the field `stdin` of containers. Consumers leave it out for others.
+        /// Empty: the provider knows the field `stdin` of containers. Consumers omit the field for other providers.
         KNOWS_STDIN: () = 3, FLAG;
-        /// Empty: the provider gives workloads their accounts at offered services. Consumers deploy such workloads on no others.
+        /// Empty: the provider gives workloads their accounts at offered services. Consumers only deploy workloads that
+        /// need accounts to these providers.
         GIVES_ACCOUNTS: () = 4, FLAG;
         /// How long the provider keeps data after the contract, in milliseconds (8 bytes), and 1 if it has data from before (1 byte).
         DATA: (Span, bool) = 5, MILLIS_AND_BOOL;
         /// The answer about Liqo: 0 and the id of the provider's cluster; or 1 (not peered), 2 (a relay lies between), 3 (the
         /// contract has another cluster), 4 (another failure). Without it, the provider doesn't use Liqo.
         LIQO: Vec<u8> = 6, BYTES;
-        /// Beside extension 5, empty: after that time, data that its owner has not deleted becomes overdue instead of expiring.
+        /// Empty, sent with extension 5: after that time, data that its owner has not deleted becomes overdue instead
+        /// of expiring.
         OVERDUE: () = 7, FLAG;
         /// The longest grace period that the provider grants, in milliseconds, 8 bytes. Its presence also shows that the provider
         /// knows extensions 28 to 31 of requests.
@@ -214,18 +220,18 @@ extensions! {
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
         /// Empty: the initiator keeps the stream after the response to a request.
         KEEPS: () = 2, FLAG;
-        /// The initiator's hop, 16 bytes, derived from `hop of a stream 1`, the contract's id, and both parties' ids in
-        /// ascending order.
+        /// An id for the initiator's hop (its connection to the next node), 16 bytes, derived from `hop of a stream 1`,
+        /// the contract's id, and both parties' ids in ascending order.
         HOP: Key = 3, encoded();
     }
     answer: TunnelAnswer, "a tunnel's `Answer`" {
         /// The sender's run number, as in `Opening`.
         RUN: u32 = 1, U32_LITTLE_ENDIAN;
-        /// Empty: the responder is at the initiator's hop.
+        /// Empty: the responder is on the same hop as the initiator, so there is no relay between them.
         SAME_HOP: () = 3, FLAG;
     }
     services: TunnelServices, "a list of services" {
-        /// By name: the UDP ports and, for a name with all TCP ports, its address and replicas.
+        /// For each service name: its UDP ports and, if it opens all TCP ports, its address and replicas.
         MORE_PORTS: Vec<u8> = 3, BYTES;
     }
 }

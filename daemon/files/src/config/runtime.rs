@@ -10,31 +10,32 @@ kernel::settings! {
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct Runtime {
-        /// Maximum size of a component, in MiB.
+        /// Maximum size of a WebAssembly component, in MiB.
         pub max_module_mib: u64,
         /// Space for all stored components, in MiB; when it is full, the least recently used ones are removed. The workloads
         /// of one customer may use half of it.
         pub modules_mib: u64,
         /// Space for the compiled code of components, in MiB; when it is full, the least recently used code is removed.
         pub compiled_mib: u64,
-        /// Memory for compiling one component, in MiB; one that needs more fails.
+        /// Memory limit for compiling a WebAssembly component, in MiB.
         ///
         /// The compiler needs about 15 times the size of an ordinary component.
         pub compile_memory_mib: u64,
-        /// CPU time for compiling one component; one that needs more fails.
+        /// CPU time limit for compiling a WebAssembly component.
         ///
         /// The compiler needs about 2 s for each MiB.
         pub compile_time: Span,
-        /// Hosts that workloads may reach, if they ask for them, as pods of manifests do: "host", "host:port", "*.hf.co",
-        /// or "*" for ports 80 and 443 of all names with a public address. None by default.
+        /// Hosts that workloads may connect to if they request network access, which pods from manifests do by default.
+        /// Each entry is "host", "host:port", "*.hf.co", or "*" for ports 80 and 443 of all names with a public
+        /// address. None by default.
         pub reach: Vec<String>,
         /// Whether a workload that asks for storage gets an empty directory of its own.
         pub scratch: bool,
-        /// Registries from which this node gets container images of other domains. Others may be services of your
-        /// network.
+        /// Registries from which workloads of other domains may pull images. The restriction stops them from contacting
+        /// services on your network by naming them as registries.
         pub registries: Vec<String>,
-        /// Images of this machine that workloads of other domains may use, too: "name:tag". None by default, since an
-        /// image may be private.
+        /// Local images that workloads of other domains may also use, as "name:tag". None by default, since an image
+        /// may be private.
         pub shared_images: Vec<String>,
         /// The OCI runtime for containers of other domains, by its name in the engine, such as "runsc" for gVisor.
         /// Without it, they use the engine's default. In a cluster, it is the name of a RuntimeClass.
@@ -48,45 +49,48 @@ kernel::settings! {
         ///
         /// Images for CUDA and servers of models have up to 20.
         pub max_image_gib: u64,
-        /// Free space in MiB on the disk of Docker or Podman below which this node sells no containers, removes unused images,
-        /// and stops pods that fill the disk. 0 means a tenth of that disk, at most 1024, and at least storage.floor-mib.
+        /// Minimum free space on the disk that Docker or Podman uses, in MiB. Below it, this node stops selling
+        /// capacity for containers, removes unused images, and stops pods that fill the disk. 0 means a tenth of that
+        /// disk, at most 1024, and at least storage.floor-mib.
         pub engine_floor_mib: u64,
-        /// Whether `docker stats` shows figures for pods also with a Docker before version 28. Each pod then starts up to 0.2 s later.
+        /// Whether `docker stats` should work for pods on Docker versions before 28. Each pod then starts up to 0.2 s
+        /// later.
         pub docker_stats: bool,
-        /// Folders with the CDI files that name this machine's GPUs; the same as the container engine's. Docker names its own.
+        /// Folders with the Container Device Interface (CDI) files that describe this machine's GPUs. They must match
+        /// the container engine's folders. Docker reports its folders automatically.
         pub cdi_dirs: Vec<PathBuf>,
-        /// Time between two checks of the GPUs. A GPU that is gone or overheated in four checks in a row loses its workloads.
+        /// Interval between GPU health checks. If a GPU is missing or overheated in four consecutive checks, its
+        /// workloads are stopped.
         pub check_gpus_every: Span,
-        /// Context of the kubeconfig. Without it, the node uses the cluster that it runs in, or else the current
+        /// The kubeconfig context to use. If empty, the node uses the cluster that it runs in, or else the current
         /// context.
         pub kube_context: String,
-        /// Whether this machine reaches the addresses of the cluster's pods, as a machine of the cluster does.
+        /// Whether this machine can connect directly to the cluster's pods, as the cluster's own machines can.
         /// Otherwise the API server forwards connections to them, which takes longer.
         pub reaches_pods: bool,
         /// Whether the network of the cluster enforces NetworkPolicies, as Calico and Cilium do. A node that runs in
         /// the cluster tests this itself. Without it, containers of other domains could reach your network, so this
         /// node offers the cluster to its own domain only.
         pub isolates_pods: bool,
-        /// The image of this program (`just release` builds it) in a registry of the cluster, for a node whose
-        /// machine the cluster's pods can't reach. The node starts a pod with it, which connects them.
+        /// The Tombolo image (built by `just release`), in a registry that the cluster can pull from. Set it if the
+        /// cluster's pods can't reach this machine. The node then uses it to start a pod that relays their connections.
         pub kube_image: String,
-        /// The port on the loopback address of each machine in the cluster at which it gets images from customers'
-        /// libraries. The node starts a pod on each machine for it. 0 for none: then workloads in this
-        /// cluster can't use such images.
+        /// The loopback port from which each machine in the cluster pulls images that are in customers' libraries. The
+        /// node starts a pod on each machine to serve it. With 0, workloads in this cluster can't use such images.
         pub kube_image_port: u16,
-        /// The ClusterRole that a node in the cluster takes in the namespaces that it creates, so that it needs few
-        /// rights elsewhere.
+        /// The ClusterRole that a node running in the cluster grants itself in the namespaces that it creates, so that
+        /// it needs few rights elsewhere.
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,
         /// The Service through which other networks reach a node in the cluster. The node announces the addresses of
         /// its load balancer, or those of its node ports.
         pub kube_service: String,
-        /// The most Services of the cluster that pods of customers may use: each pod takes one, and each name in a
-        /// contract, with an address.
+        /// Maximum number of Kubernetes Services created for customers. Each pod needs one. Each service name in a
+        /// contract also needs one, which uses a cluster IP address.
         pub kube_services: u32,
-        /// Percentage of each machine of the cluster that this node never offers. The price and the rules are those of
-        /// the first `[[offer]]` that runs containers; its price is for its amounts, and a larger machine costs more.
+        /// Percentage of each machine of the cluster that this node never offers. The rest is offered under the rules
+        /// of the first `[[offer]]` that runs containers, with that offer's price scaled to the size of the machine.
         pub keep_percent: u8,
         /// Whether partners may buy the time-sliced GPUs of the cluster. All users of such a card share its memory and
         /// its crashes, so this node otherwise offers them to its own domain only.
@@ -94,7 +98,7 @@ kernel::settings! {
         /// Whether Liqo runs the pods of buyers whose clusters it has peered with this one. The node then answers all
         /// ResourceSlices of the class tombolo, so only one node of a cluster may have this setting.
         pub liqo: bool,
-        /// The namespace in which Liqo is installed, for this setting and for virtual-nodes.liqo.
+        /// The namespace in which Liqo is installed, used by runtime.liqo and virtual-nodes.liqo.
         pub liqo_namespace: String,
     }
 }

@@ -7,46 +7,48 @@ use rear_proto::price::Rate;
 use serde::{Deserialize, Serialize};
 
 kernel::settings! {
-    /// Capacity of other clusters as nodes of this node's own Kubernetes cluster.
+    /// Settings for virtual nodes, which make capacity from other clusters appear as nodes in your Kubernetes cluster.
     #[derive(Debug, Clone, Serialize, Deserialize)]
     #[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
     pub struct VirtualNodes {
         /// Whether pods that tolerate tombolo.io/virtual-node get a virtual node when the cluster has no capacity for
         /// them.
         pub enabled: bool,
-        /// The most virtual nodes at a time.
+        /// Maximum number of virtual nodes.
         pub nodes: usize,
-        /// The most cores of one virtual node.
+        /// Maximum number of CPU cores per virtual node.
         pub cpu: Quantity,
-        /// The most memory of one virtual node.
+        /// Maximum memory per virtual node.
         pub memory: Quantity,
-        /// The most pods of one virtual node.
+        /// Maximum number of pods per virtual node.
         pub pods: u32,
-        /// The highest price of one virtual node, such as "0.5EUR/h"; any price if it is empty.
+        /// Maximum price of a virtual node, such as "0.5EUR/h". Empty means no limit.
         pub max_price: String,
-        /// The highest price of a virtual node with GPUs, for each of them and with its cores and memory, such as
-        /// "0.8EUR/h"; any price if it is empty.
+        /// Maximum price per GPU of a virtual node with GPUs, including its CPU and memory, such as "0.8EUR/h". Empty
+        /// means no limit.
         pub max_gpu_price: String,
-        /// How long a pod waits before capacity is bought for it. With an autoscaler in the cluster, let that one try first.
+        /// How long a pod waits before capacity is bought for it. If the cluster has an autoscaler, allow enough time
+        /// for it to act first.
         pub delay: Span,
-        /// How long a virtual node without pods stays.
+        /// How long a virtual node is kept after its last pod has gone.
         pub idle: Span,
-        /// The port at which the API server reaches virtual nodes, for kubectl logs and exec. Firewalls of clusters admit
-        /// it to the default one. If it is taken, virtual nodes use another.
+        /// The port at which the API server reaches virtual nodes, for kubectl logs and exec. Cluster firewalls usually
+        /// allow the default port. If the port is in use, another one is chosen.
         pub port: u16,
         /// The ports for connections from the cluster's Services to remote pods, such as "20000-20999"; any port if it is
         /// empty. Each port of each pod needs one.
         pub service_ports: String,
-        /// The address at which FLUIDOS buys virtual nodes, such as "[::]:3004"; none if it is empty. Every program that reaches
-        /// it can buy, within nodes and max-price, which must then be set.
+        /// The address at which FLUIDOS buys virtual nodes, such as "[::]:3004". Empty disables it. Any program that
+        /// can reach this address can buy capacity, up to the limits `nodes` and `max-price`, so `max-price` is
+        /// required.
         pub fluidos: String,
-        /// The ClusterRole that a node in the cluster takes in the namespaces of pods on virtual nodes, to read their
-        /// ConfigMaps and Secrets.
+        /// The ClusterRole that a node running in the cluster grants itself in the namespaces of pods on virtual nodes,
+        /// to read their ConfigMaps and Secrets.
         ///
         /// Empty if the node's account needs none.
         pub kube_role: String,
-        /// Whether Liqo makes the node, if it has peered this cluster with the provider's and offloads the namespaces of
-        /// the pods.
+        /// Whether to let Liqo create the virtual node when it has peered this cluster with the provider's and offloads
+        /// the pods' namespaces.
         pub liqo: bool,
     }
 }
