@@ -170,7 +170,7 @@ fn open_tokens(data: &DataDir, api: SocketAddr, clock: Arc<Clock>) -> anyhow::Re
             Ok(token) => system::share(&folder.join(system::TOKEN), &token),
             // A node also starts on a full disk.
             Err(problem) => {
-                tracing::warn!("the group of the node has no token until the next start: {problem}");
+                tracing::warn!("members of the node's group have no API token until the next start: {problem}");
                 Ok(())
             }
         }

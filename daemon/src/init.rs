@@ -291,7 +291,8 @@ async fn join(secret: &[u8; 32], signer: &Signer, token: &Token) -> anyhow::Resu
         // Strangers learn no more.
         Response::Refused(refusal) if refusal.code() == Code::NotAMember => {
             bail!(
-                "the domain refused the token, which was used already or has ended: get another one with `tombolo domain invite`"
+                "the domain refused the token, which was used already or has expired: get another one with \
+                 `tombolo domain invite`"
             )
         }
         Response::Refused(refusal) => bail!("the domain refused to admit this node: {refusal}"),
@@ -314,10 +315,12 @@ fn silence(addresses: &[String]) -> String {
     let widest = addresses.iter().filter(|address| Reach::of_address(address) == reach);
     let places = widest.filter_map(place).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ");
     let remedy = match reach {
-        Reach::Machine => "It listens only on its own machine: from another one, change `listen` in its config.toml",
+        Reach::Machine => {
+            "It listens only on its own machine: to join from another machine, change `listen` in its config.toml"
+        }
         Reach::Site => {
-            "It has only addresses of its own network: from another one, forward its port at the router and set \
-             `external-addresses` in its config.toml, or create the domain on a server"
+            "It has only addresses of its own network: to join from another network, forward its port at the \
+             router and set `external-addresses` in its config.toml, or create the domain on a server"
         }
         Reach::World => "Open this port in its firewall, for UDP and TCP",
     };

@@ -45,7 +45,7 @@ impl Criteria {
             return refuse(format!("a subscription may list {MAX_CHOICES} licences or kinds: use `*`, as in BSD-*"));
         }
         if self.licences.iter().chain(&self.with_file).any(|it| it.is_empty() || it.len() > MAX_WORD) {
-            return refuse(format!("a licence and the pattern of a file need 1 to {MAX_WORD} letters"));
+            return refuse(format!("licences and file patterns must have 1 to {MAX_WORD} characters"));
         }
         if self.licences.iter().any(|licence| licence.contains(char::is_whitespace)) {
             return refuse("a licence has a space: list single licences, such as MIT,Apache-2.0".to_owned());

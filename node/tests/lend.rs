@@ -155,7 +155,7 @@ async fn a_member_gets_the_command_with_which_its_supernode_lends_it() {
     assert_eq!(member.active_contracts().await.len(), 1);
     head.run(&["lend", "--to", "mira"]).await;
     let ended = head.run(&["lend", "--stop", "--node", command.split(' ').nth(3).unwrap()]).await;
-    assert!(ended.contains("still has other machines"), "{ended}");
+    assert!(ended.contains("can still use other machines"), "{ended}");
     while !member.active_contracts().await.is_empty() {}
 }
 
@@ -185,7 +185,7 @@ async fn the_terms_are_those_of_the_running_daemon_and_name_all_ways_to_the_mach
     std::os::unix::fs::symlink(&elsewhere, &config).unwrap();
     ben.run(&["lend", "--reach", "a.test"]).await;
     assert!(config.is_symlink() && fs::read_to_string(&elsewhere).unwrap().contains("a.test"));
-    assert!(ben.run(&["lend", "--stop"]).await.contains("still has this machine through zone everything"));
+    assert!(ben.run(&["lend", "--stop"]).await.contains("can still use this machine through zone everything"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

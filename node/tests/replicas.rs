@@ -143,7 +143,7 @@ async fn scale_and_delete_refuse_mistakes_before_they_change_anything() {
         ids.push(submit(node, &page(&pair.sandbox, name)).await);
     }
     assert!(node.command(&["scale", "one", "many"]).await.unwrap().stderr.contains("such as 3 or web=3"));
-    refused(&node.command(&["scale", "one", "2", "web=3"]).await.unwrap(), 2, &["two numbers"]);
+    refused(&node.command(&["scale", "one", "2", "web=3"]).await.unwrap(), 2, &["listed twice"]);
     refused(&node.command(&["scale", "one", "web=2", "wob=2"]).await.unwrap(), 1, &["no workload 'wob'; it has web"]);
     refused(&node.command(&["delete", "one", "three", "two"]).await.unwrap(), 1, &["three"]);
     for id in &ids {

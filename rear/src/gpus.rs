@@ -13,7 +13,7 @@ use crate::offer::Offer;
 /// The reason why this machine can't supply all GPUs of an offer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GpuShortage {
-    #[error("has GPUs, but runs no containers, which alone can use them")]
+    #[error("has GPUs, but runs no containers, and only containers can use GPUs")]
     NoContainers,
     #[error("has {0} GPUs, which is not a whole number")]
     NotWhole(Quantity),

@@ -87,7 +87,7 @@ pub(crate) fn capacity_request(pod: &Pod) -> Result<CapacityRequest, String> {
     }
     if spec.host_network == Some(true) {
         return Err(
-            "no pod on a virtual node uses the network of a machine: remove hostNetwork or the toleration".to_owned()
+            "pods on virtual nodes can't use the host's network: remove hostNetwork or the toleration".to_owned()
         );
     }
     if let Some(label) = foreign_label(&spec) {

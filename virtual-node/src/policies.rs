@@ -68,7 +68,10 @@ fn broken_policy(policy: &NetworkPolicy, pod: &Pod) -> Option<String> {
 fn headless_service(service: &Service, pod: &Pod) -> Option<String> {
     (is_headless(service) && matches(service, pod)).then(|| {
         let name = service.name_any();
-        format!("Service '{name}' is headless, and doesn't lead to this pod, which runs in another cluster: use one with an address")
+        format!(
+            "Service '{name}' is headless, so it can't route to this pod, which runs in another cluster: use a \
+         Service with a cluster IP"
+        )
     })
 }
 
@@ -80,7 +83,10 @@ fn runs(pod: &Pod) -> bool {
 
 fn unreachable_gate(gate: &str) -> Option<String> {
     LOAD_BALANCERS.iter().any(|start| gate.starts_with(start)).then(|| {
-        format!("this pod is not ready, because its load balancer leads to addresses of pods, and doesn't reach other clusters (readiness gate '{gate}'): let it lead to machines")
+        format!(
+            "this pod is not ready, because its load balancer targets pod addresses and can't reach other \
+         clusters (readiness gate '{gate}'): make it target nodes instead"
+        )
     })
 }
 

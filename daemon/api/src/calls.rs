@@ -35,7 +35,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Read,
             "/v1/history",
             usage::of_node,
-            "The capacity that this node has offered, used, lent and borrowed for an hour",
+            "The capacity that this node has offered, used, lent and borrowed over the last hour",
         )
         .list(Read, "/v1/lending", overview::lending, "The capacity that each customer has had in the last 30 days")
         .list(Read, "/v1/hosted", overview::hosted, "Workloads of other nodes that run here")
@@ -58,7 +58,12 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .group("Intents")
         .list(Read, "/v1/intents", routes::intents, "All intents, without their steps")
         .post(Operate, "/v1/intents", routes::submit, "Submits an intent")
-        .get(Read, "/v1/intents/{id}", routes::intent, "An intent; with `after`, as soon as its `version` exceeds that")
+        .get(
+            Read,
+            "/v1/intents/{id}",
+            routes::intent,
+            "An intent; with `after`, waits until its `version` exceeds that value",
+        )
         .put(Operate, "/v1/intents/{id}", routes::update, "Changes a live intent")
         .delete(
             Operate,
@@ -82,7 +87,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Read,
             "/v1/intents/{id}/explain",
             explain::explain,
-            "Why an intent waits, or runs where it does; asks other nodes",
+            "Explains why an intent is waiting, or how it was placed; queries other nodes",
         )
         .list(Read, "/v1/intents/{id}/events", routes::intent_events, "The last 32 events of an intent, oldest first")
         .get(
@@ -108,7 +113,12 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/intents/{id}/files", inside::write, "Unpacks a tar archive into a folder of a container")
         .post(Operate, "/v1/intents/{id}/restart", inside::restart, "Restarts workloads on their current providers")
         .get(Read, "/v1/intents/{id}/scale", scale::read, "The number of replicas of each workload")
-        .post(Operate, "/v1/intents/{id}/scale", scale::change, "Changes numbers of replicas, and returns all of them")
+        .post(
+            Operate,
+            "/v1/intents/{id}/scale",
+            scale::change,
+            "Scales workloads, and returns the number of replicas of each",
+        )
         .post(Operate, "/v1/applications", applications::apply, "Runs or changes an application")
         .group("Jobs")
         .post(Operate, "/v1/inputs", jobs::input, "Makes uploaded files the input of a job")
@@ -196,12 +206,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
         )
         .post(Admin, "/v1/partners/{name}/suspend", partners::suspend, "Suspends a partnership")
         .post(Admin, "/v1/partners/{name}/resume", partners::resume, "Resumes a partnership")
-        .post(
-            Admin,
-            "/v1/loans",
-            super::loans::lend,
-            "Lends a machine, and creates an invitation that includes its use",
-        )
+        .post(Admin, "/v1/loans", super::loans::lend, "Lends a machine, and creates an invitation for the borrower")
         .post(Admin, "/v1/loans/end", super::loans::end, "Ends a loan, and the borrower's contracts")
         .post(
             Admin,
@@ -265,7 +270,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             Operate,
             "/v1/library/fetch",
             library::fetch,
-            "Copies missing files for 20 s; repeat the call until both numbers are equal",
+            "Copies missing files for 20 s; repeat the call until `presentBytes` equals `bytes`",
         )
         .post(Admin, "/v1/library/release", library::release, "Releases a draft")
         .post(Admin, "/v1/library/withdraw", library::withdraw, "Withdraws a release")
@@ -293,7 +298,12 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .map(|router| router.layer(DefaultBodyLimit::max(MAX_BUNDLE)));
     let manifests = Routes::new()
         .group("Intents")
-        .post(Operate, "/v1/manifests", manifests::submit, "Runs the intents or Kubernetes manifests of a text")
+        .post(
+            Operate,
+            "/v1/manifests",
+            manifests::submit,
+            "Runs the intents or Kubernetes manifests in the request body",
+        )
         .map(|router| router.layer(DefaultBodyLimit::max(MAX_MANIFESTS)));
     api.merge(manifests).merge(blobs).merge(components).merge(bundles)
 }
@@ -303,7 +313,7 @@ pub(super) fn public() -> Routes {
     Routes::new()
         .group("This node")
         .public("/healthz", routes::healthy, "Whether the daemon runs")
-        .public("/readyz", routes::ready, "Whether it also answers requests")
+        .public("/readyz", routes::ready, "Whether the daemon is ready to answer requests")
         .public_post("/v1/sessions/exchange", sessions::exchange, "Logs a browser in")
         .public_post("/v1/sessions/resume", sessions::resume, "Logs a browser in again, with its key")
         .public("/openapi.json", description, "This API as an OpenAPI 3.1 document")

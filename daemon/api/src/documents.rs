@@ -106,7 +106,7 @@ pub fn read(
     }
     if objects.is_empty() {
         if name.is_some() {
-            bail!("a name is for Kubernetes manifests and compose files: an intent has its own name");
+            bail!("a name can only be given for Kubernetes manifests and compose files: an intent has its own name");
         }
         return Ok(described);
     }

@@ -82,8 +82,8 @@ impl Target {
             // Earlier versions can't read the call.
             Err(refusal) if matches!(refusal.code(), Code::Malformed | Code::UnsupportedVersion) => Err(Refusal::new(
                 Code::UnsupportedVersion,
-                "the provider is a Kubernetes cluster or has an earlier version, and copies no files: use `tombolo exec` with \
-                 `tar` or `cat`",
+                "the provider is a Kubernetes cluster or runs an earlier version, so it can't copy files: \
+                 use `tombolo exec` with `tar` or `cat`",
             )),
             Err(refusal) => Err(refusal),
         }

@@ -99,8 +99,8 @@ pub(super) async fn parsed(state: &State, posted: Value) -> Result<Intent, Probl
 /// Returns the problem of a document whose job names files.
 pub(super) fn unreadable_input() -> Problem {
     Problem::malformed(
-        "the node can't read the files of 'in' and 'each': `tombolo submit` uploads them; programs write the reference that \
-         POST /v1/inputs returns",
+        "the node can't read the files of 'in' and 'each': `tombolo submit` uploads them; API clients must \
+         pass the reference that POST /v1/inputs returns",
     )
 }
 
@@ -113,7 +113,8 @@ pub(super) fn components(state: &State) -> impl Fn(&str) -> Result<(Digest, u64)
         }
         let digest: Digest = wasm.parse().map_err(|_| {
             Problem::malformed(format!(
-                "the node can't read the file '{wasm}': `tombolo submit` uploads it; programs write the digest that POST /v1/modules returns"
+                "the node can't read the file '{wasm}': `tombolo submit` uploads it; API clients must pass \
+                 the digest that POST /v1/modules returns"
             ))
         })?;
         let bytes = cache.get(digest).map_err(|error| match error {

@@ -131,7 +131,7 @@ impl Tokens {
 
     fn create(&self, TokenBody { name, scope, ttl }: TokenBody, creator: Option<String>) -> Result<NewToken, Problem> {
         if name.trim().is_empty() || name.chars().count() > MAX_NAME || name.chars().any(char::is_control) {
-            return Err(Problem::malformed(format!("a token needs a name of at most {MAX_NAME} letters")));
+            return Err(Problem::malformed(format!("a token needs a name of at most {MAX_NAME} characters")));
         }
         let ttl = ttl.unwrap_or(DEFAULT_TTL);
         if ttl > LONGEST_TTL || ttl < SHORTEST_TTL {
@@ -147,10 +147,14 @@ impl Tokens {
         self.change(|tokens| {
             tokens.retain(|token| token.expires > created);
             if tokens.iter().any(|token| token.name == name) {
-                return Err(Problem::malformed(format!("there is a token '{name}': revoke it, or use another name")));
+                return Err(Problem::malformed(format!(
+                    "a token named '{name}' already exists: revoke it, or use another name"
+                )));
             }
             if tokens.iter().filter(|token| token.code.is_none()).count() >= MAX_TOKENS {
-                return Err(Problem::malformed(format!("there are {MAX_TOKENS} tokens: revoke one")));
+                return Err(Problem::malformed(format!(
+                    "the limit of {MAX_TOKENS} tokens has been reached: revoke one"
+                )));
             }
             self.end_codes(&name);
             tokens.push(new);

@@ -197,7 +197,9 @@ pub(crate) async fn share(
 /// Shares all zones with a partner, also later ones.
 pub(crate) async fn share_all(Extract(state): Extract<State>, Json(body): Json<ShareBody>) -> Answer<Done> {
     if body.guaranteed.is_some() {
-        return Err(Problem::malformed("a guarantee is for a single zone: share that one with it, too"));
+        return Err(Problem::malformed(
+            "capacity can only be guaranteed in a single zone: share that zone separately with the guarantee",
+        ));
     }
     let limit = body.limit.as_ref().map(|limit| limit.or(Quota::UNLIMITED));
     let done = done(&state, OperatorCommand::ShareAll { partner: body.partner, limit }).await?;

@@ -5,7 +5,7 @@ import { Badge, STATES } from "./states.js";
 import { html } from "./vendor/preact.js";
 
 const WORDS = {
-  Intent: "An application that should run, with its needs. Tombolo finds machines for it.",
+  Intent: "An application to run, and the resources that it needs. Tombolo finds machines for it.",
   Workload: "One program of an intent. Its copies are replicas.",
   Node: "A machine on which Tombolo runs.",
   Domain: "The nodes of one organisation. A supernode represents it.",
@@ -36,7 +36,7 @@ export const Help = () => html`
     <${Section} title="Commands"><${Pairs} all=${COMMANDS.map(([purpose, text]) => [purpose, html`<code>${text}</code>`])} /><//>
     <${Section} title="This dashboard">
       <p>Pages update automatically. Each dialog shows the equivalent command.</p>
-      <p>The key <kbd>/</kbd> goes to the search, and <kbd>Esc</kbd> closes a dialog.</p>
+      <p>Press <kbd>/</kbd> to search, and <kbd>Esc</kbd> to close a dialog.</p>
       <p>A bookmark works for 30 days in this browser, or until you log out. <code>tombolo ui</code> logs you in again.</p>
       <p>The manual is in <code>/usr/share/doc/tombolo</code>, and in the folder <code>docs</code> of the source. Programs use <a href="openapi.json" target="_blank">the same API</a> as this page.</p>
     <//>

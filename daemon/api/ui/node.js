@@ -57,7 +57,7 @@ function Tokens() {
       run=${async (values) => ({ text: "It won't be shown again. Use it as TOMBOLO_TOKEN.", copy: (await call("POST", "/v1/tokens", values)).token })} />`;
   return html`
     <${Section} title="Tokens" actions=${create}>
-      <${Table} data=${tokens} label="Tokens" id=${(it) => it.name} empty="Only the token of this node's user exists."
+      <${Table} data=${tokens} label="Tokens" id=${(it) => it.name} empty="There are no tokens besides api.token."
         columns=${[
           ["Name", (it) => it.name],
           ["Rights", (it) => it.scope],

@@ -45,7 +45,7 @@ function NextSteps({ map, node, intents }) {
     !map.domains.length &&
       node.role === "supernode" && [
         "Invite a partner",
-        html`Each organisation chooses the capacity that it shares. The short way: <code>tombolo lend</code>`,
+        html`Each organisation chooses the capacity that it shares. To get started, run <code>tombolo lend</code>`,
         html`<${InvitePartner} />`,
       ],
   ].filter(Boolean);

@@ -22,7 +22,7 @@ function PartnerActions({ it }) {
       command=${() => `tombolo partner ${isOn ? "suspend" : "resume"} ${name}`}
       run=${async () => void (await call("POST", of(it.name, isOn ? "/suspend" : "/resume")))} />
     <${Act} label="End" title=${`End the partnership with ${it.name}?`} verb="End it" needs="admin" isDanger
-      text="This works once nothing runs any more between the two domains. The steps say what is left."
+      text="The two domains must first stop using each other's capacity. These are the remaining steps."
       command=${() => `tombolo partner remove ${name}`}
       extra=${{
         label: "Show the steps",
@@ -187,7 +187,7 @@ function Federations({ partners, domain }) {
       run=${async ({ remark }) => void (await call("POST", `/v1/proposals/${proposal.id}/vote`, { decision, remark }))} />`;
   return html`
     <${Section} title="Federations" actions=${partners.length > 0 && propose}>
-      <${Table} data=${data} label="Federations" id=${(it) => it.id ?? it.name} empty="This domain belongs to no federation. Its members agree on rules by votes."
+      <${Table} data=${data} label="Federations" id=${(it) => it.id ?? it.name} empty="This domain belongs to no federation. A federation is a group of domains that vote on shared rules."
         columns=${[
           ["Name", (it) => it.name],
           ["State", (it) => html`<${State} name=${it.state} />`],

@@ -19,7 +19,7 @@ export const STATES = {
     "It has ended or can't start, and tries again after a pause.",
   ],
   waiting: ["waiting for capacity", `${RING}M8 5v3l2 1.5`, "No known machine has the capacity that it needs."],
-  starting: ["starting", "M5 3l8 5-8 5z", "It has a machine, and isn't ready yet."],
+  starting: ["starting", "M5 3l8 5-8 5z", "It has been placed on a machine, but isn't ready yet."],
   running: ["running", "M3 8.5l3.5 3.5L13 4.5", "All its replicas are ready."],
   done: ["done", `${RING}M5.5 8l2 2 3-3.5`, "It has ended without an error."],
   stopped: ["stopped", "M4 4h8v8H4z", "A user has stopped it."],

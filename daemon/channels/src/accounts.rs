@@ -113,7 +113,12 @@ impl Accounts {
             request.map_or(Some(Vec::new()), |request| managers.orchestrator.accounts_for(request))
         };
         let services = self.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        let missing = || Refusal::new(Code::Unavailable, "this node has no account at a used service for now");
+        let missing = || {
+            Refusal::new(
+                Code::Unavailable,
+                "this node doesn't have an account yet for a service that the workload uses",
+            )
+        };
         let known = self.known();
         let account = |(name, on)| Some(NamedAccount { name, account: known.own.get(&on)?.clone() });
         services.and_then(|services| services.into_iter().map(account).collect()).ok_or_else(missing)

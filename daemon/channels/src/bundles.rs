@@ -61,7 +61,7 @@ impl Bundles {
             return Err(Refusal::new(Code::Storage, text));
         }
         write_private_file(&self.path(&digest), bytes).map_err(|error| {
-            tracing::warn!(error = format!("{error:#}"), "cannot store the values of a pod");
+            tracing::warn!(error = format!("{error:#}"), "cannot store a pod's ConfigMaps and Secrets");
             Refusal::new(Code::Storage, "this node cannot store the contents of ConfigMaps and Secrets")
         })?;
         Ok(digest)
@@ -91,7 +91,7 @@ impl Bundles {
     /// Keeps a received bundle in memory.
     fn receive(&self, digest: Digest, bytes: Vec<u8>) -> Result<(), Refusal> {
         if Digest::of(&bytes) != digest {
-            return Err(Refusal::new(Code::Malformed, "the values of the pod don't match their digest"));
+            return Err(Refusal::new(Code::Malformed, "the pod's ConfigMaps and Secrets don't match their digest"));
         }
         Bundle::decode(&bytes)?;
         let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
@@ -122,7 +122,7 @@ impl Bundles {
             if let Err(error) = self.clean(&used)
                 && error.kind() != io::ErrorKind::NotFound
             {
-                tracing::warn!(%error, "cannot remove unused values of pods");
+                tracing::warn!(%error, "cannot remove unused ConfigMaps and Secrets");
             }
             tokio::time::sleep(CLEAN_INTERVAL).await;
         }

@@ -118,7 +118,7 @@ impl Repairs {
             self.store(&record);
         }
         let sentences: Vec<_> = record.repairs.iter().map(|(name, repair)| sentence(name, repair.found)).collect();
-        let remedy = "check the disk, and take lost files from a backup; this warning ends after a day";
+        let remedy = "check the disk, and restore lost files from a backup; this warning disappears after a day";
         (!sentences.is_empty()).then(|| Warning::new(WarningKind::Repaired, sentences.join("; "), remedy))
     }
 

@@ -184,8 +184,8 @@ impl Book {
             Some(offer) => describe(reserved.id.clone(), offer, &bought.partition, bought.price, seller, bought.start),
             None if bought.offer == entry.offer => messages::Flavour { price: bought.price.into(), ..reserved.clone() },
             None => {
-                let text =
-                    "another offer won the purchase, without the domain or the security standards of the flavour";
+                let text = "a different offer was purchased, which doesn't match the domain or the security \
+                     standards of the flavour";
                 return Err(Failure::NoCapacity(text.to_owned()));
             }
         };

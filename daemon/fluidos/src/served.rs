@@ -88,7 +88,7 @@ impl FromRequestParts<mpsc::Sender<Call>> for Caller {
 impl Caller {
     async fn call(self, request: Result<Request, Failure>) -> Result<Json<Response>, Failure> {
         let (response, result) = oneshot::channel();
-        let busy = || Failure::Unavailable("too many calls wait, or the node is stopping: try again".to_owned());
+        let busy = || Failure::Unavailable("too many calls are pending, or the node is stopping: try again".to_owned());
         self.calls.try_send(Call { address: self.address, request, response }).map_err(|_| busy())?;
         result.await.map_err(|_| busy())?.map(Json)
     }

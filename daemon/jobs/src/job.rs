@@ -139,7 +139,8 @@ impl Job {
             if !std::mem::replace(&mut has_warned, true) {
                 let folder = self.folder.0.display();
                 tracing::warn!(
-                    "results of a job wait at their provider: the disk of {folder} is nearly full. Free some space"
+                    "a job's results are waiting at their provider: the disk of {folder} is nearly full. \
+                     Free some space"
                 );
             }
             sleep(RETRY_PAUSE).await;

@@ -198,7 +198,7 @@ async fn open_blob(
     if ask(&mut stream, &LibraryRequest::Blob { item: item.clone(), digest, from, length }).await?
         != LibraryAnswer::Blob(length)
     {
-        return Err(Refusal::new(Code::Malformed, "the partner's library sent another length"));
+        return Err(Refusal::new(Code::Malformed, "the partner's library sent an unexpected number of bytes"));
     }
     Ok(stream)
 }

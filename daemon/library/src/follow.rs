@@ -220,7 +220,7 @@ impl Library {
             Some(Partner { name: link.name().to_owned(), reached: Reached::ByHttp(Box::new(link.web()?.clone())) })
         };
         let partner = self.0.agent.read(query).await.map_err(|_| Refusal::from(Code::Unavailable))?;
-        partner.ok_or_else(|| Refusal::new(Code::NotFound, "the domain is no partner any more"))
+        partner.ok_or_else(|| Refusal::new(Code::NotFound, "the domain is no longer a partner"))
     }
 }
 

@@ -47,8 +47,10 @@ impl Library {
         if parsed.item.as_ref() == JOB_INPUT && parsed.manifest().and_then(|manifest| self.touch(manifest)).is_some() {
             return Ok(());
         }
-        let text =
-            format!("{reference} is no input that this node has: name a folder with 'in', and revisions with 'mounts'");
+        let text = format!(
+            "{reference} is not a job input stored on this node: name a folder with 'in', and revisions with \
+             'mounts'"
+        );
         Err(Refusal::new(Code::NotFound, text))
     }
 
@@ -84,8 +86,8 @@ impl Library {
                 if let Some((name, item, component)) = program {
                     let Some(parts) = component_parts(pod) else {
                         let text = format!(
-                            "{name} is a WebAssembly component: it has arguments, variables and files of the library, \
-                             but nothing else of a pod"
+                            "{name} is a WebAssembly component: it supports arguments, variables and library \
+                             mounts, but no other pod settings"
                         );
                         return Err(Refusal::new(Code::Malformed, text));
                     };
@@ -120,7 +122,9 @@ impl Library {
             Use::Files => drop(mounted_files(&manifest).map_err(|refusal| malformed(refusal.text()))?),
             Use::Program if component(&manifest).is_some() => {}
             Use::Program if matches!(manifest.kind, Kind::Image | Kind::Index) => {}
-            Use::Program => return Err(malformed("it has files, and no program: mount it, with 'mounts'".to_owned())),
+            Use::Program => {
+                return Err(malformed("it contains files rather than a program: mount it with 'mounts'".to_owned()));
+            }
         }
         Ok(Some((Reference { item, target: Target::Manifest(digest) }, manifest)))
     }

@@ -159,7 +159,9 @@ impl Library {
             names.any(|name| Some(name) == owner)
         };
         if self.0.agent.read(is_partner).await.map_err(|_| Refusal::from(Code::Unavailable))? {
-            let text = format!("{item} would be a copy from a partner: choose another name");
+            let text = format!(
+                "{item} starts with a partner's name, so it would look like a copy from a partner: choose another name"
+            );
             return Err(Refusal::new(Code::NotShared, text));
         }
         Ok(())

@@ -83,7 +83,7 @@ impl runtime::Library for WorkloadLibrary {
         let parts = self.0.wait().await;
         let (_, manifest) = parts.bring(id, reference).await?;
         let (Kind::Image, Some(config)) = (manifest.kind, &manifest.config) else {
-            return Err(Refusal::new(Code::Malformed, "it is no container image"));
+            return Err(Refusal::new(Code::Malformed, "it is not a container image"));
         };
         let layers = manifest.layers.iter().map(|layer| parts.file(layer.digest));
         Ok(StoredImage { config: parts.file(config.digest)?, layers: layers.collect::<Result<_, _>>()? })

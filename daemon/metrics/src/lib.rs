@@ -125,7 +125,12 @@ impl Metrics {
         add(&mut out, "process_start_time_seconds", "When the daemon started, in seconds since 1970", float(*started));
         let mut registry = Registry::with_prefix("tombolo");
         let to = &mut registry;
-        add(to, "agent_queue_length", "Events that wait for the agent", whole(agent.queued() as u64));
+        add(
+            to,
+            "agent_queue_length",
+            "Events queued for the agent, the node's main event loop",
+            whole(agent.queued() as u64),
+        );
         add(to, "agent_events", "Events that the agent has handled", counted.events.clone());
         add(
             to,
@@ -133,11 +138,11 @@ impl Metrics {
             "Requests of other nodes; the outcome is `ok` or the name of a refusal",
             counted.requests.clone(),
         );
-        let text = "Time for the answer to another node, by kind";
+        let text = "Time taken to answer requests from other nodes, by kind";
         add(to, "request_duration_seconds", text, counted.request_duration.clone());
-        add(to, "peer_round_trip_seconds", "Round trips to other nodes", counted.round_trip.clone());
+        add(to, "peer_round_trip_seconds", "Round-trip times to other nodes", counted.round_trip.clone());
         add(to, "contracts_ended", "Ended contracts, by role and state", counted.contracts_ended.clone());
-        let text = "Time of each phase until an intent ran";
+        let text = "Time that intents spent in each phase before running";
         add(to, "intent_phase_duration_seconds", text, counted.phases.clone());
         add(
             to,
@@ -145,11 +150,11 @@ impl Metrics {
             "Replicas of this node's intents whose provider was lost",
             counted.replicas_lost.clone(),
         );
-        add(to, "ledger_sync_duration_seconds", "Time of each sync of the disk for the ledger", counted.syncs.clone());
+        add(to, "ledger_sync_duration_seconds", "Time taken to sync the ledger to disk", counted.syncs.clone());
         let LedgerMetrics { commits, syncs, durable, applied, .. } = ledger();
         add(to, "ledger_batches", "Batches that the ledger has stored", total(commits));
-        add(to, "ledger_syncs", "Syncs of the disk for the ledger", total(syncs));
-        let text = "Stored batches that the tables lack; run `tombolo repair` if it stays above 0";
+        add(to, "ledger_syncs", "Number of times that the ledger was synced to disk", total(syncs));
+        let text = "Ledger batches not yet applied to the tables; run `tombolo repair` if it stays above 0";
         add(to, "ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
         let free = free_space(data).unwrap_or_default();
         add(to, "storage_free_bytes", "Free space on the disk of the data directory", whole(free));

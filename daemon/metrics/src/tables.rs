@@ -93,7 +93,7 @@ impl Sums {
         let rows = WarningKind::ALL.iter().map(|kind| (vec![("kind", kind.name().to_owned())], warned(kind)));
         add(to, "warning", "Whether `tombolo status` shows a warning of this kind", family(rows.collect()));
         if let Some(end) = self.certificate_end {
-            let text = "When the node's certificate ends, in seconds since 1970";
+            let text = "When the node's certificate expires, in seconds since 1970";
             add(to, "certificate_expiry_timestamp_seconds", text, float(end));
         }
         let states = ["free", "held", "allocated"];
@@ -109,8 +109,18 @@ impl Sums {
             "Offered CPU cores: `free`, `held` for contracts that are not in use yet, or `allocated`",
             cores,
         );
-        add(to, "capacity_memory_bytes", "Offered memory, by its use", capacity(|it| it.memory.to_units() as f64));
-        add(to, "capacity_gpus", "Offered GPUs, by their use", capacity(|it| it.gpu.to_units() as f64));
+        add(
+            to,
+            "capacity_memory_bytes",
+            "Offered memory, by state: `free`, `held` or `allocated`",
+            capacity(|it| it.memory.to_units() as f64),
+        );
+        add(
+            to,
+            "capacity_gpus",
+            "Offered GPUs, by state: `free`, `held` or `allocated`",
+            capacity(|it| it.gpu.to_units() as f64),
+        );
         super::gpus::add_to(to, &self.gpus);
         let rows = self.contracts.iter().map(|((role, state), count)| {
             (vec![("role", (*role).to_owned()), ("state", (*state).to_owned())], *count as f64)
@@ -121,7 +131,7 @@ impl Sums {
         add(
             to,
             "intent_waiting_seconds",
-            "The longest time that an intent has waited to run, at first or again",
+            "The longest time that any intent has been waiting to start or to be placed again",
             float(self.waiting),
         );
         let rows = self.peers.iter().map(|((realm, is_connected), count)| {

@@ -67,7 +67,7 @@ pub async fn export(collector: Uri, agent: AgentHandle, node: String) {
                             repeat(&collector, body).await;
                         });
                     }
-                    Err(_) => tracing::warn!(%collector, "too many traces wait for the collector: one is lost"),
+                    Err(_) => tracing::warn!(%collector, "too many traces are queued for the collector: dropping one"),
                 }
                 while sending.try_join_next().is_some() {}
             }

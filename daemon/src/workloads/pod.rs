@@ -82,7 +82,7 @@ pub(crate) fn pod(
     };
     if pod.gpus() > gpus || !gpu::is_whole(asked_gpus) || asked_gpus.to_units() > gpus {
         return Err(format!(
-            "the workload needs other GPUs than the {} whole ones of its contract",
+            "the workload's GPU request doesn't fit the {} whole GPUs in its contract",
             within.gpu.to_units()
         ));
     }

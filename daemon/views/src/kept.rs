@@ -47,13 +47,15 @@ fn excess(excess: Excess) -> Warning {
     let (text, remedy) = match excess {
         Excess::Storage(offer) => (
             format!(
-                "kept data takes too much of offer {offer}, so the customers that keep the most get no new volumes"
+                "kept data takes too much of offer {offer}, so the customers that keep the most can't create \
+                 new volumes"
             ),
             format!("offer more storage, raise rear.kept-storage, or {delete}"),
         ),
         Excess::Number(most) => (
             format!(
-                "kept data has reached the limit of {most} allocations, so the customers that keep the most get no new ones"
+                "kept data has reached the limit of {most} allocations, so the customers that keep the most \
+                 can't create new ones"
             ),
             delete,
         ),

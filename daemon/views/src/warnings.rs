@@ -30,7 +30,7 @@ pub fn warnings(managers: &Managers, now: Time, membership: impl Iterator<Item =
     };
     let drain = || {
         let text = "this node is being drained: it offers nothing until its next start";
-        Warning::new(WarningKind::Draining, text, "`tombolo node drain --end` ends that now")
+        Warning::new(WarningKind::Draining, text, "run `tombolo node drain --end` to stop draining")
     };
     let full = || {
         let text = "a contract has reached the limit of open connections (`tombolo routers`)";

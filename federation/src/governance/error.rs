@@ -76,8 +76,8 @@ pub enum GovernanceError {
     TooManyNetworks,
     /// The name of a member can't be the last part of host names.
     #[error(
-        "the domain name '{}' cannot end host names: the members of a network need different names of letters, digits \
-         and hyphens",
+        "the domain name '{}' cannot be used as the suffix of host names: the members of a network need \
+         different names of letters, digits and hyphens",
         .0.escape_debug()
     )]
     HostSuffix(String),

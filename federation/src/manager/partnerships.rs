@@ -284,7 +284,8 @@ impl Manager {
             if self.partners.get_live(&domain).is_some() {
                 return self.wait_for(cx, ticket, domain, AwaitedEvent::Registered);
             }
-            let refusal = Refusal::new(Code::Closed, "the partnership was given up while the other domain was asked");
+            let refusal =
+                Refusal::new(Code::Closed, "the partnership was cancelled while waiting for the other domain");
             return cx.emit(Effect::Respond { ticket, result: Err::<CommandResponse, _>(refusal) });
         }
         let mut result = self.accepted(cx, &token, is_planned, name, answer);

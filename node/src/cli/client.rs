@@ -84,7 +84,7 @@ impl Client {
                 let dir = data.path().display();
                 let user = std::env::var("SUDO_USER").ok().filter(|_| !data.has_node().unwrap_or(true));
                 if let Some(user) = user {
-                    return NoDaemon(format!("root has no node in {dir}: leave out `sudo` for the node of {user}"));
+                    return NoDaemon(format!("root has no node in {dir}: leave out `sudo` to use the node of {user}"));
                 }
                 NoDaemon(format!("no daemon is running on {dir}: start one with `{start}`, or name another --data-dir"))
             })?,

@@ -26,7 +26,7 @@ const HABITS: [(&[&str], &str); 17] = [
     (&["top", "stats"], "`tombolo intents show NAME` shows an intent's CPU and memory usage"),
     (
         &["port", "port-forward", "expose"],
-        "each port of a workload is open on this machine: `tombolo intents show NAME` prints the addresses",
+        "workload ports are already reachable on this machine: `tombolo intents show NAME` prints the addresses",
     ),
     (&["plan", "validate", "config", "diff"], "`tombolo submit --dry-run FILE` checks a file, and runs nothing"),
     (&["attach", "ssh", "shell"], "`tombolo exec NAME -- sh` opens a shell in a container"),

@@ -263,7 +263,7 @@ async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::R
         };
         let ended = match &other_zones[..] {
             [] => ended,
-            zones => format!("{ended}; it still has this machine through {}", terms::zones(zones)),
+            zones => format!("{ended}; it can still use this machine through {}", terms::zones(zones)),
         };
         let list = "`tombolo allocations --state kept`";
         let ended = match kept {
@@ -276,7 +276,7 @@ async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::R
         match &elsewhere[..] {
             [] => ended,
             zones => format!(
-                "{ended}\nit still has other machines, in {}: --node NODE ends such a loan",
+                "{ended}\nit can still use other machines, in {}: --node NODE ends such a loan",
                 terms::zones(zones)
             ),
         }

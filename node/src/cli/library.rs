@@ -261,7 +261,7 @@ async fn login(global: &Global, client: &Client, is_for_hub: bool) -> anyhow::Re
     let LibraryLogin { registry, user, token, hub_token } = read(&response)?;
     let login = format!("docker login {registry} --username {user} --password {token}");
     let text = if is_for_hub {
-        let token = hub_token.context("the running daemon has an earlier version, without a hub: restart it")?;
+        let token = hub_token.context("the running daemon is too old to serve Hugging Face clients: restart it")?;
         format!("export HF_ENDPOINT=http://{registry} HF_TOKEN={token}")
     } else if io::stdout().is_terminal() {
         format!(
@@ -376,7 +376,7 @@ fn find_files(
     if !std::fs::metadata(path).with_context(cannot)?.is_dir() {
         let parts = name.components().map(|part| match part {
             Component::Normal(part) => part.to_str().with_context(|| format!("{} is not UTF-8", path.display())),
-            _ => bail!("{} has no name that a revision can keep", path.display()),
+            _ => bail!("{} doesn't have a valid file name for the library", path.display()),
         });
         let name = parts.collect::<anyhow::Result<Vec<_>>>()?.join("/");
         found.push((path.to_owned(), name));

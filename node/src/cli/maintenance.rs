@@ -60,7 +60,7 @@ fn notes(report: &audit::Report) -> Vec<String> {
         notes.push(format!("not verified: {}; name its folder with --archives", described(archive)));
     }
     if report.not_compared > 0 {
-        notes.push(format!("not compared: {}, for lack of an archive", count(report.not_compared, "contract")));
+        notes.push(format!("not compared: {}, because an archive is missing", count(report.not_compared, "contract")));
     }
     if report.dropped > 0 {
         notes.push(format!("dropped by one party, and never active: {}", count(report.dropped, "contract")));
@@ -92,7 +92,8 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
     print_copied(global, &copied)?;
     if !global.json() {
         terminal::print_line(
-            "volumes are not in a backup; those on this machine stay, and `tombolo status` names any that the backup doesn't know",
+            "volumes aren't backed up; those on this machine are kept, and `tombolo status` lists any that \
+             the backup has no record of",
         )?;
     }
     if to_system {

@@ -281,7 +281,7 @@ pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> a
     let repairs = recreate(&data, config.is_none())?;
     // A node also starts on a full disk.
     if let Err(error) = data.use_config(config.as_deref()) {
-        tracing::warn!(%error, "cannot store the path of the configuration: `tombolo doctor` checks another one");
+        tracing::warn!(%error, "cannot store the path of the configuration: `tombolo doctor` may check the wrong file");
     }
     let files = open_files::raise();
     let own_text = config.is_none().then(|| text::read(&data.config(), text::DOCUMENT).ok()).flatten();

@@ -84,7 +84,10 @@ fn by_workload(counts: Vec<Count>, known: &BTreeMap<String, u16>) -> Result<BTre
             }
         };
         if wanted.insert(workload.clone(), number).is_some() {
-            return Err(WrongUsage(format!("workload '{}' has two numbers: give one", workload.escape_debug())));
+            return Err(WrongUsage(format!(
+                "workload '{}' is listed twice: give one number of replicas",
+                workload.escape_debug()
+            )));
         }
     }
     Ok(wanted)

@@ -103,7 +103,7 @@ pub(crate) fn start() -> anyhow::Result<()> {
 
 /// Builds the simulator with the profile of this program: `cargo run` builds only one program.
 fn build(own: &Path, root: &Path) -> anyhow::Result<()> {
-    let folder = own.parent().context("this program is in no folder")?;
+    let folder = own.parent().context("cannot determine this program's folder")?;
     let profile = folder.file_name().filter(|name| *name != "debug").unwrap_or_else(|| "dev".as_ref());
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // Unlike `--package`, `--bin` selects the same features as `cargo run`, so nothing is compiled twice.

@@ -284,7 +284,8 @@ async fn print_notes(
     let (all, name) = (intents::named(client, &intent.name).await?, intent.name.cell());
     if !matches!(origin, Origin::Application { .. }) && all.iter().filter(|it| intents::is_live(it)).count() > 1 {
         terminal::eprint_line(&format!(
-            "note: another intent '{name}' is live, and the name means the new one from now on; `--replace` changes an intent instead"
+            "note: another intent '{name}' is live, and the name refers to the new one from now on; \
+             `--replace` changes an intent instead"
         ));
     }
     // A command that waits prints these as they come.

@@ -64,7 +64,7 @@ async fn run_shop(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcom
         let reason = match (is_whole, restored) {
             (true, true) => None,
             (false, _) => Some(format!("the page does not contain all tiers: {fetched}")),
-            (true, false) => Some("not everything was given back".to_owned()),
+            (true, false) => Some("some resources were not released".to_owned()),
         };
         let steps =
             intent.steps.iter().flatten().map(|step| step.step).collect::<std::collections::BTreeSet<_>>().len();

@@ -133,7 +133,7 @@ impl Story<'_> {
         } else if !secret {
             Some("the consumer holds the provider's id or an address of it".to_owned())
         } else {
-            (!restored).then(|| "not everything was given back".to_owned())
+            (!restored).then(|| "some resources were not released".to_owned())
         };
         let (ok, steps) = (reason.is_none(), steps.len());
         let story = self.number;

@@ -26,8 +26,8 @@ impl MissedHosts {
         let is_new = is_public_name(name) && self.0.len() < MAX_MISSED && self.0.insert(name.to_owned());
         is_new.then(|| {
             format!(
-                "this pod cannot look up {name}: a host of the internet must be both in the workload's 'reach' and in \
-                 the provider's runtime.reach"
+                "this pod cannot look up {name}: an internet host must be both in the workload's 'reach' and \
+                 in the provider's runtime.reach"
             )
         })
     }

@@ -73,7 +73,7 @@ pub(crate) async fn read_host(stream: &mut (impl AsyncRead + Unpin), pattern: &s
     let host = timeout(GREETING_TIMEOUT, reading).await.map_err(|_| unnamed())??;
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     if !is_name(&host) || !covering(&host).iter().any(|known| known.eq_ignore_ascii_case(pattern)) {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, format!("the host is none of {pattern}")));
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, format!("the host doesn't match {pattern}")));
     }
     Ok((host, greeting))
 }
@@ -105,7 +105,10 @@ fn http_host(greeting: &[u8]) -> io::Result<Option<String>> {
 }
 
 fn unnamed() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "the connection names no host, as those of TLS and HTTP do")
+    io::Error::new(
+        io::ErrorKind::InvalidData,
+        "the connection doesn't name its host in a TLS handshake or an HTTP header",
+    )
 }
 
 #[cfg(test)]

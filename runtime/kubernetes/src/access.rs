@@ -116,5 +116,5 @@ async fn own_address(client: &Client, server: &Uri) -> Result<IpAddr, String> {
         socket.connect(target)?;
         Ok(socket.local_addr()?.ip())
     };
-    address.await.map_err(|error: io::Error| format!("cannot find a way to {host}: {error}"))
+    address.await.map_err(|error: io::Error| format!("cannot find a route to {host}: {error}"))
 }

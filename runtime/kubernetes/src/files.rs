@@ -75,8 +75,8 @@ async fn send(cluster: &Cluster, (namespace, name): &Key, folders: &Folders) -> 
     let streams = AttachParams::default().container(RECEIVER).stdin(true).stdout(false).stderr(true);
     let streams = streams.max_stdin_buf_size(BLOCK);
     let mut attached = cluster.api::<Pod>(namespace).attach(name, &streams).await.map_err(|error| message(&error))?;
-    let mut input = attached.stdin().ok_or("the API server forwards no input")?;
-    let ended = attached.take_status().ok_or("the API server reports no end")?;
+    let mut input = attached.stdin().ok_or("the API server didn't open an input stream")?;
+    let ended = attached.take_status().ok_or("the API server didn't report an exit status")?;
     tokio::select! {
         written = write_all(&mut input, folders) => written.map_err(|error| error.to_string())?,
         // The container reads no more input.

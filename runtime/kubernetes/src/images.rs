@@ -71,7 +71,7 @@ impl Images {
     pub(super) async fn run(self: Arc<Self>, cluster: Arc<Cluster>) {
         loop {
             if let Err(error) = self.run_once(&cluster).await {
-                tracing::warn!(error, "the cluster's machines can't get images of libraries");
+                tracing::warn!(error, "the cluster's machines can't pull images from libraries");
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -146,7 +146,7 @@ impl PodImages {
                 continue;
             }
             let Some(images) = images else {
-                let text = "this provider's cluster gets no images of libraries: it needs runtime.kube-image-port";
+                let text = "this provider's cluster can't pull images from libraries: it needs runtime.kube-image-port";
                 return Err(Ended::Final(text.to_owned()));
             };
             let stored = library.image(&spec.id, reference).await.map_err(|error| not_copied(reference, &error))?;

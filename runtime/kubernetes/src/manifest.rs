@@ -292,7 +292,8 @@ fn receiver(spec: &PodSpec, like: ContainerObject, program: Option<&str>) -> Res
     if mounts.is_empty() {
         return Ok(None);
     }
-    let program = program.ok_or("this provider's cluster gets no files of libraries: it needs runtime.kube-image")?;
+    let program =
+        program.ok_or("this provider's cluster can't mount files from libraries: it needs runtime.kube-image")?;
     Ok(Some(files::receiver(program, like, mounts)))
 }
 
@@ -392,7 +393,9 @@ fn bundled(spec: &PodSpec, number: u32) -> Result<Vec<u8>, String> {
 
 fn secret(name: String, data: BTreeMap<String, Vec<u8>>, kind: Option<&str>) -> Result<Secret, String> {
     if data.values().map(Vec::len).sum::<usize>() > MAX_SECRET {
-        return Err(format!("values for one volume, or for all variables, exceed the {MAX_SECRET} bytes of a cluster"));
+        return Err(format!(
+            "values for one volume, or for all variables, exceed the cluster's limit of {MAX_SECRET} bytes"
+        ));
     }
     Ok(Secret {
         metadata: ObjectMeta { name: Some(name), ..ObjectMeta::default() },

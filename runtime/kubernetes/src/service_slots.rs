@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The reason for a pod that needs more.
-pub(super) const NO_SERVICES: &str = "the node has no addresses left for the names that the pod can open";
+pub(super) const NO_SERVICES: &str = "the node has no addresses left for the services that the pod can connect to";
 
 /// Services in use, and the most that may be.
 #[derive(Debug)]

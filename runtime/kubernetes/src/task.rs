@@ -329,7 +329,11 @@ impl PodTask {
                 match cluster.make_way(spec, key, waiting).await {
                     Ok(()) => has_way = true,
                     Err(error) => {
-                        tracing::warn!(id = spec.id, error = message(&error), "cannot free the room of a contract yet");
+                        tracing::warn!(
+                            id = spec.id,
+                            error = message(&error),
+                            "cannot free a contract's reserved capacity yet"
+                        );
                     }
                 }
             }

@@ -171,7 +171,7 @@ impl Liqo {
                     tracing::info!(claim = %claim.id, %reason, "making a virtual node without Liqo");
                     self.choices.insert(claim.id, Choice::Own);
                     for pod in pods {
-                        let note = format!("Tombolo makes the virtual node, and not Liqo: {reason}");
+                        let note = format!("Tombolo creates the virtual node instead of Liqo: {reason}");
                         context.warn(pod, "WithoutLiqo", "Schedule", note).await;
                     }
                 }

@@ -22,5 +22,5 @@ fn remedy(partner: &PartnerView) -> Option<String> {
         return Some(format!("ask the operator of {name}, which has suspended this domain, to resume it"));
     }
     let is_lost = *state == PartnerState::On && supernodes.iter().all(|(_, is_connected)| !is_connected);
-    is_lost.then(|| format!("wait for partner {name}: no supernode of it is connected"))
+    is_lost.then(|| format!("wait for partner {name}: none of its supernodes is connected"))
 }

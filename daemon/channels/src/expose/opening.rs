@@ -110,7 +110,7 @@ impl Expose {
 fn explain(port: u16, error: &io::Error, is_own: bool) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse if is_own => {
-            format!("another workload of this node has port {port} of this machine: choose another port")
+            format!("another workload of this node is using port {port} of this machine: choose another port")
         }
         io::ErrorKind::AddrInUse => {
             format!("another program uses port {port} of this machine: stop it, or choose another port")

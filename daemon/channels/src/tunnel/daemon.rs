@@ -207,7 +207,7 @@ impl Environment for Daemon {
     async fn refresh(&self, instance: &str, volumes: Vec<Volume>, bundle: Option<Bundle>) -> Result<(), Refusal> {
         self.driver.refresh(instance, volumes, bundle).await.map_err(|error| match error {
             CallError::Invalid | CallError::Unsupported => {
-                Refusal::new(Code::Malformed, "a running pod can't get these files")
+                Refusal::new(Code::Malformed, "these files can't be updated in a running pod")
             }
             CallError::Unavailable | CallError::Refused(_) => Refusal::new(Code::Unavailable, error.to_string()),
         })

@@ -40,7 +40,7 @@ pub enum NoRenewal {
     OtherAuthority,
     #[error("it is older, or was replaced before")]
     Superseded,
-    #[error("another partner has it, or has had its names")]
+    #[error("it belongs to another partner, or has names that another partner has used")]
     Ambiguous,
 }
 

@@ -103,7 +103,7 @@ impl Library {
         for child in &manifest.manifests {
             let (blob, manifest) = self.read_manifest(client, item, &digest_text(child.digest)).await?;
             if blob.digest != child.digest {
-                return Err(malformed("has a manifest with another digest"));
+                return Err(malformed("has a manifest that doesn't match its digest"));
             }
             if !manifest.manifests.is_empty() {
                 return Err(malformed("has an index inside of its index, and the library keeps only one level"));

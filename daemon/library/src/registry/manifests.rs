@@ -61,7 +61,7 @@ pub(super) async fn write(library: &Library, item: ItemName, reference: Referenc
     if let Reference::Digest(expected) = &reference
         && *expected != digest
     {
-        return Err(Failure::new(StatusCode::BAD_REQUEST, "DIGEST_INVALID", "the manifest has another digest"));
+        return Err(Failure::new(StatusCode::BAD_REQUEST, "DIGEST_INVALID", "the manifest doesn't match its digest"));
     }
     let mut blobs = vec![Blob { digest, size: bytes.len() as u64 }];
     add_blobs(library, &manifest, &mut blobs).await?;

@@ -46,7 +46,8 @@ impl Target {
         let parts: Vec<_> = path.trim_start_matches('/').split('/').collect();
         let item = |parts: &[&str]| parts.join("/").parse::<ItemName>();
         let digest = |text: &str| {
-            let invalid = || Refusal::new(Code::Malformed, format!("'{text}' is no digest: only sha256 is supported"));
+            let invalid =
+                || Refusal::new(Code::Malformed, format!("'{text}' is not a valid digest: only sha256 is supported"));
             parse_digest(text).ok_or_else(invalid)
         };
         Ok(Some(match *parts {

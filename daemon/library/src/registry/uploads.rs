@@ -68,7 +68,7 @@ pub(super) async fn proceed(library: &Library, item: ItemName, id: UploadId, req
             finished.map_err(|refusal| Failure::new(StatusCode::BAD_REQUEST, "DIGEST_INVALID", refusal.text()))?;
             Ok(created(&item, digest))
         }
-        _ => Err(Failure::new(StatusCode::METHOD_NOT_ALLOWED, "UNSUPPORTED", "an upload has no such method")),
+        _ => Err(Failure::new(StatusCode::METHOD_NOT_ALLOWED, "UNSUPPORTED", "uploads don't support this method")),
     }
 }
 

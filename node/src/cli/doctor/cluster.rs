@@ -92,7 +92,7 @@ fn rights(manifest: &str, role: &str) -> Vec<Right> {
 fn access(missing: &[Right]) -> Check {
     const ID: &str = "cluster";
     if missing.is_empty() {
-        return Check::ok(ID, "the account of this node has the rights of the chart");
+        return Check::ok(ID, "this node's service account has all the permissions in the chart");
     }
     let names: Vec<_> = missing.iter().map(ToString::to_string).collect();
     let found = format!("the account of this node may not {}", names.join(", "));

@@ -167,7 +167,7 @@ fn overload(status: &Status) -> Check {
     match status.refused_requests.max(status.turned_away) {
         0 => Check::ok("overload", "no request was refused"),
         count => {
-            let found = format!("{count} requests were refused since the start, because too many waited");
+            let found = format!("{count} requests were refused since the start, because the queue was full");
             Check::warning("overload", found, "add a supernode, or run this one on a faster machine")
         }
     }
@@ -237,8 +237,11 @@ fn partner(listed: &ListedPartner) -> Check {
     if let Some(trouble) = &listed.trouble {
         let remedy = format!("`tombolo partner ping {}` tries again", partner.name);
         // The trouble of a partner that uses HTTP names its own remedy.
-        let remedy =
-            if partner.supernodes.is_empty() { format!("mend that, or ask its operator; {remedy}") } else { remedy };
+        let remedy = if partner.supernodes.is_empty() {
+            format!("fix that problem, or ask its operator; {remedy}")
+        } else {
+            remedy
+        };
         return Check::warning("partner", format!("{found}: {trouble}"), remedy);
     }
     match &*partner.state {

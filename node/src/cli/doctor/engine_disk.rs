@@ -22,8 +22,11 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
     let disk = match facts.space() {
         Some(space) => judge(space, config),
         None => {
-            let found = format!("cannot measure the disk of {}, so no floor protects it", facts.folder.display());
-            Check::warning(ID, found, "let the node's user enter the folders above it")
+            let found = format!(
+                "cannot measure the disk of {}, so its minimum free space can't be enforced",
+                facts.folder.display()
+            );
+            Check::warning(ID, found, "give the node's user access to its parent folders")
         }
     };
     vec![disk, quotas(&facts), rights(&facts)]
@@ -33,7 +36,7 @@ fn judge(space: DiskSpace, config: &Config) -> Check {
     let (free, floor) = (space.free / MIB, engine_floor(config).bytes(space) / MIB);
     let remedy = "free space there (`docker system df`), or lower runtime.engine-floor-mib in config.toml";
     if free < floor {
-        let found = format!("{free} MiB free, below the floor of {floor} MiB: this node sells no containers");
+        let found = format!("{free} MiB free, below the minimum of {floor} MiB: this node sells no containers");
         Check::failed(ID, found, remedy)
     } else if let Some(warning) = measure::oversold_engine(&config.offer, space.size) {
         Check::warning(ID, warning, "lower the storage in [[offer]] of config.toml")
@@ -47,10 +50,10 @@ fn judge(space: DiskSpace, config: &Config) -> Check {
 /// The usual engine has no quotas, so their lack is no warning.
 fn quotas(facts: &EngineFacts) -> Check {
     let found = if facts.has_quotas {
-        "the file system limits the layer of each container"
+        "the file system limits the size of each container's writable layer"
     } else {
-        "deleted files that are still open count towards no limit: for containers of strangers, give the engine a file \
-         system of its own, XFS with the option prjquota"
+        "deleted files that are still open don't count towards disk limits: if you run untrusted containers, \
+         give the engine a file system of its own, XFS with the option prjquota"
     };
     Check::ok("engine-quotas", found)
 }

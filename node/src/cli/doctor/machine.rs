@@ -97,7 +97,7 @@ fn disk(data: &DataDir, floor: u64) -> Check {
     match ledger::commit::free_space(data.path()) {
         Ok(free) if free / MIB < floor => {
             let found =
-                format!("{} MiB free, below the floor of {floor} MiB: this node refuses new contracts", free / MIB);
+                format!("{} MiB free, below the minimum of {floor} MiB: this node refuses new contracts", free / MIB);
             Check::failed(ID, found, remedy)
         }
         Ok(free) if free / MIB < 2 * floor => Check::warning(ID, format!("only {} MiB free", free / MIB), remedy),
@@ -143,7 +143,10 @@ fn ledger(data: &DataDir) -> Check {
     const ID: &str = "ledger";
     let path = data.path().join("ledger");
     if fs::metadata(&path).is_ok_and(|file| file.len() > MAX_LEDGER) {
-        return Check::skipped(ID, "`tombolo audit` verifies a ledger of this size, and `tombolo archive` shrinks it");
+        return Check::skipped(
+            ID,
+            "the ledger is too large to check here: verify it with `tombolo audit`, or shrink it with `tombolo archive`",
+        );
     }
     let remedy = "`tombolo audit` lists the damage; `tombolo restore` brings back a backup";
     match ledger::verify(&path) {

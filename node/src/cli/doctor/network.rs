@@ -60,7 +60,7 @@ fn quic(open: &[(&Peer, &Connection)]) -> Check {
     let dialled: Vec<_> = open.iter().filter(|(peer, it)| it.dialled && offers_quic(peer)).collect();
     let fast = dialled.iter().filter(|(_, connection)| is_quic(&connection.address)).count();
     match (fast, dialled.len() - fast) {
-        (0, 0) => Check::skipped(ID, "this node has connected to no other one that offers QUIC"),
+        (0, 0) => Check::skipped(ID, "this node hasn't connected to any node that offers QUIC"),
         (0, count) if count < ENOUGH => Check::skipped(ID, "this node has too few connections to tell"),
         (0, count) => {
             let found = format!("{count} nodes offer QUIC, but all connections use TCP");

@@ -189,7 +189,8 @@ pub(super) fn details(job: &Intent) -> anyhow::Result<Vec<String>> {
         .map(|it| format!("  {name}/{} runs on {}, in {}", it.task, short_node_id(&it.node), it.workload.cell()));
     let failed = tasks.failures.iter().map(|it| format!("  {name}/{} failed: {}", it.task, it.failure.reason.cell()));
     let more = (tasks.failed as usize).checked_sub(tasks.failures.len()).filter(|more| *more > 0);
-    let more = more.map(|more| format!("  {more} more have failed: `tombolo job fetch {name}` writes a table of all"));
+    let more =
+        more.map(|more| format!("  {more} more have failed: `tombolo job fetch {name}` writes a table of all tasks"));
     let notes = notes(job).into_iter().map(|note| format!("  note: {note}"));
     Ok([format!("{name}: {}", state(job))].into_iter().chain(notes).chain(running).chain(failed).chain(more).collect())
 }

@@ -231,7 +231,7 @@ impl RunArgs {
         }
         let image = self.image.clone().unwrap_or_else(|| {
             let image = defaults::image(&self.command);
-            terminal::eprint_line(&format!("{name}: using the image {image}; --image names another"));
+            terminal::eprint_line(&format!("{name}: using the image {image}; pass --image to use a different one"));
             image.to_owned()
         });
         // In a pod, `$(NAME)` would stand for a variable.

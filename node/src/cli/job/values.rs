@@ -91,7 +91,8 @@ impl Reader<'_> {
                 return Some(table);
             }
             self.notes.push(format!(
-                "every line of {source} is a task, because the command has {{}}; remove that to use its columns"
+                "every line of {source} is a task, because the command has {{}}; remove the placeholder to \
+                 use its columns"
             ));
             return None;
         }
@@ -135,13 +136,18 @@ fn lines(text: &str) -> anyhow::Result<Vec<String>> {
 fn check(task: usize, value: &str) -> anyhow::Result<()> {
     ensure!(task <= MAX_TASKS as usize, "the tasks exceed the limit of {MAX_TASKS}: divide them among several jobs");
     let size = value.len();
-    ensure!(size <= MAX_VALUE, "it has {size} bytes, and the limit is {MAX_VALUE}: put it into a file of --in");
+    ensure!(
+        size <= MAX_VALUE,
+        "it has {size} bytes, and the limit is {MAX_VALUE}: put it into a file and send that with --in"
+    );
     ensure!(!value.contains('\0'), "it has a zero byte, which no argument can have");
     Ok(())
 }
 
 fn matching(pattern: &str, files: Option<&[File]>) -> anyhow::Result<Vec<String>> {
-    let Some(files) = files else { bail!("a pattern selects files of the working folder: name that with --in") };
+    let Some(files) = files else {
+        bail!("a pattern selects files in the working folder: specify the folder with --in")
+    };
     let glob = Glob::new(pattern.trim_start_matches("./"))?.compile_matcher();
     let found = files.iter().filter(|file| !file.is_folder && glob.is_match(&file.name));
     let names: Vec<_> = found

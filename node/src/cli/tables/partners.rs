@@ -66,7 +66,11 @@ pub(crate) const REQUESTS: Table<PartnershipRequest> = Table {
 
 pub(crate) const KNOWN: Table<IntroducedDomain> = Table {
     path: "/v1/partners/known",
-    empty: EmptyTable { text: "partners have named no other domains", kept: EntriesAt::SupernodesOnly, ..NOTHING },
+    empty: EmptyTable {
+        text: "partners haven't introduced any other domains",
+        kept: EntriesAt::SupernodesOnly,
+        ..NOTHING
+    },
     columns: &[
         ("DOMAIN", |it| it.domain.cell()),
         ("VIA", |it| it.via.cell()),

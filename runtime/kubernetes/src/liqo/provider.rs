@@ -90,7 +90,8 @@ impl Provider {
                 Obstacle::Unusable
             };
             let own = own_cluster(client, &self.namespace).await.map_err(|error| unusable(message(&error)))?;
-            let own = own.ok_or_else(|| unusable(format!("the namespace {} has no Liqo", self.namespace)))?;
+            let own =
+                own.ok_or_else(|| unusable(format!("Liqo isn't installed in the namespace {}", self.namespace)))?;
             let tenants = Kind::Tenant.all(client).list(&ListParams::default()).await;
             let tenants = tenants.map_err(|error| unusable(message(&error)))?;
             if !tenants.iter().any(|it| it.data["spec"]["clusterID"] == consumer.as_str() && is_active(it)) {

@@ -171,8 +171,11 @@ async fn registry_serves_only_the_images_of_running_workloads() {
 #[tokio::test(start_paused = true)]
 async fn workload_fails_if_the_provider_lacks_the_setting_for_libraries() {
     for (spec, text) in [
-        (with_image(MODEL), "this provider's cluster gets no images of libraries: it needs runtime.kube-image-port"),
-        (with_files(MODEL), "this provider's cluster gets no files of libraries: it needs runtime.kube-image"),
+        (
+            with_image(MODEL),
+            "this provider's cluster can't pull images from libraries: it needs runtime.kube-image-port",
+        ),
+        (with_files(MODEL), "this provider's cluster can't mount files from libraries: it needs runtime.kube-image"),
     ] {
         let provider = start(Setup::new(), None).await;
         assert!(!provider.driver.receives_files());

@@ -98,7 +98,9 @@ fn explain(obstacle: &GpuObstacle, hides_slices: bool) -> (String, String) {
                 "{plugin}; for a DRA driver, apply the ClusterRoles of `deploy/kubernetes` again, or update the chart"
             ),
         ),
-        GpuObstacle::NoPlugin => ("only labels name them, so pods can't request them".to_owned(), plugin.to_owned()),
+        GpuObstacle::NoPlugin => {
+            ("they only appear in node labels, so pods can't request them".to_owned(), plugin.to_owned())
+        }
         GpuObstacle::NoResource { driver } => (
             format!("the DRA driver {driver} has them, and no DeviceClass makes them a resource for pods"),
             format!(

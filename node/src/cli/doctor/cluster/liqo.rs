@@ -27,8 +27,8 @@ pub(super) async fn check(cluster: &ClusterAccess, config: &Config) -> Option<Ch
     Some(match survey.unwrap_or_else(|_| Err(format!("the cluster did not respond within {} s", TIMEOUT.as_secs()))) {
         Ok(survey) => judge(&survey, namespace),
         Err(error) => {
-            let remedy =
-                "check `runtime.liqo-namespace`, and set `liqo.sell` or `liqo.buy` in the chart for the rights";
+            let remedy = "check `runtime.liqo-namespace`, and set `liqo.sell` or `liqo.buy` in the chart to grant the \
+                 permissions";
             Check::failed(ID, format!("cannot read the objects of Liqo: {error}"), remedy)
         }
     })
@@ -37,7 +37,7 @@ pub(super) async fn check(cluster: &ClusterAccess, config: &Config) -> Option<Ch
 fn judge(survey: &Survey, namespace: &str) -> Check {
     let Some(cluster) = &survey.cluster else {
         let remedy = "install Liqo, or set `runtime.liqo-namespace`, in the chart `liqo.namespace`";
-        return Check::failed(ID, format!("the namespace {namespace} has no Liqo"), remedy);
+        return Check::failed(ID, format!("Liqo isn't installed in the namespace {namespace}"), remedy);
     };
     if let Some(first) = survey.other_slices.first() {
         let count = survey.other_slices.len();
@@ -50,7 +50,7 @@ fn judge(survey: &Survey, namespace: &str) -> Check {
     }
     if survey.has_soft_quotas {
         let remedy = "install Liqo with `--set controllerManager.config.defaultLimitsEnforcement=Hard`";
-        return Check::warning(ID, "the pods of Liqo may use more than their contracts have", remedy);
+        return Check::warning(ID, "Liqo's pods can use more resources than their contracts allow", remedy);
     }
     Check::ok(ID, format!("Liqo knows this cluster as {cluster}"))
 }
