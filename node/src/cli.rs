@@ -95,7 +95,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum IntentCommand {
-    /// Print an example with comments, which runs as it is: `tombolo intent new | tombolo submit --wait -`
+    /// Print a commented example intent that is ready to run: `tombolo intent new | tombolo submit --wait -`
     New,
 }
 
@@ -107,8 +107,9 @@ enum Command {
     Demo(DemoArgs),
     /// Lend this machine to another organisation with an invitation
     ///
-    /// Creates and starts a node if necessary, with containers if Docker or Podman is there. Repeat the command to change the
-    /// limit, or to replace a lost invitation. In a pipe, it prints only the invitation.
+    /// Creates and starts a node if necessary, and enables containers if Docker or Podman is available. Repeat the
+    /// command to change the limit, or to replace a lost invitation. If the output is piped, only the invitation is
+    /// printed.
     Lend(lend::LendArgs),
     /// Accept an invitation: borrow a machine, or join a domain
     ///
@@ -244,7 +245,7 @@ enum Command {
     Release {
         /// The id, or a prefix of it
         id: String,
-        /// Remove the data that this node keeps there for its customer
+        /// Delete the customer's data that this node keeps for the allocation
         #[arg(long)]
         delete_data: bool,
     },
@@ -325,7 +326,7 @@ enum Command {
         /// The backup that `tombolo backup` made
         #[arg(value_parser = paths())]
         dir: PathBuf,
-        /// Restore the node of the system's service, and start it; needs the package and root privileges
+        /// Restore the system-wide node, and start it; needs the package and root privileges
         #[arg(long, conflicts_with = "data_dir")]
         system: bool,
     },

@@ -11,14 +11,14 @@ use super::{Amounts, EnumValue};
 pub struct Allocation {
     /// Its id.
     pub id: AllocationId,
-    /// `Node`, `VirtualNode`, `Forwarding`, `Local`, or `Found` for data that the ledger doesn't explain.
+    /// `Node`, `VirtualNode`, `Forwarding`, `Local`, or `Found` for data that has no record in the ledger.
     #[serde(rename = "type")]
     pub kind: EnumValue,
     /// `Inactive`, `Active`, `Released`, or `Kept` if only the data of its workloads is left.
     pub status: EnumValue,
     /// The contract that uses it.
     pub contract: Option<ContractId>,
-    /// The own flavour to which it belongs.
+    /// The flavour of this node that it is allocated from.
     pub flavour: Option<FlavourId>,
     /// The allocated amounts.
     pub resources: Amounts,
@@ -37,15 +37,15 @@ pub struct KeptAllocation {
     pub workloads: Vec<String>,
     /// Its size; `null` if it is unknown.
     pub bytes: Option<u64>,
-    /// Since when nobody uses it, in milliseconds since 1970.
+    /// When it was last in use, in milliseconds since 1970.
     pub since: Time,
-    /// The rest of its time. Only the time in which the node runs counts.
+    /// Seconds left in its retention period. Only time during which the node is running counts.
     #[schemars(transform = crate::volatile::mark)]
     pub left_s: u64,
-    /// Whether it stays after that time, until somebody deletes it.
+    /// Whether it is kept after its retention period, until somebody deletes it.
     #[serde(default)]
     pub becomes_overdue: bool,
-    /// Whether it has stayed beyond its time.
+    /// Whether its retention period has passed.
     #[serde(default)]
     pub overdue: bool,
     /// Whether the node has found it without a record, as after a restore from a backup. Such data never expires.

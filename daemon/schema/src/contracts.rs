@@ -12,7 +12,7 @@ use super::{Amounts, EnumValue, Rate};
 pub struct Contract {
     /// Its id.
     pub id: ContractId,
-    /// The digest of its bytes, equal at both parties.
+    /// The digest of its bytes, which is the same for both parties.
     pub digest: Digest,
     /// The buying node.
     pub buyer: NodeId,
@@ -24,9 +24,9 @@ pub struct Contract {
     pub partition: Amounts,
     /// The price.
     pub price: Rate,
-    /// Its start, in milliseconds since 1970.
+    /// When it started, in milliseconds since 1970.
     pub start: Time,
-    /// Its end, in milliseconds since 1970.
+    /// When it ends, in milliseconds since 1970.
     pub end: Time,
     /// `Signed`, `Active`, `Released`, `Expired` or `Lost`.
     pub state: EnumValue,

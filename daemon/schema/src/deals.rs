@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{EnumValue, Rate};
 
-/// The result of a manual deal.
+/// The result of a manual operation on an offer, reservation or contract.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, rename_all_fields = "camelCase")]
 pub enum Deal {
@@ -17,7 +17,7 @@ pub enum Deal {
         reservation: Key,
         /// `Held`.
         state: EnumValue,
-        /// The price of the later contract.
+        /// The price that the contract will have.
         price: Rate,
         /// The seconds left to purchase it.
         purchase_within_s: u64,
@@ -81,7 +81,8 @@ pub struct ArchiveBody {
 pub struct ReleaseBody {
     /// The id of a reservation, a contract or an allocation.
     pub id: String,
-    /// Whether to remove the data that this node keeps there. Unless it is that of the node's own intents, this needs the scope `admin`.
+    /// Whether to remove the data that this node keeps there. Unless the data belongs to the node's own intents, this
+    /// needs the scope `admin`.
     #[serde(default)]
     pub delete_data: bool,
 }

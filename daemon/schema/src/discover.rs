@@ -15,10 +15,10 @@ pub struct ReportedOffer {
     pub flavour: Flavour,
     /// The node that has reported it.
     pub seen_via: NodeId,
-    /// Seconds since that report.
+    /// Seconds since the offer was last reported.
     #[schemars(transform = crate::volatile::mark)]
     pub age_s: u64,
-    /// The time of that report, in milliseconds since 1970.
+    /// When the offer was last reported, in milliseconds since 1970.
     #[serde(default)]
     #[schemars(transform = crate::volatile::mark)]
     pub seen_at: Option<Time>,

@@ -14,14 +14,14 @@ pub struct Checkup {
     pub checks: Vec<Check>,
 }
 
-/// A check.
+/// One of the checks made by `tombolo doctor`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Check {
     /// Its name, which stays the same in later versions.
     pub id: EnumValue,
     /// Its result.
     pub result: Outcome,
-    /// The observation.
+    /// What the check found.
     pub found: String,
     /// The way to solve the problem, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]

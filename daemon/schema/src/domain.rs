@@ -9,15 +9,15 @@ use super::{Capacity, EnumValue};
 /// The domain as a whole, with a page of its nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WholeDomain {
-    /// Its name for its members.
+    /// The name that its members use for it.
     pub name: Option<String>,
     /// Number of its nodes.
     pub members: usize,
-    /// Number of those that are connected to this one, including itself.
+    /// Number of its nodes that are connected to this one, including itself.
     pub connected: usize,
     /// The sum of all its offers that this node knows.
     pub offered: Capacity,
-    /// The free part of that.
+    /// The offered capacity that is still free.
     pub free: Capacity,
     /// A page of its nodes: this one, then those that are not connected, then the others, each by name.
     pub nodes: Vec<DomainNode>,
@@ -29,7 +29,7 @@ pub struct WholeDomain {
 pub struct DomainNode {
     /// Its id.
     pub node: NodeId,
-    /// Its name, if it has told one.
+    /// Its name, if it has announced one.
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
@@ -42,7 +42,7 @@ pub struct DomainNode {
     pub last_heard_at: Option<Time>,
     /// The sum of its offers; `null` if this node knows none.
     pub offered: Option<Capacity>,
-    /// The free part of that.
+    /// The offered capacity that is still free.
     pub free: Option<Capacity>,
 }
 

@@ -28,7 +28,7 @@ pub struct Explanation {
     /// Its position while it waits for capacity, and left out otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<super::Position>,
-    /// Its workloads; replicas with the same needs together.
+    /// Its workloads. Replicas with the same requirements are grouped.
     pub workloads: Vec<ExplainedWorkload>,
 }
 
@@ -38,12 +38,12 @@ pub struct Explanation {
 pub struct ExplainedWorkload {
     /// The names of its replicas.
     pub replicas: Vec<String>,
-    /// The nodes that run them.
+    /// The nodes that run its replicas.
     pub nodes: Vec<NodeId>,
-    /// Those of them that are not connected now.
+    /// The nodes in `nodes` that are currently disconnected.
     #[serde(default)]
     pub disconnected: Vec<NodeId>,
-    /// The paths from this node to the others that run them.
+    /// The paths from this node to the other nodes that run its replicas.
     #[serde(default)]
     pub paths: Vec<TrafficPath>,
     /// The conditions on an offer, as for `tombolo discover`.
@@ -63,7 +63,8 @@ pub struct ExplainedWorkload {
 pub struct TrafficPath {
     /// The next node on it.
     pub via: NodeId,
-    /// `direct`; `punched`, which is direct, through a hole in routers; or `supernode`, if that node passes the traffic on.
+    /// `direct`; `punched`, for a direct connection made by hole punching; or `supernode`, if a supernode relays the
+    /// traffic.
     pub kind: EnumValue,
 }
 

@@ -72,7 +72,7 @@ pub struct FederationNetwork {
     pub id: Digest,
     /// Its name.
     pub name: String,
-    /// The own names of its members.
+    /// The names that its member domains use for themselves.
     pub members: Vec<String>,
     /// When it was created, in milliseconds since 1970.
     pub created_at: Time,
@@ -103,16 +103,16 @@ pub struct Proposal {
     pub id: Digest,
     /// Its type, such as `AddMember`.
     pub purpose: EnumValue,
-    /// Its subject, for users.
+    /// A human-readable description of its subject.
     pub about: String,
     /// The key of the domain that has proposed it.
     pub initiator: DomainKey,
-    /// The name of that domain, or its key.
+    /// The name or key of the domain that proposed it.
     pub by: String,
     /// Seconds until voting ends.
     #[schemars(transform = crate::volatile::mark)]
     pub ends_in_s: u64,
-    /// Its end, in milliseconds since 1970.
+    /// When it ends, in milliseconds since 1970.
     #[serde(default)]
     pub ends_at: Option<Time>,
     /// Number of votes in favour.
@@ -132,7 +132,7 @@ pub struct SignedDecision {
     pub proposal: Option<Digest>,
     /// The type of the proposal, such as `AddMember`.
     pub purpose: Option<EnumValue>,
-    /// Its subject, for users.
+    /// A human-readable description of its subject.
     pub about: Option<String>,
     /// The result of the vote.
     pub outcome: Option<EnumValue>,

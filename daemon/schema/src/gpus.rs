@@ -13,11 +13,11 @@ use super::EnumValue;
 pub struct GpuReadings {
     /// Its model, or else its vendor.
     pub model: String,
-    /// All its memory.
+    /// Its total memory.
     pub memory_bytes: Option<u64>,
     /// Its used memory.
     pub memory_used_bytes: Option<u64>,
-    /// The part of the last moments in which it computed.
+    /// Its recent utilisation, as a percentage.
     pub busy_percent: Option<u8>,
     /// Its temperature.
     pub celsius: Option<u16>,

@@ -21,14 +21,14 @@ pub struct Intent {
     pub phase: EnumValue,
     /// The reason for its phase, if there is one.
     pub reason: Option<String>,
-    /// Its state as people say it, which is the most urgent one of its replicas: `failed`, `silent`, `restarting`, `waiting`,
-    /// `starting`, `running`, `done`, `stopped` or `deleted`.
+    /// A summary of its state. This is the first of these values that applies to any replica: `failed`, `silent`,
+    /// `restarting`, `waiting`, `starting`, `running`, `done`, `stopped` or `deleted`.
     #[serde(default)]
     pub state: EnumValue,
     /// The sum of its replicas' restarts.
     #[serde(default)]
     pub restarts: u32,
-    /// The most urgent problem of its replicas, as a sentence for people.
+    /// The most urgent problem of its replicas, as a human-readable sentence.
     #[serde(default)]
     pub problem: Option<String>,
     /// Number of suitable offers that its search has found at other nodes; left out if there was no such search.
@@ -74,33 +74,33 @@ pub struct Workload {
     /// The name of its workload in the intent.
     #[serde(default)]
     pub workload: String,
-    /// Its state as people say it, with the same words as that of an intent.
+    /// A summary of its state, with the same values as an intent's `state`.
     #[serde(default)]
     pub state: EnumValue,
-    /// How often its program has ended and got another try, since the start of this node.
+    /// Number of times that its program has restarted since this node started.
     #[serde(default)]
     pub restarts: u32,
-    /// The cause that keeps it from running, as a sentence for people.
+    /// The cause that keeps it from running, as a human-readable sentence.
     #[serde(default)]
     pub problem: Option<String>,
     /// The node that runs it, once chosen.
     pub node: Option<NodeId>,
-    /// The name of the partner that runs it, or else of that node; left out if it is unknown.
+    /// The name of the partner that runs it, or else of its node; left out if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<String>,
     /// Its state, as one word.
     pub status: String,
-    /// The provider's reason for that state, if any.
+    /// The provider's reason for its `status`, if any.
     pub reason: Option<String>,
     /// The cause of a failure or a restart: `NotStarted`, `TooLarge`, `Exited`, `Crashed`, `OutOfMemory`, `TimeLimit`,
     /// `DiskLimit`, `Unhealthy` or `Lost`; `null` if it is unknown.
     pub cause: Option<EnumValue>,
-    /// The code with which its program has `Exited`.
+    /// The program's exit code, if `cause` is `Exited`.
     #[serde(rename = "exitCode")]
     pub exit_code: Option<i32>,
     /// Its contract, if it runs on another node.
     pub contract: Option<ContractId>,
-    /// The price of that contract.
+    /// The price of its contract.
     pub price: Option<Rate>,
     /// The local addresses of its ports.
     pub endpoints: Vec<Endpoint>,
@@ -115,18 +115,18 @@ pub struct Workload {
 /// An event in the life of an intent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IntentEvent {
-    /// Its latest time, in milliseconds since 1970.
+    /// When it last occurred, in milliseconds since 1970.
     pub at: Time,
     /// `submitted`, `resumed`, `changed`, `waiting`, `placed`, `moved`, `started`, `ended`, `done`, `lost`, `silent`, `heard`,
     /// `failed` or `deleted`.
     pub kind: EnumValue,
     /// The replica; `null` for the whole intent.
     pub workload: Option<String>,
-    /// The event as a sentence for people.
+    /// The event as a human-readable sentence.
     pub text: String,
     /// Whether it is a problem.
     pub warning: bool,
-    /// How often it came in a row.
+    /// Number of consecutive times that it occurred.
     pub count: u32,
 }
 
@@ -135,9 +135,9 @@ pub struct IntentEvent {
 pub struct Silent {
     /// The provider.
     pub node: NodeId,
-    /// Since when, in milliseconds since 1970.
+    /// When it stopped responding, in milliseconds since 1970.
     pub since: Time,
-    /// When the replica looks for another place; `null` if it stays.
+    /// When the replica will move to another provider; `null` if it won't move.
     pub until: Option<Time>,
 }
 
@@ -150,7 +150,8 @@ pub struct KeptData {
     pub node: NodeId,
     /// When the provider removes it, in milliseconds since 1970.
     pub until: Time,
-    /// Whether it becomes overdue at that time instead, and stays until the provider's administrator deletes it; left out if not.
+    /// Whether it becomes overdue at `until` instead of being removed, and stays until the provider's administrator
+    /// deletes it; left out if not.
     #[serde(default, rename = "becomesOverdue", skip_serializing_if = "std::ops::Not::not")]
     pub becomes_overdue: bool,
 }
@@ -192,7 +193,7 @@ pub struct Endpoint {
     pub name: String,
     /// Its address.
     pub url: String,
-    /// Its address for browsers, which keep other programs' cookies from it.
+    /// Its address for browsers. It has its own host name, so it doesn't receive other local programs' cookies.
     #[serde(default)]
     pub page: Option<String>,
 }
@@ -206,7 +207,7 @@ pub struct Address {
     pub name: String,
     /// The address.
     pub url: String,
-    /// The address for browsers, which keep other programs' cookies from it.
+    /// The address for browsers. It has its own host name, so it doesn't receive other local programs' cookies.
     #[serde(default)]
     pub page: Option<String>,
 }
@@ -289,7 +290,7 @@ pub struct Submitted {
 pub struct ApplicationBody {
     /// The application, as an intent.
     pub intent: Value,
-    /// The names that it may have, the preferred one first, unless the user has chosen the intent's name.
+    /// Possible names for the application, in order of preference. Omitted if the user chose the name.
     pub names: Option<Vec<String>>,
 }
 

@@ -12,21 +12,21 @@ use super::{EnumValue, LibraryFile};
 pub struct Tasks {
     /// The number of all tasks.
     pub count: u32,
-    /// Those that have succeeded.
+    /// Number of tasks that have succeeded.
     pub succeeded: u32,
-    /// Those that have failed for good.
+    /// Number of tasks that have failed and have no retries left.
     pub failed: u32,
-    /// Those that run.
+    /// The running tasks.
     pub running: Vec<RunningTask>,
-    /// The first 20 of those that have failed.
+    /// The first 20 failed tasks.
     pub failures: Vec<FailedTask>,
-    /// The milliseconds until the end, at the present pace; `null` if there is none yet.
+    /// The estimated time remaining, in milliseconds; `null` if there is no estimate yet.
     pub remaining_ms: Option<u64>,
-    /// Whether no task runs or will run, without a retry.
+    /// Whether the job has ended, so that no more tasks run unless it is retried.
     pub ended: bool,
-    /// The parts of the working folder that come back, each as `PATH` or `PATH:DIR`.
+    /// The parts of the working folder that are copied back, each as `PATH` or `PATH:DIR`.
     pub out: Vec<String>,
-    /// The literal names of further files that come back.
+    /// The literal names of further files that are copied back.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub out_files: Vec<String>,
     /// The reference of its input; left out if it has none.
@@ -51,7 +51,7 @@ pub struct RunningTask {
     pub node: NodeId,
 }
 
-/// A task that has failed for good.
+/// A task that has failed and has no retries left.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FailedTask {
     /// Its number.
@@ -66,19 +66,19 @@ pub struct FailedTask {
 pub struct Failure {
     /// Its cause, as for workloads.
     pub cause: EnumValue,
-    /// The code with which its program has `Exited`.
+    /// The program's exit code, if `cause` is `Exited`.
     pub exit_code: Option<i32>,
     /// The cause as a sentence.
     pub reason: String,
 }
 
-/// The position of a waiting intent in the line of its node.
+/// The position of a waiting intent in its node's queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Position {
     /// Its number, from 1.
     pub number: u32,
-    /// When it starts if those ahead of it go on at their pace, in milliseconds since 1970; `null` before two of them have started.
+    /// Its estimated start time, in milliseconds since 1970; `null` until two intents ahead of it have started.
     pub starts_at: Option<Time>,
 }
 
@@ -89,9 +89,9 @@ pub struct Results {
     pub results: Vec<TaskResult>,
     /// The value of `after` for the next request.
     pub next: u64,
-    /// Whether more are stored already.
+    /// Whether more results are available now.
     pub more: bool,
-    /// Whether the job has ended, and these are its last.
+    /// Whether the job has ended, and these are its last results.
     pub ended: bool,
 }
 
@@ -111,7 +111,7 @@ pub struct TaskResult {
     pub failure: Option<Failure>,
     /// Its provider; `null` if that was lost.
     pub node: Option<NodeId>,
-    /// Its start, in milliseconds since 1970.
+    /// When it started, in milliseconds since 1970.
     pub started_at: Time,
     /// Its duration in milliseconds.
     pub duration_ms: u64,
@@ -165,14 +165,15 @@ pub struct RetryBody {
     pub from_start: bool,
 }
 
-/// A tar archive with `stdout`, `stderr` and the folder `files`. A provider has written it: check each path.
+/// A tar archive with `stdout`, `stderr` and the folder `files`. It comes from a provider, so validate each path before
+/// extracting it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ResultArchive {
     /// Its digest.
     pub digest: Digest,
     /// Its size in bytes.
     pub size: u64,
-    /// A small one in Base64; left out if it needs a request of its own.
+    /// The archive in Base64, if it is small. Larger archives must be requested separately.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<String>,
 }
@@ -180,7 +181,8 @@ pub struct ResultArchive {
 /// New output of a running task.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TaskOutput {
-    /// The id of its run; `null` if no worker runs the task now. The output of another run than the requested one is from its start.
+    /// The id of its run; `null` if no worker runs the task now. If it differs from the requested run, the output
+    /// starts from the beginning.
     pub run: Option<u64>,
     /// Its standard output, in Base64.
     pub stdout: String,

@@ -20,15 +20,15 @@ pub struct Revision {
     pub reason: Option<String>,
     /// The number of bytes.
     pub bytes: u64,
-    /// How many of them are on this machine.
+    /// Number of the revision's bytes that are stored on this machine.
     pub present_bytes: u64,
     /// The SHA-256 of its manifest.
     pub digest: Option<Digest>,
-    /// The partner from which it is; `null` for this domain's own.
+    /// The partner that it was copied from; `null` for this domain's own.
     pub from: Option<String>,
     /// The licence, as an SPDX expression; `null` for a draft.
     pub licence: Option<String>,
-    /// A text for people.
+    /// A human-readable description.
     pub description: Option<String>,
     /// The partners that may copy the item.
     pub shared_with: Vec<String>,
@@ -80,9 +80,9 @@ pub struct LocalImagesBody {
     pub names: Option<Vec<String>>,
     /// The intent's images that the client's engine has built, with their ids.
     pub present: std::collections::BTreeMap<String, String>,
-    /// Those that the client can build.
+    /// The intent's images that the client can build.
     pub buildable: Vec<String>,
-    /// Those that the client has looked for, but not found.
+    /// The intent's images that the client has looked for, but not found.
     pub missing: Vec<String>,
 }
 
@@ -105,13 +105,14 @@ pub struct CheckRevisionBody {
     pub files: Vec<String>,
 }
 
-/// The response to `POST /v1/library/fetch`, which copies missing files for at most 20 seconds. Repeat it until both are equal.
+/// The response to `POST /v1/library/fetch`, which copies missing files for at most 20 seconds. Repeat it until
+/// `presentBytes` equals `bytes`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Fetched {
     /// The number of bytes of the revision.
     pub bytes: u64,
-    /// How many of them are on this machine.
+    /// Number of the revision's bytes that are stored on this machine.
     pub present_bytes: u64,
 }
 
@@ -125,7 +126,7 @@ pub struct RevisionBody {
     pub revision: String,
     /// For a release: the licence, as an SPDX expression.
     pub licence: Option<String>,
-    /// For a release: a text for people.
+    /// For a release: a human-readable description.
     pub description: Option<String>,
     /// For a withdrawal: the reason.
     pub reason: Option<String>,
@@ -152,7 +153,7 @@ pub struct LibrarySubscription {
     pub id: u64,
     /// The partner's local name, or its key if it is no longer a partner.
     pub partner: String,
-    /// Selects items by name; `*` stands for any letters.
+    /// Selects items by name; `*` matches any characters.
     pub pattern: String,
     /// Selects revisions with one of these licences, such as `MIT` or `BSD-*`; all if empty.
     #[serde(default)]
@@ -160,7 +161,7 @@ pub struct LibrarySubscription {
     /// Selects revisions of one of these kinds: `files`, `image` or `component`; all if empty.
     #[serde(default)]
     pub kinds: Vec<String>,
-    /// Selects revisions with a file of this name; `*` stands for any letters.
+    /// Selects revisions with a file of this name; `*` matches any characters.
     #[serde(default)]
     pub with_file: Option<String>,
     /// Selects revisions of at most this size.
@@ -196,7 +197,7 @@ pub struct FollowLibraryBody {
     /// Selects revisions of one of these kinds: `files`, `image` or `component`; all if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kinds: Vec<String>,
-    /// Selects revisions with a file of this name; `*` stands for any letters.
+    /// Selects revisions with a file of this name; `*` matches any characters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub with_file: Option<String>,
     /// Selects revisions of at most this size.

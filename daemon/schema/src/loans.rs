@@ -12,7 +12,7 @@ use super::{AmountsBody, Flavour, Limits};
 pub struct LoanBody {
     /// The member whose machine is lent; by default this node.
     pub node: Option<String>,
-    /// The borrower's local name; by default the machine's only borrower. A first one joins under its own name.
+    /// The borrower's local name; by default the machine's only borrower. The first borrower keeps its own name.
     pub to: Option<String>,
     /// The maximum that it may use; by default the previous one, or else all offers of the machine.
     pub limit: Option<AmountsBody>,
@@ -35,11 +35,12 @@ pub struct Loan {
     pub to: String,
     /// The maximum that it may use.
     pub limit: Limits,
-    /// Whether it is a partner that has the share already; otherwise the first domain with the invitation gets it.
+    /// Whether the borrower is already a partner with access to the machine. Otherwise, the first domain to use the
+    /// invitation gets access.
     pub partner: bool,
-    /// Whether it uses the share, and needs no invitation.
+    /// Whether the borrower has joined, and so needs no invitation.
     pub joined: bool,
-    /// The end of its unused invitation, in milliseconds since 1970.
+    /// When its unused invitation expires, in milliseconds since 1970.
     pub invited_until: Option<Time>,
 }
 
@@ -56,7 +57,7 @@ pub struct Lent {
     pub warning: Option<String>,
     /// The zone with the machine.
     pub zone: String,
-    /// Other zones with the machine that the borrower has, each with a limit of its own.
+    /// Other zones through which the borrower can use the machine, each with a limit of its own.
     pub other_zones: Vec<String>,
     /// The machine's offers that borrowers see.
     pub offers: Vec<Flavour>,
@@ -85,7 +86,7 @@ pub struct LoanEnded {
     /// Number of allocations in which this node keeps the borrower's data; `null` if the machine is another node.
     #[serde(default)]
     pub kept: Option<usize>,
-    /// Zones with the machine that the borrower still has.
+    /// Zones through which the borrower can still use the machine.
     pub other_zones: Vec<String>,
 }
 

@@ -13,7 +13,7 @@ use super::EnumValue;
 pub struct Member {
     /// The member's node id.
     pub node: NodeId,
-    /// Its name, if it has told one.
+    /// Its name, if it has announced one.
     #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
@@ -32,7 +32,7 @@ pub struct Member {
     /// Seconds until its certificate expires.
     #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
-    /// The end of its certificate, in milliseconds since 1970.
+    /// When its certificate expires, in milliseconds since 1970.
     #[serde(default)]
     pub expires_at: Option<Time>,
     /// Whether it was removed from the domain.

@@ -21,7 +21,7 @@ pub struct Map {
 pub struct MapNode {
     /// Its id.
     pub node: NodeId,
-    /// Its name, if it has told one.
+    /// Its name, if it has announced one.
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
     pub role: EnumValue,
@@ -30,9 +30,9 @@ pub struct MapNode {
     /// The time of its last message, in milliseconds since 1970.
     #[schemars(transform = crate::volatile::mark)]
     pub last_heard_at: Option<Time>,
-    /// The processors that it offers, in thousandths of a core.
+    /// The CPU that it offers, in thousandths of a core.
     pub offered_millicores: u64,
-    /// Those that are free.
+    /// Its free CPU, in thousandths of a core.
     pub free_millicores: u64,
 }
 

@@ -51,12 +51,12 @@ pub struct Registrations {
     pub has_left: bool,
     /// The partner's description of itself.
     pub federator: Option<Federator>,
-    /// Whether this domain shares all of its zones with the partner, also later ones.
+    /// Whether this domain shares all of its zones with the partner, including future ones.
     pub shares_all: bool,
     /// Number of zones that the partner shares with this domain; left out except at the supernode that manages the partner.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub their_zones: Option<usize>,
-    /// Number of those that this domain has registered.
+    /// Number of the partner's zones that this domain has registered.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registered_zones: Option<usize>,
 }
@@ -238,7 +238,7 @@ pub struct IntroducedDomain {
     pub federation_id: DomainKey,
     /// Its supernode's multiaddress with `/p2p/…`.
     pub address: Option<String>,
-    /// The local name of that partner.
+    /// The local name of the partner that introduced it.
     pub via: String,
 }
 

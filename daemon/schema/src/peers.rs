@@ -12,7 +12,7 @@ use super::EnumValue;
 pub struct Peer {
     /// Its node id.
     pub node: NodeId,
-    /// Its name, if it belongs to this domain and has told one.
+    /// Its name, if it belongs to this domain and has announced one.
     #[serde(default)]
     pub name: Option<String>,
     /// `node`, `supernode` or `catalogue`.
@@ -44,9 +44,9 @@ pub struct Reachability {
     pub node: NodeId,
     /// Its name, or that of its domain if it belongs to a partner.
     pub name: Option<String>,
-    /// The addresses of this node at which it can.
+    /// This node's addresses that the other node reached.
     pub reached: Vec<String>,
-    /// The addresses at which it can't.
+    /// This node's addresses that the other node couldn't reach.
     pub missed: Vec<String>,
 }
 
@@ -55,9 +55,9 @@ pub struct Reachability {
 pub struct Connection {
     /// The address that was dialled, or from which the other node has connected.
     pub address: String,
-    /// Whether this node has dialled.
+    /// Whether this node opened the connection.
     pub dialled: bool,
-    /// Whether it is a hole through routers, punched after an introduction by a supernode.
+    /// Whether it was established by hole punching, with the help of a supernode.
     #[serde(default)]
     pub punched: bool,
 }

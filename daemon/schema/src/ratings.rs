@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 pub struct Rating {
     /// Its node id.
     pub peer: NodeId,
-    /// From 0 to 1; 0.5 without any experience.
+    /// From 0 to 1; 0.5 for a node with no history.
     pub score: f64,
     /// Number of contracts with it.
     pub contracts: u64,
-    /// Number of failed ones.
+    /// Number of contracts with it that failed.
     pub failures: u64,
     /// The typical round-trip time in milliseconds.
     pub round_trip_ms: Option<u32>,

@@ -18,12 +18,12 @@ pub struct Reservation {
     pub partition: Amounts,
     /// The node that may purchase it.
     pub buyer: NodeId,
-    /// The node that holds it free.
+    /// The node that has set the capacity aside.
     pub seller: NodeId,
     /// The seconds left to purchase it.
     #[schemars(transform = crate::volatile::mark)]
     pub purchase_within_s: u64,
-    /// The end of that time, in milliseconds since 1970.
+    /// The deadline for purchasing it, in milliseconds since 1970.
     #[serde(default)]
     pub purchase_by: Option<Time>,
     /// `Held`, `Purchased`, `Released` or `Expired`.

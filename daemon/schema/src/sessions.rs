@@ -20,7 +20,7 @@ pub struct SessionBody {
 pub struct SessionCode {
     /// The code.
     pub code: String,
-    /// Its end, in milliseconds since 1970.
+    /// When it ends, in milliseconds since 1970.
     pub expires_at: Time,
 }
 
@@ -33,7 +33,7 @@ pub struct ExchangeBody {
     /// Whether the browser wants a key, with which it opens later sessions.
     #[serde(default)]
     pub remember: bool,
-    /// The key that the browser has. If it came from the same code, the second use of the code ends nothing.
+    /// The browser's existing key. If it was issued for the same code, reusing the code doesn't end the session.
     #[serde(default)]
     pub key: Option<String>,
 }
@@ -54,7 +54,7 @@ pub struct Session {
     pub token: String,
     /// Its rights: those of the token that has created the code.
     pub scope: Scope,
-    /// Its end, in milliseconds since 1970.
+    /// When it ends, in milliseconds since 1970.
     pub expires_at: Time,
     /// A new key for the browser, which lasts 30 days; left out if it has asked for none, or has one from this code.
     #[serde(default, skip_serializing_if = "Option::is_none")]

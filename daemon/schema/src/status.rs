@@ -26,13 +26,13 @@ pub struct Status {
     /// Seconds until its certificate expires.
     #[schemars(transform = crate::volatile::mark)]
     pub certificate_expires_in_s: Option<u64>,
-    /// The end of its certificate, in milliseconds since 1970.
+    /// When its certificate expires, in milliseconds since 1970.
     #[serde(default)]
     pub certificate_expires_at: Option<Time>,
     /// A problem that its operator should solve: an expiring certificate, a wrong clock, a full disk, or a removal from
     /// the domain.
     pub warning: Option<String>,
-    /// The same problems, one by one.
+    /// The problems in `warning`, as separate entries.
     #[serde(default)]
     pub warnings: Vec<Warning>,
     /// Another node that uses this node's key.
@@ -56,19 +56,19 @@ pub struct Status {
     pub contracts: usize,
     /// Number of its intents.
     pub intents: usize,
-    /// Their numbers by their `state`, without deleted ones.
+    /// Number of intents in each `state`, excluding deleted ones.
     #[serde(default)]
     pub states: BTreeMap<String, usize>,
     /// Number of its jobs that have not ended, whether or not a command is following them.
     #[serde(default)]
     pub unfinished_jobs: usize,
-    /// The oldest ten of those jobs.
+    /// Its ten oldest unfinished jobs.
     #[serde(default)]
     pub jobs: Vec<UnfinishedJob>,
     /// Number of ended contracts and intents whose data it keeps.
     #[serde(default)]
     pub kept: usize,
-    /// The size of that data, as far as it is known.
+    /// The size of the data that it keeps for ended contracts and intents, as far as it is known.
     #[serde(default)]
     pub kept_bytes: u64,
     /// The GPUs that its container engine can give to workloads.
@@ -77,10 +77,10 @@ pub struct Status {
     /// The state of Docker or Podman, if the node uses one of them: `testing`, `ready` or `unusable`.
     #[serde(default)]
     pub engine: Option<EnumValue>,
-    /// How a ready engine isolates the containers of other domains, as a text for people.
+    /// How a ready engine isolates the containers of other domains, as human-readable text.
     #[serde(default)]
     pub isolation: Option<String>,
-    /// Number of its starts.
+    /// Number of times that it has started.
     pub starts: u32,
     /// Number of requests refused because of overload.
     #[serde(default)]
@@ -101,14 +101,14 @@ pub struct UnfinishedJob {
     pub name: String,
     /// Its state, as for intents.
     pub state: EnumValue,
-    /// What it is waiting for, as a sentence for people.
+    /// What it is waiting for, as a human-readable sentence.
     pub problem: Option<String>,
 }
 
 /// The domain of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Domain {
-    /// Its name for its members.
+    /// The name that its members use for it.
     pub name: Option<String>,
     /// Its key, which identifies it regardless of its name.
     pub key: DomainKey,

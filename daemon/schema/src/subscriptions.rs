@@ -36,7 +36,7 @@ pub struct Subscription {
     pub failure: Option<Vec<String>>,
 }
 
-/// The changes found by a run.
+/// The changes found by one run of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Changes {
     /// New offers.

@@ -48,9 +48,9 @@ pub struct Token {
     pub scope: Scope,
     /// When it was created, in milliseconds since 1970.
     pub created_at: Time,
-    /// Its end, in milliseconds since 1970.
+    /// When it ends, in milliseconds since 1970.
     pub expires_at: Time,
-    /// Seconds until then.
+    /// Seconds until it expires.
     #[schemars(transform = crate::volatile::mark)]
     pub expires_in_s: u64,
 }
@@ -59,7 +59,7 @@ pub struct Token {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TokenBody {
-    /// The name, for the list.
+    /// A name that identifies the token.
     pub name: String,
     /// The rights.
     pub scope: Scope,
@@ -67,7 +67,7 @@ pub struct TokenBody {
     pub ttl: Option<Span>,
 }
 
-/// A new token. Nobody can read it again.
+/// A new token. It is only shown once.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NewToken {
@@ -77,11 +77,11 @@ pub struct NewToken {
     pub scope: Scope,
     /// The token itself.
     pub token: String,
-    /// Its end, in milliseconds since 1970.
+    /// When it ends, in milliseconds since 1970.
     pub expires_at: Time,
 }
 
-/// The response to the end of a token.
+/// The response to revoking a token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Revoked {
     /// The name of the token.

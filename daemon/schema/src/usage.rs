@@ -4,11 +4,11 @@ use kernel::{Resources, Time};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// An amount of capacity, in numbers that programs can add.
+/// An amount of capacity, as plain numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Capacity {
-    /// Processors, in thousandths of a core.
+    /// CPU, in thousandths of a core.
     pub millicores: u64,
     /// Memory.
     pub memory_bytes: u64,
@@ -34,7 +34,7 @@ impl From<Resources> for Capacity {
     }
 }
 
-/// The use of an intent, as its providers measure it.
+/// The resource usage of an intent, as its providers measure it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Usage {
     /// Its replicas that run.
@@ -43,29 +43,29 @@ pub struct Usage {
     pub history: Vec<UsagePoint>,
 }
 
-/// The latest use of a replica.
+/// The latest resource usage of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaUsage {
     /// The replica.
     pub workload: String,
-    /// Its use of processors, in thousandths of a core; `null` before the second reading, or if its provider doesn't tell.
+    /// Its CPU usage, in thousandths of a core; `null` before the second reading, or if its provider doesn't report it.
     pub millicores: Option<u64>,
-    /// Its use of memory; `null` if its provider doesn't tell.
+    /// Its memory usage; `null` if its provider doesn't report it.
     pub memory_bytes: Option<u64>,
-    /// The processors that it may use.
+    /// The CPU that it may use.
     pub reserved_millicores: u64,
     /// The memory that it may use.
     pub reserved_memory_bytes: u64,
 }
 
-/// The use of an intent at one time.
+/// The resource usage of an intent at one time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UsagePoint {
     /// The time, in milliseconds since 1970.
     pub at: Time,
-    /// Processors, in thousandths of a core.
+    /// CPU, in thousandths of a core.
     pub millicores: u64,
     /// Memory.
     pub memory_bytes: u64,
@@ -78,9 +78,9 @@ pub struct NodePoint {
     pub at: Time,
     /// All capacity that it offers.
     pub offered: Capacity,
-    /// The part that its own intents have.
+    /// The capacity allocated to its own intents.
     pub own: Capacity,
-    /// The part that other nodes have.
+    /// The capacity allocated to other nodes.
     pub lent: Capacity,
     /// The capacity that it has at other nodes.
     pub borrowed: Capacity,
@@ -94,9 +94,9 @@ pub struct Lending {
     pub customer: String,
     /// Number of its contracts that this node still lists.
     pub contracts: usize,
-    /// Number of those that are in force.
+    /// Number of its contracts that are in force.
     pub in_force: usize,
-    /// The first time that counts, in milliseconds since 1970.
+    /// The start of the period covered, in milliseconds since 1970.
     pub since: Time,
     /// Cores times seconds.
     pub core_seconds: u64,

@@ -30,10 +30,10 @@ pub struct Zone {
     pub country: Option<String>,
     /// `own`, or the local name of the partner that shares it.
     pub owner: String,
-    /// For an own zone: `Private`, `Shared` or `KeptElsewhere`. For a partner's: the state of this domain's
-    /// registration.
+    /// For one of this domain's zones: `Private`, `Shared` or `KeptElsewhere`. For a partner's: the state of this
+    /// domain's registration.
     pub state: EnumValue,
-    /// For an own zone: its nodes.
+    /// For one of this domain's zones: its nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<ZoneMembers>,
     /// The supernode that manages it, or at which to reserve; left out if it is this node, or if no use is granted.
@@ -75,7 +75,7 @@ pub struct OfferedZone {
     /// The capacity reserved for this domain; left out if no use is granted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub guaranteed: Option<Limits>,
-    /// The number of the registration request, equal at both operators.
+    /// The number of the registration request, which is the same for both operators.
     pub request: Option<String>,
 }
 
@@ -105,7 +105,7 @@ pub struct ZoneUser {
     pub guaranteed: Limits,
     /// Its current use.
     pub used: Amounts,
-    /// The number of its registration request, equal at both operators.
+    /// The number of its registration request, which is the same for both operators.
     pub request: Option<String>,
 }
 

@@ -14,10 +14,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub(crate) struct DrainArgs {
-    /// Offer the node's flavours again
+    /// Stop draining, and offer the node's capacity again
     #[arg(long)]
     end: bool,
-    /// End workloads that lose the data of their volumes, too
+    /// Also stop workloads whose volumes would be deleted as a result
     #[arg(long, conflicts_with = "end")]
     delete_data: bool,
     /// Fail if workloads still run on this node after this time

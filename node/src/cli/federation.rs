@@ -43,7 +43,7 @@ pub(crate) enum FederationCommand {
         /// This domain's vote
         #[arg(value_parser = ["yes", "no"])]
         decision: String,
-        /// The reason, shown to people
+        /// A comment that explains the vote
         #[arg(long, default_value = "", value_name = "TEXT")]
         remark: String,
     },
@@ -75,7 +75,7 @@ pub(crate) enum ProposeCommand {
     Create {
         /// The federation's name: lower-case letters, digits and hyphens
         name: String,
-        /// The other members, by their partner names here
+        /// The other members, using your names for these partners
         #[arg(long, value_delimiter = ',', required = true, value_name = "PARTNERS")]
         members: Vec<String>,
         /// A description of the federation's purpose
@@ -91,7 +91,7 @@ pub(crate) enum ProposeCommand {
         /// The federation
         #[arg(add = complete::federations())]
         federation: String,
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners(), long, value_name = "PARTNER")]
         member: String,
         #[command(flatten)]
@@ -146,7 +146,7 @@ pub(crate) struct NetworkArgs {
     /// Leave it at once
     #[arg(long, conflicts_with = "members")]
     leave: bool,
-    /// The federation [default: the only one that fits]
+    /// The federation [default: the only one that applies]
     #[arg(add = complete::federations(), long, value_name = "NAME")]
     federation: Option<String>,
     #[command(flatten)]

@@ -167,10 +167,10 @@ pub(crate) struct TableArgs {
     /// Refresh the table until interrupted
     #[arg(long)]
     pub(crate) watch: bool,
-    /// Only rows in this state or phase, such as running
+    /// Show only rows in this state or phase, such as running
     #[arg(long, value_name = "STATE")]
     pub(crate) state: Option<String>,
-    /// At most this number of rows
+    /// Show at most this many rows
     #[arg(long, value_name = "NUMBER")]
     pub(crate) limit: Option<NonZeroUsize>,
 }

@@ -61,7 +61,7 @@ pub(crate) enum JobCommand {
         #[arg(long)]
         watch: bool,
     },
-    /// Show the counts of a job, and its running and failed tasks
+    /// Show a job's progress, and its running and failed tasks
     Show {
         /// The job
         #[arg(add = complete::intents())]
@@ -100,7 +100,7 @@ pub(crate) enum JobCommand {
         #[arg(long)]
         checkpoint: bool,
     },
-    /// Run the failed tasks again, and those that a stopped job has left, and follow the job
+    /// Run a job's failed and unfinished tasks again, and follow its progress
     Retry(Box<retry::RetryArgs>),
     /// Stop a job, keeping the output and files of its running tasks
     Stop {

@@ -43,7 +43,7 @@ pub(crate) struct JoinArgs {
     name: Option<String>,
     #[command(flatten)]
     new: NewNode,
-    /// As a new member of a domain, offer nothing; the new node of a borrower never does
+    /// Don't offer this machine's capacity when joining a domain; a node created for borrowing never offers any
     #[arg(long)]
     no_offer: bool,
 }

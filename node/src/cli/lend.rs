@@ -35,7 +35,8 @@ const USUAL_PORT: u16 = 7401;
 
 #[derive(Debug, Args)]
 pub(crate) struct LendArgs {
-    /// Your name for the borrower [default: the machine's only borrower; a first one joins under its own name]
+    /// Your name for the borrower [default: the existing borrower if there is only one; the first borrower keeps its
+    /// own name]
     #[arg(long, value_name = "NAME", add = complete::partners(), value_parser = partner_name)]
     to: Option<String>,
     /// The most that the borrower may use, such as cpu=4,memory=8Gi,gpu=1, or none [default: the previous limit, or none]
@@ -59,13 +60,14 @@ pub(crate) struct LendArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Settings of the node, for all borrowers and for your own domain")]
 struct MachineArgs {
-    /// The price of each of the machine's offers, such as 0.50EUR/h; a part costs its share [default: as before, at first 0]
+    /// The price of each of the machine's offers, such as 0.50EUR/h; using part of an offer costs proportionally less
+    /// [default: unchanged, initially 0]
     #[arg(long, value_name = "RATE")]
     price: Option<Rate>,
     /// Let workloads reach this host, such as pypi.org or '*.hf.co', or '*' for the whole web; may be repeated
     #[arg(long, value_name = "HOST", value_parser = host)]
     reach: Vec<String>,
-    /// Also get borrowers' images from this registry; may be repeated
+    /// Also allow borrowers to pull images from this registry; may be repeated
     #[arg(long, value_name = "HOST", value_parser = host)]
     registry: Vec<String>,
     /// The name or address at which other networks reach this node, if a router forwards its port

@@ -31,7 +31,7 @@ const MAX_FILES: usize = MAX_BLOBS - 2;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LibraryCommand {
-    /// List all revisions, with the part of each that is on this machine
+    /// List all revisions, and how much of each is stored on this machine
     List(TableArgs),
     /// Store files or folders as a revision; it is a draft until its release
     Publish(PublishArgs),
@@ -86,12 +86,12 @@ pub(crate) enum LibraryCommand {
     Subscribe(SubscribeArgs),
     /// List the subscriptions to libraries, each with its last failure
     Subscriptions(TableArgs),
-    /// Ask the partner of a subscription now, regardless of its interval
+    /// Check a subscription for new revisions now, regardless of its interval
     Ask {
         /// The subscription's number
         id: u64,
     },
-    /// End a subscription; copies stay
+    /// End a subscription, keeping the revisions already copied
     Unsubscribe {
         /// The subscription's number
         id: u64,
@@ -106,7 +106,7 @@ pub(crate) enum LibraryCommand {
     Fetch {
         /// The revision, such as alpha/heart:3
         revision: RevisionArg,
-        /// The folder, which is created if necessary [default: only the library has them]
+        /// The folder, which is created if necessary [default: store the files in the library only]
         #[arg(long, value_name = "FOLDER")]
         to: Option<PathBuf>,
     },
@@ -116,7 +116,7 @@ pub(crate) enum LibraryCommand {
 pub(crate) struct PublishArgs {
     /// The revision, such as heart:3
     revision: RevisionArg,
-    /// Files and folders; a folder's files keep their names below it
+    /// Files and folders; files in a folder keep their relative paths
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     /// Release it at once
@@ -131,7 +131,7 @@ pub(crate) struct AboutArgs {
     /// The licence, as an SPDX expression such as Apache-2.0
     #[arg(long, alias = "license", value_name = "ID")]
     licence: Option<String>,
-    /// A text for people
+    /// A human-readable description
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
 }
@@ -141,16 +141,16 @@ pub(crate) struct SubscribeArgs {
     /// The partner's name
     #[arg(add = complete::partners())]
     partner: String,
-    /// The items, by the partner's names; `*` stands for any letters
+    /// A pattern for item names in the partner's library; `*` matches any characters
     #[arg(default_value = "*")]
     pattern: String,
     /// Only revisions with one of these licences, such as MIT,BSD-*
     #[arg(long = "licence", alias = "license", value_name = "ID", value_delimiter = ',')]
     licences: Vec<String>,
-    /// Only revisions of one of these kinds; a model is files
+    /// Only revisions of one of these kinds; use `files` for models
     #[arg(long = "kind", value_name = "KIND", value_delimiter = ',', value_parser = ["files", "image", "component"])]
     kinds: Vec<String>,
-    /// Only revisions with such a file, such as '*.safetensors'
+    /// Only revisions that contain a matching file, such as '*.safetensors'
     #[arg(long, value_name = "PATTERN")]
     with_file: Option<String>,
     /// Only revisions of at most this size, such as 2Gi

@@ -95,7 +95,7 @@ pub(crate) struct ReserveArgs {
     /// The contract's term
     #[arg(long, default_value = "1h", value_name = "SPAN")]
     term: Span,
-    /// Latest time to start using it; otherwise the contract lapses, and nothing is owed
+    /// How soon you must start using the contract; otherwise it expires at no cost
     #[arg(long, default_value = "5m", value_name = "SPAN")]
     activate_within: Span,
 }

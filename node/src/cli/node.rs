@@ -48,14 +48,14 @@ pub(crate) struct InitArgs {
     /// Do nothing if the data directory has a node already, so that a script can be repeated
     #[arg(long)]
     if_missing: bool,
-    /// Create the node of the system's service, and start it; needs the package and root privileges
+    /// Create the system-wide node, and start it; needs the package and root privileges
     #[arg(long, conflicts_with = "data_dir")]
     system: bool,
     /// Offer nothing, and skip measuring this machine's free capacity
     #[arg(long)]
     no_offer: bool,
-    /// The programs that this node runs and offers to run, separated by commas [default: wasm, and docker if this user can use
-    /// Docker or Podman]. `docker` also adds containers to a node that exists
+    /// The runtimes that this node uses and offers to others, separated by commas [default: wasm, and docker if this
+    /// user can use Docker or Podman]. `docker` also enables containers on an existing node
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     runtime: Vec<RuntimeArg>,
 }
@@ -91,11 +91,12 @@ pub(crate) struct RunArgs {
 pub(crate) enum NodeCommand {
     /// Run the daemon
     Run(RunArgs),
-    /// Start the daemon in the background: as the package's service of this user, or else as a detached process
+    /// Start the daemon in the background, as a systemd user service if the package provides one, or otherwise as a
+    /// detached process
     Start,
     /// Stop the daemon
     Stop,
-    /// Offer nothing, and move or end everything that runs on this node
+    /// Stop offering capacity, and move or stop everything that runs on this node
     Drain(DrainArgs),
 }
 

@@ -18,7 +18,7 @@ const MAX_ENV_FILE: usize = 64 << 10;
 
 #[derive(Debug, Args)]
 pub(super) struct Variables {
-    /// An environment variable; without a value, that of this shell
+    /// An environment variable; if you omit the value, it is taken from your shell
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// A file of environment variables, one per line

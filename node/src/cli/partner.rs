@@ -24,7 +24,7 @@ use super::{
 pub(crate) enum PartnerCommand {
     /// Print a token that lets another domain become a partner; it works once
     Invite {
-        /// The other domain's name here: lower-case letters, digits and hyphens
+        /// Your name for the other domain: lower-case letters, digits and hyphens
         #[arg(long, value_name = "NAME")]
         name: String,
         /// The token's lifetime
@@ -35,7 +35,7 @@ pub(crate) enum PartnerCommand {
     Accept {
         /// The token
         token: String,
-        /// The other domain's name here: lower-case letters, digits and hyphens
+        /// Your name for the other domain: lower-case letters, digits and hyphens
         #[arg(long, value_name = "NAME")]
         name: String,
     },
@@ -43,13 +43,13 @@ pub(crate) enum PartnerCommand {
     List(TableArgs),
     /// Stop a partner from starting anything new here; existing contracts continue by their terms
     Suspend {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
     /// Let a suspended partner use exposed offers again
     Resume {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
@@ -61,7 +61,7 @@ pub(crate) enum PartnerCommand {
     Approve {
         /// The domain's name, or the start of its federation id
         domain: String,
-        /// The domain's name here
+        /// Your name for the domain
         #[arg(long, value_name = "NAME")]
         name: String,
     },
@@ -70,23 +70,23 @@ pub(crate) enum PartnerCommand {
         /// The domain's name, or the start of its federation id
         domain: String,
     },
-    /// List the domains that partners know and may name
+    /// List the domains that your partners have introduced
     Known(TableArgs),
     /// Ping a partner, and show how it describes itself
     Ping {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
     /// Become a partner of a domain, with details that its operator gave you, and get access to its zones; waits until that
     /// operator has added this domain, too
     Add(PlanArgs),
-    /// Plan a partnership from such details, without contacting the other domain
+    /// Save the details of a future partner, without contacting the other domain
     Plan(PlanArgs),
     /// Accept a partner's new certificate, after its operator has confirmed the fingerprint; only for partners that speak
     /// HTTP
     Certificate {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
         /// The certificate's SHA-256 fingerprint
@@ -94,7 +94,7 @@ pub(crate) enum PartnerCommand {
     },
     /// Replace the secret of a planned partner, or the API key of one that speaks HTTP
     Secret {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
         /// The new secret or API key
@@ -103,26 +103,26 @@ pub(crate) enum PartnerCommand {
     },
     /// Request access to a partner's zones; `invite` and `accept` do this automatically
     Register {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
     /// End access to a partner's zones; first deregister each of them
     Deregister {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
     /// List the steps that end a partnership, in order
     LeavePlan {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
     },
     /// Remove a partner, which ends the contracts with it; refused while either domain has registered a zone of the
     /// other
     Remove {
-        /// The partner's name here
+        /// Your name for the partner
         #[arg(add = complete::partners())]
         name: String,
         /// Remove it without those checks and without its cooperation; it learns of the removal when it reconnects
@@ -134,7 +134,7 @@ pub(crate) enum PartnerCommand {
 /// Details of another domain, as given by its operator.
 #[derive(Debug, Args)]
 pub(crate) struct PlanArgs {
-    /// The partner's name here
+    /// Your name for the partner
     #[arg(add = complete::partners())]
     name: String,
     /// The domain's federation id
@@ -144,7 +144,8 @@ pub(crate) struct PlanArgs {
     /// gateway and certificate fingerprint: <https://HOST:PORT#FINGERPRINT>
     #[arg(long, value_name = "ADDRESS")]
     address: String,
-    /// The secret that `tombolo federator secret` printed there; for a domain that speaks HTTP, its API key
+    /// The secret that the other operator got from `tombolo federator secret`; for a domain that speaks HTTP, its API
+    /// key
     #[arg(long, value_name = "SECRET")]
     secret: String,
 }
@@ -152,7 +153,7 @@ pub(crate) struct PlanArgs {
 /// A domain to ask for a partnership.
 #[derive(Debug, Args)]
 pub(crate) struct RequestArgs {
-    /// The domain's name here
+    /// Your name for the domain
     name: String,
     /// The domain's federation id
     #[arg(long, value_name = "ID")]

@@ -8,10 +8,10 @@ use super::{api_path::ApiPath, client::Client, exit::WrongUsage, intents};
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ReplicaArgs {
-    /// The workload or the replica; by default the first that runs
+    /// The workload or the replica; by default the first one that is running
     #[arg(long)]
     pub(super) workload: Option<String>,
-    /// The container of a pod with several; by default the first
+    /// The container to use if the pod has several; by default the first
     #[arg(long)]
     pub(super) container: Option<String>,
 }

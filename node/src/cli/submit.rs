@@ -50,24 +50,27 @@ pub(crate) struct SubmitArgs {
     /// Compose files, Kubernetes manifests or intents, or folders with them; `-` reads standard input
     #[arg(required_unless_present = "image", value_name = "FILE", value_hint = ValueHint::AnyPath)]
     words: Vec<OsString>,
-    /// Wait until the intents run, and print their providers, prices and addresses; with -v, each step of the protocol
+    /// Wait until the intents run, and print their providers, prices and addresses; with -v, also print each step of
+    /// the protocol
     #[arg(long)]
     wait: bool,
     /// How long to wait [default: 1m, or 5s longer than the intent waits for capacity, plus its grace period; with --image, 10m]
     #[arg(long, value_name = "SPAN")]
     timeout: Option<Span>,
-    /// The name of the application; one from files replaces the live intent of that name [default: the name of the image, of the
-    /// compose project or of the first file; that of the first workload if another application has that name]
+    /// The application's name. Submitting a compose file or manifests under an existing name updates that application
+    /// [default: the name of the image, compose project or first file; if another application has that name, the name
+    /// of the first workload]
     #[arg(long)]
     name: Option<String>,
-    /// Change the live intent of the same name, if there is one
+    /// Update the active intent of the same name, if there is one
     #[arg(long, conflicts_with = "contract")]
     replace: bool,
-    /// Change the live intent of the same name, and let workloads start empty that wait for their data or can't take it along; an
-    /// application that has ended starts empty, too. That data is deleted
+    /// Update the intent of the same name, and delete the data of workloads that are waiting for it or can't move with
+    /// it, so that they start empty. An application that has ended also starts empty
     #[arg(long, conflicts_with = "contract")]
     delete_data: bool,
-    /// Only print the workloads, and the fields that are left out; with --image and `-o yaml`, an intent to save as a file
+    /// Only print the workloads, and the fields that are left out; with --image and `-o yaml`, print an intent that you
+    /// can save as a file
     #[arg(long)]
     dry_run: bool,
     /// Run on an existing contract, such as one that `reserve` made

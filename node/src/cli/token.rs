@@ -10,9 +10,10 @@ use super::{Global, TableArgs, api_path::ApiPath, cells::Cell, client::Client, c
 pub(crate) enum TokenCommand {
     /// Create a token for another person or program
     Create {
-        /// Its name, for the list
+        /// A name that identifies the token
         name: String,
-        /// Its rights: `read`, `operate` to run workloads, too, or `admin` for everything
+        /// The token's permissions: `read` to view the node's state, `operate` to also run workloads, or `admin` for
+        /// everything
         #[arg(long, default_value = "read")]
         scope: Scope,
         /// How long it is valid
@@ -21,7 +22,7 @@ pub(crate) enum TokenCommand {
     },
     /// List the tokens
     List(TableArgs),
-    /// End a token
+    /// Revoke a token
     Revoke {
         /// Its name
         #[arg(add = complete::tokens())]

@@ -17,7 +17,7 @@ const BY_HAND: Span = Span::secs(600);
 
 #[derive(Debug, Args)]
 pub(crate) struct UiArgs {
-    /// Print a read-only link for a screen on the wall; it works again after each start of the screen
+    /// Print a read-only link for a wall display; the link can be reused whenever the display restarts
     #[arg(long)]
     screen: bool,
     /// How long the link for a screen is valid

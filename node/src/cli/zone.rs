@@ -105,7 +105,7 @@ pub(crate) enum ZoneCommand {
         #[arg(add = complete::federations(), long, value_name = "NAME", conflicts_with_all = ["partner", "all"])]
         federation: Option<String>,
     },
-    /// Register a partner's zone, so that its flavours are found
+    /// Register a partner's zone, so that searches include its offers
     Register(PartnerZoneArgs),
     /// Deregister a partner's zone; refused while workloads run there
     Deregister(PartnerZoneArgs),

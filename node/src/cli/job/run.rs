@@ -38,16 +38,17 @@ pub(crate) struct RunArgs {
     /// Pass the command to the image's entrypoint, as `docker run` does, instead of skipping the entrypoint
     #[arg(long)]
     use_entrypoint: bool,
-    /// The cores of each task
+    /// CPU cores for each task
     #[arg(long, default_value = "1", value_name = "CORES")]
     cpu: Quantity,
-    /// The memory of each task
+    /// Memory for each task
     #[arg(long, default_value = "2Gi", value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
-    /// The GPUs of each task
+    /// Number of GPUs for each task
     #[arg(long, default_value = "0", value_name = "NUMBER")]
     gpu: u16,
-    /// The disk space for the working folder and for results that wait [default: the size of --in, and 2Gi]
+    /// The disk space for the working folder and for results that haven't been collected yet [default: the size of --in
+    /// plus 2Gi]
     #[arg(long, value_name = "BYTES", value_parser = amounts::bytes)]
     disk: Option<Quantity>,
     #[command(flatten)]
@@ -55,30 +56,31 @@ pub(crate) struct RunArgs {
     /// Read all of standard input before the job starts, and give each task a copy
     #[arg(long)]
     stdin: bool,
-    /// A file, folder or pattern of the working folder that comes back, or . for all new files; with :DIR, all tasks write to DIR.
-    /// A PATH that ends in / is created as a folder
+    /// A file, folder or pattern to copy back from the working folder, or . for all new files; with :DIR, all tasks
+    /// write to DIR. A PATH that ends in / is created as a folder
     #[arg(long, value_name = "PATH[:DIR]")]
     out: Vec<Out>,
-    /// A file that comes back; its name is taken literally
+    /// A file to copy back; its name is taken literally
     #[arg(long, value_name = "NAME", value_parser = Out::file, allow_hyphen_values = true)]
     out_file: Vec<Out>,
-    /// A folder in which the program sees files of the library, such as /models=library.internal/smollm2:1
+    /// Mount files from the library in a folder, such as /models=library.internal/smollm2:1
     #[arg(long, value_name = "DIR=REFERENCE", value_parser = mount)]
     mount: Vec<(String, String)>,
-    /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; several make all
-    /// combinations. A CSV or TSV file is read as a table if the command names one of its columns
+    /// Run a task for each line of a file, each file of --in that matches a pattern, or each value of a list; repeat
+    /// the option to run every combination. A CSV or TSV file is read as a table if the command names one of its
+    /// columns
     #[arg(long, value_name = "FILE|'PATTERN'|NAME=A,B")]
     each: Vec<String>,
     /// Run this number of tasks
     #[arg(long, value_name = "NUMBER", conflicts_with = "each", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TASKS)))]
     tasks: Option<u32>,
-    /// The most tasks that run at once
+    /// The maximum number of tasks that run at once
     #[arg(long, value_name = "NUMBER", default_value_t = DEFAULT_SLOTS, value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_SLOTS)))]
     at_once: u16,
     /// How many times to retry a failed task
     #[arg(long, value_name = "NUMBER", default_value = "0")]
     retries: u32,
-    /// Stop when more than this many tasks have failed [default: when the first 10 have]
+    /// Stop when more than this many tasks have failed [default: stop if the first 10 tasks all fail]
     #[arg(long, value_name = "NUMBER")]
     max_failures: Option<u32>,
     /// A shell command that runs once in each of the job's containers, before its first task
@@ -96,7 +98,7 @@ pub(crate) struct RunArgs {
     /// How long the tasks keep running while this node is offline [default: 3d]
     #[arg(long, value_name = "SPAN", value_parser = amounts::span)]
     away: Option<Span>,
-    /// low, normal or high, among the waiting intents of this node
+    /// The job's priority in this node's queue: low, normal or high
     #[arg(long, default_value = "normal")]
     priority: Priority,
     /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'
@@ -108,12 +110,12 @@ pub(crate) struct RunArgs {
     /// Internet hosts that the tasks may connect to, if their provider permits it
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     reach: Vec<String>,
-    /// A port of the program to open on this machine
+    /// A container port to make reachable on this machine
     #[arg(long, value_name = "NUMBER")]
     port: Vec<u16>,
     #[command(flatten)]
     variables: Variables,
-    /// The name of the job [default: that of the script or program, and a number]
+    /// The name of the job [default: the name of the script or program, followed by a number]
     #[arg(long)]
     name: Option<String>,
     /// Print the output in the order of the tasks
@@ -128,8 +130,9 @@ pub(crate) struct RunArgs {
     /// Print the command of the first task, without sending or running anything
     #[arg(long)]
     dry_run: bool,
-    /// The program and its arguments, or one text for sh. {} stands for the value of the task, {.} for that without its ending, {/}
-    /// without folders, {/.} without both, {NAME} for the value of a list or column, and {#} for the number of the task
+    /// The program and its arguments, or a single string to run with sh. {} stands for the value of the task, {.} for
+    /// the value without its file extension, {/} without folders, {/.} without both, {NAME} for the value of a list or
+    /// column, and {#} for the number of the task
     #[arg(trailing_var_arg = true, required_unless_present = "image")]
     command: Vec<String>,
 }

@@ -26,26 +26,26 @@ const WEB_PORTS: [u16; 6] = [80, 3000, 5000, 8000, 8080, 8888];
 #[command(next_help_heading = "Without a file")]
 #[group(multiple = true, requires = "image", args = ["port", "cpu", "memory", "disk", "ephemeral", "gpu", "replicas", "place", "max_price", "reach", "env", "env_file", "detach"])]
 pub(super) struct ImageArgs {
-    /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it runs;
-    /// further words are the arguments of its program
+    /// Run this container image (from a registry, built on this machine, or a `docker save` file), and wait until it
+    /// runs; any remaining arguments are passed to its program
     #[arg(long)]
     pub(super) image: Option<String>,
-    /// A port of the program to open on this machine, such as 80, 8080:80 or 53/udp
+    /// A container port to make reachable on this machine, such as 80, 8080:80 or 53/udp
     #[arg(short, long, value_name = "[LOCAL:]PORT")]
     port: Vec<PortOption>,
-    /// The cores of each replica
+    /// CPU cores for each replica
     #[arg(long, default_value = "500m", value_name = "CORES")]
     cpu: Quantity,
-    /// The memory of each replica
+    /// Memory for each replica
     #[arg(long, default_value = "512Mi", value_name = "BYTES")]
     memory: Quantity,
-    /// The most that each replica may write; it reserves nothing
+    /// Limit on the disk space that each replica may use; the space isn't reserved
     #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES")]
     disk: Quantity,
     /// Reset its files and volumes at each start, so that it can move to another provider
     #[arg(long)]
     ephemeral: bool,
-    /// The GPUs of each replica
+    /// Number of GPUs for each replica
     #[arg(long, value_name = "NUMBER")]
     gpu: Option<u16>,
     /// The number of replicas
@@ -56,7 +56,7 @@ pub(super) struct ImageArgs {
     /// Placement conditions, such as 'domain=ben, gpu-memory>=24Gi'
     #[arg(long = "where", value_name = "SELECTOR")]
     place: Option<Selector>,
-    /// The highest price of each replica, such as 0.5EUR/h
+    /// The maximum price of each replica, such as 0.5EUR/h
     #[arg(long, value_name = "PRICE")]
     max_price: Option<Rate>,
     /// Restrict its internet access to these hosts [default: all that its provider permits]
