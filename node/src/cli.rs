@@ -37,6 +37,7 @@ mod node;
 mod options;
 mod partner;
 mod patient;
+mod port_address;
 #[cfg(test)]
 mod reference;
 mod replica;

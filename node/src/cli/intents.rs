@@ -15,7 +15,7 @@ use super::{
     api_path::ApiPath,
     cells::{self, Cell, places_of_kept, short_node_id, silence, size},
     client::Client,
-    complete, names,
+    complete, names, port_address,
     response::read,
     tables,
     terminal::{self, DIM, HEADING},
@@ -213,7 +213,7 @@ pub(super) fn print_addresses(intent: &Intent) -> anyhow::Result<()> {
         if let Some(page) = address.page.as_ref().filter(|_| is_page) {
             terminal::print_line(&format!("{name} {}", page.cell()))?;
         }
-        terminal::print_line(&format!("{name} {}", address.url.cell()))?;
+        terminal::print_line(&format!("{name} {}", port_address::shown(&address.name, &address.url).cell()))?;
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use kernel::Span;
 use crate::cli::{
     cells::{Cell, problem, short_node_id, silence, waiting},
     exit::OWN_ERROR,
-    names, terminal,
+    names, port_address, terminal,
 };
 
 /// A single task that starts within this time needs no word.
@@ -62,7 +62,8 @@ impl Progress {
     pub(super) fn show(&mut self, job: &Intent) {
         for endpoint in job.workloads.iter().flat_map(|workload| &workload.endpoints) {
             if self.addresses.insert(endpoint.url.clone()) {
-                self.note(job, &format!("{} is at {}", endpoint.name.cell(), endpoint.url.cell()));
+                let address = port_address::shown(&endpoint.name, &endpoint.url);
+                self.note(job, &format!("{} is at {}", endpoint.name.cell(), address.cell()));
             }
         }
         for note in notes(job) {

@@ -6,7 +6,7 @@ use kernel::Time;
 use super::{NOTHING, Table};
 use crate::{
     cells::{Cell, addresses, duration, places_of_kept, problem, short_id, silence, state, waiting},
-    cli::{empty::EmptyTable, job},
+    cli::{empty::EmptyTable, job, port_address},
     terminal::Narrowing::{Cut, Hide},
 };
 
@@ -67,6 +67,6 @@ fn details(intent: &Intent) -> String {
     let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
     let tasks = || intent.tasks.is_some().then(|| job::state(intent));
     let kept = || (!intent.kept.is_empty()).then(|| places_of_kept(intent).join("; "));
-    let urls = || addresses(intent).into_iter().map(|address| address.url).collect::<Vec<_>>().cell();
+    let urls = || addresses(intent).iter().map(|it| port_address::shown(&it.name, &it.url)).collect::<Vec<_>>().cell();
     waiting(intent).or_else(|| problem(intent)).or_else(tasks).or_else(silent).or_else(kept).unwrap_or_else(urls)
 }
