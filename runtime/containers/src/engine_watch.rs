@@ -5,14 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::Containers;
 use super::engine::{Admission, Engine};
-use super::trial::{Isolation, RESPONSE_TIMEOUT, Trial, TrialFailure, reach};
+use super::trial::{Isolation, PING_INTERVAL, Trial, TrialFailure, reach, until_hung};
 
-/// Time between two checks that the engine responds, which cost it almost nothing.
-const PING_INTERVAL: Duration = Duration::from_secs(3);
 /// Pings between two comparisons of its settings, for which an engine starts several programs.
 const PINGS_PER_COMPARISON: u32 = 20;
 /// First and longest pause before a failed trial is repeated with an unchanged engine.
@@ -50,13 +48,21 @@ impl EngineWatch {
         let (closing, mut pause) = (&self.trial.closing, RETRY_PAUSES.0);
         loop {
             if let Err(failure) = closing.run_until_cancelled(self.connect()).await? {
-                self.verdicts.send_replace(Some(Err(failure)));
+                self.withdraw(failure);
                 pause = RETRY_PAUSES.0;
                 closing.run_until_cancelled(sleep(PING_INTERVAL)).await?;
                 continue;
             }
             let socket = self.socket_identity();
-            let verdict = self.trial.run(&self.engine).await;
+            let mut trial = std::pin::pin!(self.trial.run(&self.engine));
+            let verdict = tokio::select! {
+                verdict = &mut trial => verdict,
+                () = self.withdraw_when_hung() => {
+                    // It still has to remove its pod.
+                    drop(trial.await);
+                    continue;
+                }
+            };
             let has_passed = verdict.is_ok();
             if let Ok(isolation) = &verdict {
                 tracing::info!(?isolation, "the container engine has passed its trial");
@@ -66,29 +72,39 @@ impl EngineWatch {
             pause = tokio::select! {
                 () = closing.cancelled() => return None,
                 () = self.until_changed(socket) => RETRY_PAUSES.0,
+                () = self.withdraw_when_hung() => RETRY_PAUSES.0,
                 () = sleep(pause), if !has_passed => (pause * 2).min(RETRY_PAUSES.1),
             };
         }
     }
 
     async fn connect(&self) -> Result<(), TrialFailure> {
-        let (admission, is_first) = (&self.engine.admission, self.engine.socket().is_none());
-        reach(&self.engine).await.inspect_err(|_| admission.send_modify(|admitted| *admitted = Admission::None))?;
+        let is_first = self.engine.socket().is_none();
+        reach(&self.engine).await?;
         if is_first {
             self.engine.prepare().await;
         }
-        admission.send_modify(|admitted| *admitted = Admission::Known.max(*admitted));
+        self.engine.admission.send_modify(|admitted| *admitted = Admission::Known.max(*admitted));
         Ok(())
     }
 
-    /// Waits until the engine stops responding, has a new socket, or reports other settings.
+    fn withdraw(&self, failure: TrialFailure) {
+        self.engine.admission.send_replace(Admission::None);
+        self.verdicts.send_replace(Some(Err(failure)));
+    }
+
+    async fn withdraw_when_hung(&self) {
+        let Some(socket) = self.engine.socket() else { return std::future::pending().await };
+        self.withdraw(until_hung(socket).await);
+    }
+
+    /// Waits until the engine fails a call, has a new socket, or reports other settings.
     async fn until_changed(&self, socket: Option<(u64, i64)>) {
         let tried = self.engine.profile();
         loop {
             for _ in 0..PINGS_PER_COMPARISON {
                 sleep(PING_INTERVAL).await;
-                let responds = matches!(timeout(RESPONSE_TIMEOUT, self.engine.docker.ping()).await, Ok(Ok(_)));
-                if !responds || self.socket_identity() != socket {
+                if self.engine.docker.ping().await.is_err() || self.socket_identity() != socket {
                     return;
                 }
             }

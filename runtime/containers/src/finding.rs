@@ -120,7 +120,7 @@ pub(super) fn is_docker_with_runc(info: &SystemInfo) -> bool {
     is_docker(info) && info.default_runtime.as_deref() == Some("runc")
 }
 
-fn is_podman(socket: &Path) -> bool {
+pub(super) fn is_podman(socket: &Path) -> bool {
     socket.to_string_lossy().contains("podman")
 }
 

@@ -33,13 +33,17 @@ pub use self::verdict::{Isolation, TrialFailure, TrialStep};
 use self::workspace::Workspace;
 use crate::engine::{Admission, Engine};
 use crate::errors::message;
-use crate::finding::{find_engine, open_engine};
+use crate::finding::{client, find_engine, is_podman, open_engine};
 use crate::program::Program;
 use crate::task::CLOSING_TIMEOUT;
 use crate::{Containers, ContainersConfig};
 
-/// Time after which an engine counts as hung. A busy one can take many seconds.
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time between two checks that the engine responds, which cost it almost nothing.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(3);
+/// Time after which an engine counts as hung. Even a busy one answers a ping within seconds.
+const PING_TIMEOUT: Duration = Duration::from_secs(30);
+/// Time for a call that involves real work, which can be very slow on a busy machine.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time for the pod, which usually needs a second or two. An emulated machine can need minutes.
 const POD_TIMEOUT: Duration = Duration::from_secs(240);
 /// The owner of all trial pods, in place of a node's id.
@@ -82,8 +86,23 @@ pub fn try_engine(
 pub(crate) async fn reach(engine: &Engine) -> Result<(), TrialFailure> {
     let socket = engine.socket().map(Path::to_owned).map_or_else(find_engine, Ok).map_err(TrialFailure::not_found)?;
     open_engine(&socket).map_err(|problem| TrialFailure { step: TrialStep::Connection, problem })?;
-    let connected = timeout(RESPONSE_TIMEOUT, engine.connect(&socket)).await.unwrap_or(Err(Error::RequestTimeoutError));
+    // Podman's service may only be started by the first request.
+    let may_be_starting = engine.socket().is_none() && is_podman(&socket);
+    let connected = tokio::select! {
+        connected = timeout(RESPONSE_TIMEOUT, engine.connect(&socket)) => connected.unwrap_or(Err(Error::RequestTimeoutError)),
+        failure = until_hung(&socket), if !may_be_starting => return Err(failure),
+    };
     connected.map_err(|error| TrialFailure::silent(&socket, &message(&error)))
+}
+
+/// Waits until the engine leaves a ping unanswered. An error counts as an answer.
+pub(crate) async fn until_hung(socket: &Path) -> TrialFailure {
+    loop {
+        sleep(PING_INTERVAL).await;
+        if timeout(PING_TIMEOUT, async { client(socket)?.ping().await }).await.is_err() {
+            return TrialFailure::silent(socket, &format!("waited {} s", PING_TIMEOUT.as_secs()));
+        }
+    }
 }
 
 impl Trial {
