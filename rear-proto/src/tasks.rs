@@ -28,6 +28,9 @@ pub const KEY_VARIABLE: &str = "TOMBOLO_WORKER_KEY";
 pub const SHARED_FOLDER_VARIABLE: &str = "TOMBOLO_SHARED_FOLDER";
 /// The variable in which a provider tells a worker the image's entrypoint, if the job's command replaces that.
 pub const SKIPPED_ENTRYPOINT_VARIABLE: &str = "TOMBOLO_SKIPPED_ENTRYPOINT";
+/// The variable with the memory limit, in bytes, at which a worker's container was killed. A worker that is started with it only
+/// stores the result of the task that was running, and fails if there was none.
+pub const SALVAGE_VARIABLE: &str = "TOMBOLO_SALVAGE";
 /// The variable with the number of the task.
 pub const TASK_VARIABLE: &str = "TOMBOLO_TASK";
 /// The variable with the number of all tasks.

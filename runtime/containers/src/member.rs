@@ -7,6 +7,7 @@ use driver::lifecycle::Ended;
 use driver::spec::Limits;
 use driver::{Cause, Reason};
 use rear_proto::pod::Container;
+use rear_proto::tasks::SALVAGE_VARIABLE;
 
 use super::errors::{is_refused_for_good, public_message};
 use super::images::Image;
@@ -34,6 +35,14 @@ pub(super) struct Member {
     pub(super) is_created: AtomicBool,
 }
 
+/// Why a container is started.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Run,
+    /// To store the result of a task that ran out of memory and took its worker with it.
+    Salvage,
+}
+
 impl Member {
     /// Creates the container of a pod without volumes in advance. After a failure, its start tries again, and reports the cause.
     pub(super) async fn create_early(&self, workload: &Workload) {
@@ -47,7 +56,12 @@ impl Member {
 
     /// Starts the container, and returns the time of that. Unless the pod keeps its files, a new one replaces the last one.
     /// `volumes` has the names of those of the pod.
-    pub(super) async fn start(&self, workload: &Workload, volumes: &[String]) -> Result<Option<String>, Ended> {
+    pub(super) async fn start(
+        &self,
+        workload: &Workload,
+        volumes: &[String],
+        purpose: Purpose,
+    ) -> Result<Option<String>, Ended> {
         let Workload { engine, folder, logs, .. } = workload;
         let refused = |error| not_started(&workload.spec.id, &error);
         let is_there = self.is_created.swap(false, Ordering::Relaxed)
@@ -62,7 +76,10 @@ impl Member {
                     "container '{name}' was removed at the provider, so its files outside of volumes are gone"
                 ));
             }
-            let plan = self.plan(workload).map_err(Ended::Final)?;
+            let mut plan = self.plan(workload).map_err(Ended::Final)?;
+            if purpose == Purpose::Salvage {
+                plan.variables.push(format!("{SALVAGE_VARIABLE}={}", self.limits.memory_bytes));
+            }
             if is_missed || !workload.keeps_files() {
                 engine.discard(&workload.spec.id, &self.name).await.map_err(refused)?;
             }

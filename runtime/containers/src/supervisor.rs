@@ -17,7 +17,7 @@ use super::board::{Board, State};
 use super::engine::{Engine, Exit, time};
 use super::errors::lost;
 use super::interruptions;
-use super::member::Member;
+use super::member::{Member, Purpose};
 use super::probes::Probed;
 use super::workload::Workload;
 
@@ -45,7 +45,9 @@ impl Supervisor<'_> {
         let mut restarts = Restarts::new(self.restart, self.backoff);
         let result = loop {
             let since = now();
-            let next = match self.run_once(started).await {
+            let next = match self.run_once(started, Purpose::Run).await {
+                // The failure is the task's, and the customer learns of it from the task's result.
+                Ended::Failure(reason) if self.salvage_task(&reason, started).await => continue,
                 Ended::Failure(reason) if self.resumes_after(&reason).await => {
                     Ok((reason, restarts.pause(now() - since)))
                 }
@@ -72,6 +74,13 @@ impl Supervisor<'_> {
         result
     }
 
+    /// Has a worker that was killed for lack of memory store the result of its task. Returns whether there is such a result.
+    async fn salvage_task(&self, reason: &Reason, started: &CancellationToken) -> bool {
+        self.member.container.worker
+            && reason.cause == Some(Cause::OutOfMemory)
+            && matches!(self.run_once(started, Purpose::Salvage).await, Ended::Success)
+    }
+
     /// Returns whether the provider has caused a failure, and the container runs again whatever its policy.
     async fn resumes_after(&self, reason: &Reason) -> bool {
         let Workload { data, engine, .. } = &**self.workload;
@@ -92,14 +101,14 @@ impl Supervisor<'_> {
         if is_only { reason } else { reason.reworded(|text| format!("container '{name}': {text}")) }
     }
 
-    async fn run_once(&self, started: &CancellationToken) -> Ended {
+    async fn run_once(&self, started: &CancellationToken, purpose: Purpose) -> Ended {
         let Member { name, limits, .. } = &**self.member;
         let engine = &self.workload.engine;
         let is_adopted = self.member.is_adopted.load(Ordering::Relaxed);
         let is_unseen = is_adopted && !engine.runs(name).await;
         let starts_again = !is_adopted && self.workload.keeps_files();
         let earlier_output = if starts_again { self.workload.end_of_output(name).await } else { None };
-        let started_at = match self.start().await {
+        let started_at = match self.start(purpose).await {
             Ok(time) => time,
             Err(ended) => return ended,
         };
@@ -133,7 +142,7 @@ impl Supervisor<'_> {
 
     /// Creates and starts the container, and returns the time of its start. This continues if the caller is dropped, as the
     /// engine does.
-    async fn start(&self) -> Result<Option<String>, Ended> {
+    async fn start(&self, purpose: Purpose) -> Result<Option<String>, Ended> {
         if self.member.is_adopted.swap(false, Ordering::Relaxed) {
             // The earlier run of the node may have ended during the start.
             end_start(self.workload, self.member);
@@ -147,7 +156,7 @@ impl Supervisor<'_> {
         let turn = if may_fill { Some(Arc::clone(&workload.seeding).lock_owned().await) } else { None };
         let started = self.workload.creations.spawn(async move {
             let _turn = turn;
-            let started = member.start(&workload, &volumes).await;
+            let started = member.start(&workload, &volumes, purpose).await;
             end_start(&workload, &member);
             started
         });

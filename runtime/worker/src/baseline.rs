@@ -73,7 +73,11 @@ impl Baseline {
             }
         }
         self.after_setup = None;
-        self.servers.take().iter().for_each(Family::kill);
+        if let Some(servers) = &self.servers {
+            servers.kill();
+            servers.ensure_gone()?;
+        }
+        self.servers = None;
         let none = BTreeSet::new();
         self.before_setup.restore(self.before_setup.changes(&none), &none).map(|()| cause)
     }

@@ -36,8 +36,8 @@ pub(crate) fn memory_limit() -> Option<u64> {
     read_any(MEMORY_LIMITS).trim().parse().ok()
 }
 
-pub(crate) fn out_of_memory() -> String {
-    let limit = memory_limit().map(|bytes| format!(" of {}", Quantity::bytes(bytes)));
+pub(crate) fn out_of_memory(limit: Option<u64>) -> String {
+    let limit = limit.map(|bytes| format!(" of {}", Quantity::bytes(bytes)));
     format!("a process ran out of memory and was killed: raise the limit{} with --memory", limit.unwrap_or_default())
 }
 

@@ -2,21 +2,24 @@
 
 use std::{
     collections::BTreeSet,
-    fs,
+    fs, io,
     os::unix::fs::MetadataExt as _,
     path::PathBuf,
     thread,
     time::{Duration, Instant},
 };
 
-use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
+use rustix::{
+    io::Errno,
+    process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process},
+};
 
-use crate::{clock, command::SHELLS};
+use crate::{clock, command::SHELLS, sudo};
 
 /// The pause between two looks at processes that are about to exit.
 const EXIT_INTERVAL: Duration = Duration::from_millis(5);
 /// The longest wait for killed processes. One that hangs in the kernel may never exit.
-const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A live process.
 pub(crate) struct Member {
@@ -47,9 +50,9 @@ impl Member {
         std::iter::successors(parent(&self), parent).take(all.len()).any(Self::handles_stop)
     }
 
-    fn terminate(&self) {
-        // It may have exited already.
-        let _ = Pid::from_raw(self.id).map(|pid| kill_process(pid, Signal::TERM));
+    /// Returns whether the worker isn't allowed to signal it.
+    fn is_foreign(&self) -> bool {
+        Pid::from_raw(self.id).is_some_and(|pid| test_kill_process(pid) == Err(Errno::PERM))
     }
 
     /// Returns whether it can stop its children itself. A shell can't, since it waits for them before it runs a trap.
@@ -72,7 +75,8 @@ pub(crate) struct Family {
 impl Others {
     /// Returns `None` unless this is the first process of a container, which inherits all orphans.
     pub(crate) fn now() -> Option<Self> {
-        getpid().is_init().then(|| Self(processes().map(|it| it.group).collect()))
+        // The worker runs `sudo` in its own group.
+        getpid().is_init().then(|| Self(processes().map(|it| it.group).chain([1]).collect()))
     }
 }
 
@@ -89,12 +93,10 @@ impl Family {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        let outside = self.members().into_iter().filter(|it| it.group != self.leader.as_raw_pid());
+        let members = self.members();
         // Any of them may have exited already.
         let _ = kill_process_group(self.leader, signal);
-        for pid in outside.filter_map(|it| Pid::from_raw(it.id)) {
-            let _ = kill_process(pid, signal);
-        }
+        signal_each(members.iter().filter(|it| it.group != self.leader.as_raw_pid() || it.is_foreign()), signal);
     }
 
     /// Sends SIGTERM to all that aren't needed by a program that handles it. Returns the descendants of such programs.
@@ -114,7 +116,7 @@ impl Family {
             // Signal parents first, so that a script can't start its next command.
             let mut meant = [catchers, others].concat();
             meant.sort_by_key(|it| it.id);
-            meant.into_iter().for_each(Member::terminate);
+            signal_each(meant, Signal::TERM);
         }
         spared.into_iter().map(|it| it.id).collect()
     }
@@ -124,7 +126,7 @@ impl Family {
         let members = self.members();
         let spared = members.iter().filter(|it| spared.contains(&it.id));
         let (later, now): (Vec<_>, Vec<_>) = spared.partition(|it| !all && it.is_managed(&members));
-        now.into_iter().for_each(Member::terminate);
+        signal_each(now, Signal::TERM);
         later.into_iter().map(|it| it.id).collect()
     }
 
@@ -159,10 +161,33 @@ impl Family {
         }
     }
 
+    /// Fails if any of them has survived a [kill](Self::kill).
+    pub(crate) fn ensure_gone(&self) -> io::Result<()> {
+        let survivors = self.members();
+        if survivors.is_empty() {
+            return Ok(());
+        }
+        Err(io::Error::other(format!(
+            "cannot kill leftover processes ({}), so this task wasn't started: end them in the script that starts them, or use an \
+             image that runs as root or allows sudo without a password",
+            names(&survivors)
+        )))
+    }
+
     /// Returns the files that they have open for writing.
     pub(crate) fn written_files(&self) -> BTreeSet<PathBuf> {
         written_files(self.members())
     }
+}
+
+pub(crate) fn names(members: &[Member]) -> String {
+    Vec::from_iter(members.iter().map(|it| &*it.name).collect::<BTreeSet<_>>()).join(", ")
+}
+
+fn signal_each<'a>(members: impl IntoIterator<Item = &'a Member>, signal: Signal) {
+    let all = members.into_iter().filter_map(|it| Pid::from_raw(it.id));
+    let denied: Vec<_> = all.filter(|pid| kill_process(*pid, signal) == Err(Errno::PERM)).collect();
+    sudo::signal(&denied, signal);
 }
 
 /// Returns the files that any program in the container has open for writing.

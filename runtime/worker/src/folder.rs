@@ -4,6 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     fs::{self, File, Metadata},
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     io,
     os::unix::fs::{MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
@@ -14,6 +15,7 @@ use globset::{Glob, GlobMatcher};
 
 use crate::{
     archive::{self, Extent},
+    sudo,
     values::ARCHIVE_ENDING,
 };
 
@@ -21,7 +23,7 @@ use crate::{
 pub(crate) type Listing = BTreeMap<PathBuf, Stamp>;
 
 /// The metadata that shows a change. That of a folder doesn't depend on its contents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub(crate) struct Stamp {
     pub(crate) size: u64,
     pub(crate) mode: u32,
@@ -111,13 +113,39 @@ impl Folder {
         empty(&path)?;
         archives.sort();
         archives.iter().try_for_each(|archive| archive::unpack(File::open(archive)?, &path))?;
+        let folder = Self { archives, ..Self::unlisted(path, out, command) };
+        Ok(Some(Self { unpacked: folder.list(), ..folder }))
+    }
+
+    /// Opens the folder that a killed worker has left. Files count as written unless they have one of these fingerprints.
+    pub(crate) fn reopen(path: PathBuf, out: &[String], fingerprints: Vec<u64>) -> Self {
+        let fingerprints = BTreeSet::from_iter(fingerprints);
+        let folder = Self::unlisted(path, out, &[]);
+        let mut before = folder.list();
+        before.retain(|name, stamp| fingerprints.contains(&fingerprint((name, stamp))));
+        Self { unpacked: before.clone(), before, ..folder }
+    }
+
+    fn unlisted(path: PathBuf, out: &[String], command: &[String]) -> Self {
         let (mut wanted, created): (Vec<_>, Vec<_>) = out.iter().map(|text| Wanted::read(text, command)).unzip();
         // New files are never lost, even if nobody has asked for them.
         wanted.extend(out.is_empty().then_some(Wanted::All));
         let created = created.into_iter().flatten().collect();
-        let folder =
-            Self { path, archives, wanted, created, unpacked: Listing::new(), before: Listing::new(), initial: None };
-        Ok(Some(Self { unpacked: folder.list(), ..folder }))
+        Self {
+            path,
+            archives: Vec::new(),
+            wanted,
+            created,
+            unpacked: Listing::new(),
+            before: Listing::new(),
+            initial: None,
+        }
+    }
+
+    /// Returns a hash of the name and metadata of each file that only comes back if the task changes it.
+    pub(crate) fn fingerprints(&self, is_reset: bool) -> Vec<u64> {
+        let kept = self.before.iter().filter(|(name, stamp)| !(is_reset && self.is_output_of_setup(name, **stamp)));
+        kept.map(fingerprint).collect()
     }
 
     /// Returns where the archives of the input have each file.
@@ -184,6 +212,19 @@ impl Folder {
         self.wanted.iter().any(|wanted| matches!(wanted, Wanted::Path(path) if name.starts_with(path)))
     }
 
+    fn is_output_of_setup(&self, name: &PathBuf, stamp: Stamp) -> bool {
+        // A reset may have restored the file.
+        let is_input = |unpacked: &Stamp| *unpacked == Stamp { changed: unpacked.changed, ..stamp };
+        self.is_named(name) && !self.unpacked.get(name).is_some_and(is_input) && !self.created.contains(name)
+    }
+
+    /// Returns what an ended task has [written](Self::written), after taking over the files that it wrote as another user.
+    pub(crate) fn collect(&self, is_reset: bool) -> Written {
+        let written = self.written(is_reset);
+        let disposable = written.files.iter().filter(|(_, may_move)| **may_move).map(|(name, _)| self.path.join(name));
+        if sudo::take_trees(disposable) { self.written(is_reset) } else { written }
+    }
+
     /// Returns the wanted files that are new or changed. If the folder `is_reset` between tasks, named paths include what the
     /// setup has put there.
     pub(crate) fn written(&self, is_reset: bool) -> Written {
@@ -191,12 +232,9 @@ impl Folder {
         for (name, stamp) in self.list() {
             let (before, is_named) = (self.before.get(&name), self.is_named(&name));
             let is_changed = before != Some(&stamp);
-            // A reset may have restored the file.
-            let is_input = |unpacked: &Stamp| *unpacked == Stamp { changed: unpacked.changed, ..stamp };
-            let is_of_setup = || !self.unpacked.get(&name).is_some_and(is_input) && !self.created.contains(&name);
             if is_changed && !is_named && self.is_hidden(&self.path.join(&name)) {
                 written.hidden.extend((!name.ends_with("__pycache__")).then_some(name));
-            } else if is_changed || is_reset && is_named && is_of_setup() {
+            } else if is_changed || is_reset && self.is_output_of_setup(&name, stamp) {
                 written
                     .originals
                     .extend(self.unpacked.get(&name).filter(|it| it.modified.is_some()).map(|it| (name.clone(), *it)));
@@ -217,6 +255,10 @@ impl Folder {
             let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir(&path));
         }
     }
+}
+
+fn fingerprint(file: (&PathBuf, &Stamp)) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(file)
 }
 
 /// Returns the folder that a task needs for a wanted path: that itself, unless it has an ending or the command creates it.
@@ -265,15 +307,16 @@ pub(crate) fn merge(from: &Path, to: &Path) -> io::Result<()> {
 /// Makes a folder exist, without contents.
 pub(crate) fn empty(path: &Path) -> io::Result<()> {
     match fs::read_dir(path).map(|mut entries| entries.next().is_some()) {
-        Ok(false) => Ok(()),
-        Ok(true) => remove(path).and_then(|()| fs::create_dir(path)),
-        Err(_) => fs::create_dir_all(path),
+        Ok(false) if !sudo::is_foreign(path) => Ok(()),
+        Err(error) if error.kind() != io::ErrorKind::PermissionDenied => fs::create_dir_all(path),
+        Ok(_) | Err(_) => remove(path).and_then(|()| fs::create_dir(path)),
     }
 }
 
 /// Removes a folder with its contents.
 pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    fs::remove_dir_all(path).or_else(|_| unlock(path).and_then(|()| fs::remove_dir_all(path)))
+    let removed = fs::remove_dir_all(path).or_else(|_| unlock(path).and_then(|()| fs::remove_dir_all(path)));
+    removed.or_else(|error| sudo::remove_if_denied(path, error))
 }
 
 /// Makes a folder and those below it writable: some programs leave folders that only root could empty.

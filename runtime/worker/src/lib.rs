@@ -12,6 +12,8 @@
 //! | `state.rs`, `journal.rs` | the plan and the waiting results; the file in which these survive a restart |
 //! | `runner.rs`, `process.rs` | the loop over tasks; the program of one task |
 //! | `resuming.rs`, `deletions.rs` | starting a task from its checkpoint; when it must start over instead |
+//! | `salvage.rs` | the result of a task that was killed along with its worker |
+//! | `sudo.rs` | cleaning up after a task that has acted as another user |
 //! | `signals.rs` | how the provider ends a task |
 //! | `result.rs`, `parcel.rs` | what a result contains; how it is stored without copying its files |
 //! | `family.rs`, `diagnosis.rs` | the processes that a program has started; the reasons for its failure |
@@ -35,11 +37,13 @@ mod process;
 mod result;
 mod resuming;
 mod runner;
+mod salvage;
 mod server;
 mod shell;
 mod signals;
 mod snapshot;
 mod state;
+mod sudo;
 #[cfg(test)]
 mod tests;
 pub mod values;
@@ -54,7 +58,9 @@ use std::{
 };
 
 use kernel::Key;
-use rear_proto::tasks::{INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, SHARED_FOLDER_VARIABLE, WORKER_PORT};
+use rear_proto::tasks::{
+    INPUT_FOLDER, JOB_FOLDER, KEY_VARIABLE, SALVAGE_VARIABLE, SHARED_FOLDER_VARIABLE, WORKER_PORT,
+};
 
 pub use self::folder::{is_cache, is_pattern};
 use self::state::Shared;
@@ -88,7 +94,6 @@ pub struct Settings {
 pub fn run(command: Vec<String>) -> io::Result<()> {
     let key = std::env::var(KEY_VARIABLE).ok().and_then(|key| key.parse().ok());
     let key = key.ok_or_else(|| io::Error::other(format!("{KEY_VARIABLE} is not set")))?;
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WORKER_PORT))?;
     // A reset must never reach the worker's own files.
     let resettable = |path: PathBuf| {
         path.canonicalize()
@@ -107,6 +112,11 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         temporary: Vec::from_iter(temporary.filter(|_| is_contained).collect::<BTreeSet<_>>()),
         image_folder: resettable(".".into()).filter(|_| is_contained),
     };
+    if let Ok(limit) = std::env::var(SALVAGE_VARIABLE) {
+        return salvage::run(&settings, limit.parse().ok());
+    }
+    salvage::Unfinished::forget(&settings);
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, WORKER_PORT))?;
     let shared = Arc::new(Shared::open(settings)?);
     if is_contained {
         signals::listen(&shared)?;

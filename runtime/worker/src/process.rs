@@ -10,6 +10,7 @@ use std::{
     sync::{
         OnceLock,
         atomic::{AtomicBool, Ordering},
+        mpsc::{self, RecvTimeoutError},
     },
     thread,
     time::{Duration, Instant},
@@ -30,7 +31,7 @@ use crate::{
     clock,
     command::Invocation,
     diagnosis::{self, memory_kills},
-    family::{Family, Member, Others},
+    family::{Family, KILL_TIMEOUT, Member, Others, names},
 };
 
 /// The pause between two checks of a program's limits.
@@ -82,6 +83,8 @@ pub(crate) struct Ended {
     pub(crate) failure: Option<Cause>,
     /// Its processes, if it has started.
     pub(crate) family: Option<Family>,
+    /// Whether some of them couldn't be killed.
+    pub(crate) has_survivors: bool,
     pub(crate) peak_memory: Option<u64>,
     /// `None` unless the worker has stopped it: an error or a crash may have come in the middle of any write.
     pub(crate) cut: Option<Cut>,
@@ -187,7 +190,8 @@ impl Process<'_> {
         };
         let (status, cut_off, halt) = thread::scope(|scope| {
             thread::Builder::new().spawn_scoped(scope, || self.watch(&mut watched, pipes))?;
-            let (status, halt) = (wait_for(family.leader), (self.halt)());
+            let status = wait_unless_unkillable(family.leader, stop);
+            let halt = (self.halt)();
             has_exited.store(true, Ordering::Relaxed);
             let deadline = stop.get().map_or_else(|| clock::now() + CHILDREN_GRACE, |stop| stop.deadline);
             let cut_off = if self.keeps_children { Vec::new() } else { family.wait_until(deadline) };
@@ -198,46 +202,54 @@ impl Process<'_> {
             has_ended.store(true, Ordering::Relaxed);
             io::Result::Ok((status?, cut_off, halt))
         })?;
+        let survivors = if cut_off.is_empty() { Vec::new() } else { family.members() };
+        let has_survivors = !survivors.is_empty();
+        if has_survivors {
+            note(self.output, &format!("cannot kill processes that the task left running ({})", names(&survivors)))?;
+        }
+        let fate = if has_survivors { "couldn't be killed" } else { "were killed" };
         let lacked_memory = memory_kills() > kills;
         if lacked_memory {
-            note(self.output, &diagnosis::out_of_memory())?;
+            note(self.output, &diagnosis::out_of_memory(diagnosis::memory_limit()))?;
         }
         let failure = match stop.get() {
             Some(stop) => Some(stop.cause),
             // A machine that shuts down signals the program along with the worker.
             None if halt == Some(Halt::Interrupt) => Some(Cause::Lost),
             None if lacked_memory => Some(Cause::OutOfMemory),
-            None => self.judge(status, &cut_off)?,
+            None => self.judge(status, if has_survivors { &[] } else { &cut_off })?,
         };
         watched.cut.add_killed(cut);
-        let is_orderly = !lacked_memory && stop.get().is_some();
+        let is_orderly = !lacked_memory && !has_survivors && stop.get().is_some();
         let peak_memory = lacked_memory.then(diagnosis::memory_limit).flatten().or(watched.peak_memory);
         Ok(Ended {
             failure,
             family: None,
+            has_survivors,
             peak_memory,
             cut: is_orderly.then_some(watched.cut),
             notes: Vec::from_iter(
-                (!cut_off.is_empty())
-                    .then(|| "leftover processes were killed, so results may be incomplete".to_owned()),
+                (!cut_off.is_empty()).then(|| format!("leftover processes {fate}, so results may be incomplete")),
             ),
         })
     }
 
     /// Returns the failure of a program that has ended by itself, and notes what its exit code doesn't show.
-    fn judge(&self, status: WaitStatus, cut_off: &[Member]) -> io::Result<Option<Cause>> {
+    fn judge(&self, status: Option<WaitStatus>, cut_off: &[Member]) -> io::Result<Option<Cause>> {
         if !cut_off.is_empty() {
-            let names = Vec::from_iter(cut_off.iter().map(|it| &*it.name).collect::<BTreeSet<_>>()).join(", ");
+            let names = names(cut_off);
             let remedy = "to let them finish, end the script with `wait`";
             note(
                 self.output,
                 &format!("killed processes that were still running when the task ended ({names}): {remedy}"),
             )?;
         }
-        if let Some(signal) = status.terminating_signal() {
+        if let Some(signal) = status.and_then(WaitStatus::terminating_signal) {
             return note(self.output, &diagnosis::killed_by(signal)).map(|()| Some(Cause::Exited(SIGNALLED + signal)));
         }
-        Ok(status.exit_status().map_or(Some(Cause::Crashed), |code| (code != 0).then_some(Cause::Exited(code))))
+        Ok(status
+            .and_then(WaitStatus::exit_status)
+            .map_or(Some(Cause::Crashed), |code| (code != 0).then_some(Cause::Exited(code))))
     }
 
     /// Stops the program if its time is over, or it must halt.
@@ -326,6 +338,23 @@ fn readable(pipes: &[Option<File>; 2]) -> Vec<usize> {
         .unzip();
     let _ = poll(&mut polled, Some(&CHECK_INTERVAL));
     streams.into_iter().zip(polled).filter(|(_, polled)| !polled.revents().is_empty()).map(|(at, _)| at).collect()
+}
+
+/// Waits for a child; `None` if it is still running long after the worker has tried to kill it.
+fn wait_unless_unkillable(child: Pid, stop: &OnceLock<Stop>) -> io::Result<Option<WaitStatus>> {
+    let (sender, exit) = mpsc::sync_channel(1);
+    if thread::Builder::new().spawn(move || sender.send(wait_for(child))).is_err() {
+        // The task has used up the container's threads.
+        return wait_for(child).map(Some);
+    }
+    while stop.get().is_none_or(|stop| clock::now() < stop.deadline + KILL_TIMEOUT) {
+        match exit.recv_timeout(KILL_TIMEOUT) {
+            Ok(status) => return status.map(Some),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => break,
+        }
+    }
+    Ok(None)
 }
 
 /// Waits for a child. The first process of a container inherits all orphans, and removes those that end meanwhile.

@@ -6,12 +6,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use kernel::Quantity;
+use rear_proto::workload::Cause;
 use rustix::fs::{Access, access};
 
 use crate::{
-    archive::{FILES, MAX_FILES, STREAMS},
+    archive::{FILES, Fidelity, MAX_FILES, STREAMS},
     folder::Written,
-    parcel::Item,
+    messages::Outcome,
+    parcel::{Item, Parcel},
     process::note,
 };
 
@@ -23,15 +26,44 @@ const TAIL: u64 = 64 << 10;
 const STREAM_PARTS: u64 = 8;
 
 /// The files of a task's result.
-pub(crate) struct Selection {
-    pub(crate) files: Vec<Item>,
+struct Selection {
+    files: Vec<Item>,
     /// Whether something was left out because of a limit.
-    pub(crate) is_too_large: bool,
-    pub(crate) notes: Vec<String>,
+    is_too_large: bool,
+    notes: Vec<String>,
+}
+
+/// Adds the output and the written files on the worker's volume to a result.
+pub(crate) fn pack(mut outcome: Outcome, written: &Written, volume: &Path, storage: u64) -> io::Result<Outcome> {
+    let output = volume.join("output");
+    let parcel = Parcel::new(&volume.join("results"), outcome.run);
+    let Selection { files, is_too_large, notes } = select(written, &volume.join("work"), &output, storage)?;
+    outcome.details.notes.extend(notes);
+    let failure = &mut outcome.end.failure;
+    *failure = failure.or(is_too_large.then_some(Cause::DiskLimit));
+    if *failure == Some(Cause::DiskLimit) && files.len() < MAX_FILES {
+        note(
+            &output,
+            &format!("the task exceeded its disk limit of {}: raise it with --disk", Quantity::bytes(storage)),
+        )?;
+    }
+    outcome.archive =
+        parcel.pack(&Vec::from_iter(streams(&output).into_iter().chain(files)), Fidelity::Exact).or_else(|error| {
+            parcel.remove();
+            *failure = failure.or(Some(cause_of(&error)));
+            note(&output, &format!("cannot pack the files of the task: {error}"))?;
+            parcel.pack(&streams(&output), Fidelity::Exact)
+        })?;
+    Ok(outcome)
+}
+
+pub(crate) fn cause_of(error: &io::Error) -> Cause {
+    let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+    if is_full { Cause::DiskLimit } else { Cause::Crashed }
 }
 
 /// Selects the written files that can come back. Together with the output, they must fit into `storage`.
-pub(crate) fn select(written: &Written, work: &Path, output: &Path, storage: u64) -> io::Result<Selection> {
+fn select(written: &Written, work: &Path, output: &Path, storage: u64) -> io::Result<Selection> {
     let (mut files, mut special) = (Vec::new(), Vec::new());
     for (name, may_move) in &written.files {
         let path = work.join(name);

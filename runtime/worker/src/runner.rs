@@ -2,22 +2,23 @@
 
 use std::{fs, io, path::PathBuf, sync::Arc, thread, time::Duration};
 
-use kernel::{Quantity, Span};
+use kernel::Span;
 use rear_proto::{
     tasks::{Brief, COUNT_VARIABLE, SKIPPED_ENTRYPOINT_VARIABLE, TASK_VARIABLE, TaskEnd},
     workload::Cause,
 };
 
 use crate::{
-    archive::{self, Fidelity},
     baseline::Baseline,
     checkpoints, clock,
     command::{Invocation, Task},
+    family::Family,
     folder::{self, Folder, Written},
     messages::{self, Details, Outcome, heartbeat},
     process::{Ended, Halt, Process, note},
-    result::{self, Selection},
+    result::{self, cause_of},
     resuming,
+    salvage::Unfinished,
     state::{Running, Shared},
     values::{STDIN_FILE, VALUES_FILE, Values},
 };
@@ -51,6 +52,8 @@ struct Runner<'a> {
     is_set_up: bool,
     /// `None` if the tasks share their folder, and before the first one.
     baseline: Option<Baseline>,
+    /// The processes of an earlier task that couldn't be killed.
+    survivors: Option<Family>,
     /// Variables that neither the image nor the user has set.
     defaults: Vec<(String, String)>,
 }
@@ -72,6 +75,7 @@ pub(crate) fn run(shared: &Shared) -> io::Result<()> {
         folder: None,
         is_set_up: false,
         baseline: None,
+        survivors: None,
         defaults: default_variables(),
     };
     runner.run(first)?;
@@ -118,13 +122,16 @@ impl Runner<'_> {
         let ended = ran.or_else(|error| note(&output, &error.to_string()).map(|()| failed(cause_of(&error))))?;
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
         let folder = self.folder.as_ref().filter(|_| is_prepared);
-        let written = folder.map(|folder| folder.written(self.baseline.is_some())).unwrap_or_default();
+        let written = folder.map(|folder| folder.collect(self.baseline.is_some())).unwrap_or_default();
         let is_wanted = shared.lock().attempt().is_some();
         let outcome = is_wanted.then(|| {
             let (details, value) = (self.details(&ended, &written)?, task.value());
-            self.pack(Outcome { run, end, started, value, archive: None, details }, &written)
+            let outcome = Outcome { run, end, started, value, archive: None, details };
+            result::pack(outcome, &written, &shared.settings.folder, self.brief.storage)
         });
         let outcome = outcome.transpose()?;
+        Unfinished::forget(&shared.settings);
+        self.survivors = self.survivors.take().or(ended.family.filter(|_| ended.has_survivors));
         // The customer sees the task either running or finished.
         let halt = shared.change(|state| {
             let halt = state.running.and_then(|running| running.halt);
@@ -145,6 +152,8 @@ impl Runner<'_> {
     /// Creates the state in which a task starts. Returns the cause if the setup fails.
     fn prepare(&mut self) -> io::Result<Option<Cause>> {
         let output = self.shared.path("output");
+        self.survivors.as_ref().map_or(Ok(()), Family::ensure_gone)?;
+        self.survivors = None;
         if let Some(baseline) = &mut self.baseline {
             let failed =
                 |error| io::Error::other(format!("cannot undo the changes of the previous task: {error}; {SHARING}"));
@@ -208,6 +217,21 @@ impl Runner<'_> {
         Ok(ended)
     }
 
+    /// Saves what is needed to salvage the result of the running task.
+    fn record(&self, folder: Option<&Folder>) {
+        let Some(Running { attempt, run, .. }) = self.shared.lock().running else { return };
+        let unfinished = Unfinished {
+            attempt,
+            run,
+            started: clock::time(),
+            value: Task { number: attempt.task, values: self.values.of(attempt.task) }.value(),
+            out: self.brief.out.clone(),
+            storage: self.brief.storage,
+            fingerprints: folder.map(|folder| folder.fingerprints(self.baseline.is_some())),
+        };
+        unfinished.save(&self.shared.settings);
+    }
+
     fn start(&self, mut invocation: Invocation, is_setup: bool) -> io::Result<Ended> {
         invocation.variables.extend(self.defaults.iter().cloned());
         let shared = self.shared;
@@ -222,6 +246,7 @@ impl Runner<'_> {
             keeps_children: is_setup,
             owns_daemons: !shared.settings.shares_folder,
         };
+        self.record(self.folder.as_deref().filter(|_| !is_setup));
         process.run()
     }
 
@@ -246,32 +271,6 @@ impl Runner<'_> {
             notes: skipped.into_iter().chain(ended.notes.iter().cloned()).collect(),
         })
     }
-
-    /// Adds the output and the written files to a result.
-    fn pack(&self, mut outcome: Outcome, written: &Written) -> io::Result<Outcome> {
-        let (output, parcel, storage) =
-            (self.shared.path("output"), self.shared.parcel(outcome.run), self.brief.storage);
-        let Selection { files, is_too_large, notes } =
-            result::select(written, &self.shared.path("work"), &output, storage)?;
-        outcome.details.notes.extend(notes);
-        let failure = &mut outcome.end.failure;
-        *failure = failure.or(is_too_large.then_some(Cause::DiskLimit));
-        if *failure == Some(Cause::DiskLimit) && files.len() < archive::MAX_FILES {
-            note(
-                &output,
-                &format!("the task exceeded its disk limit of {}: raise it with --disk", Quantity::bytes(storage)),
-            )?;
-        }
-        outcome.archive = parcel
-            .pack(&Vec::from_iter(result::streams(&output).into_iter().chain(files)), Fidelity::Exact)
-            .or_else(|error| {
-                parcel.remove();
-                *failure = failure.or(Some(cause_of(&error)));
-                note(&output, &format!("cannot pack the files of the task: {error}"))?;
-                parcel.pack(&result::streams(&output), Fidelity::Exact)
-            })?;
-        Ok(outcome)
-    }
 }
 
 fn failed(cause: Cause) -> Ended {
@@ -284,9 +283,4 @@ fn default_variables() -> Vec<(String, String)> {
     let all = CPU_VARIABLES.map(|name| (name, cpus)).into_iter().chain([(UNBUFFERED_VARIABLE, 1)]);
     let unset = all.filter(|(name, _)| std::env::var_os(name).is_none());
     unset.map(|(name, number)| (name.to_owned(), number.to_string())).collect()
-}
-
-fn cause_of(error: &io::Error) -> Cause {
-    let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
-    if is_full { Cause::DiskLimit } else { Cause::Crashed }
 }

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use crate::{archive::Extent, folder};
+use crate::{archive::Extent, folder, sudo};
 
 /// The longest tick of the clock with which Linux stamps files.
 const TICK: Duration = Duration::from_millis(11);
@@ -184,18 +184,23 @@ fn scan(roots: &[PathBuf]) -> Tree<Stamp> {
 fn with_access(path: &Path, change: impl Fn() -> io::Result<()>) -> io::Result<bool> {
     let changed = match (change(), path.parent()) {
         (Err(error), Some(parent)) if error.kind() == io::ErrorKind::PermissionDenied => {
-            fs::set_permissions(parent, Permissions::from_mode(0o700)).and_then(|()| change()).map(|()| true)
+            make_writable(parent).and_then(|()| change()).map(|()| true)
         }
         (changed, _) => changed.map(|()| false),
     };
     changed.map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
 }
 
+fn make_writable(folder: &Path) -> io::Result<()> {
+    sudo::take(folder);
+    fs::set_permissions(folder, Permissions::from_mode(fs::metadata(folder)?.mode() | 0o700))
+}
+
 fn remove(path: &Path, keeps_folder: bool) -> io::Result<()> {
     match fs::symlink_metadata(path) {
-        Ok(found) if found.is_dir() && keeps_folder => fs::set_permissions(path, Permissions::from_mode(0o700)),
+        Ok(found) if found.is_dir() && keeps_folder => make_writable(path),
         Ok(found) if found.is_dir() => folder::remove(path),
-        Ok(_) => fs::remove_file(path),
+        Ok(_) => fs::remove_file(path).or_else(|error| sudo::remove_if_denied(path, error)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
     }
@@ -216,6 +221,10 @@ fn create(path: &Path, stamp: &Stamp, content: &Content) -> io::Result<()> {
         Content::Unsaved => return Err(io::Error::other("there is no copy of this file of the image")),
     }
     // Only root can give a file away.
-    let _ = lchown(path, Some(stamp.owner.0), Some(stamp.owner.1));
-    fs::set_permissions(path, Permissions::from_mode(stamp.mode))
+    let has_owner = lchown(path, Some(stamp.owner.0), Some(stamp.owner.1)).is_ok();
+    fs::set_permissions(path, Permissions::from_mode(stamp.mode))?;
+    if !has_owner {
+        sudo::give(path, stamp.owner);
+    }
+    Ok(())
 }

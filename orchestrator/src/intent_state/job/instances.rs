@@ -63,7 +63,7 @@ impl IntentState {
             {
                 self.slot_unstarted(context, index, &reason.clone());
             }
-            // In a sandbox such as gVisor, Linux can only kill the worker along with its task.
+            // The worker was killed along with its task, and the provider couldn't salvage a result.
             Some(Cause::OutOfMemory) if self.job.as_ref().is_some_and(super::Job::has_workers) => {
                 self.end_running(context, index, reason.cause, Vec::new());
             }

@@ -142,3 +142,25 @@ fn error_while_saving_does_not_replace_the_checkpoint() {
     customer.plan(&[1], Share::default());
     assert_eq!(customer.result().0.details.checkpoint, None);
 }
+
+#[test]
+fn task_that_was_killed_with_its_worker_is_salvaged_once() {
+    let killed = Worker::start("echo half >new; echo more >>edited; echo begun; sleep 600");
+    let (mut customer, _) = killed.connect(Brief { setup: Some("touch edited same".to_owned()), ..brief(&["."]) });
+    customer.plan(&[3], Share::default());
+    killed.wait_for_output(3);
+    // Moving the volume away leaves it as a kill would.
+    let folder = tempfile::tempdir().unwrap();
+    let settings = Settings { folder: folder.path().join("job"), ..killed.shared.settings.clone() };
+    fs::rename(&killed.shared.settings.folder, &settings.folder).unwrap();
+    customer.plan(&[], Share::default());
+    customer.report(|report| (report == Report::Progress(Progress::default())).then_some(()));
+
+    salvage::run(&settings, Some(1 << 30)).unwrap();
+    assert!(salvage::run(&settings, None).is_err());
+    let restarted = Worker::start_in(folder, String::new());
+    let (outcome, mut found) = restarted.connect(brief(&["."])).0.result();
+    assert_eq!((outcome.end.attempt.task, outcome.end.failure), (3, Some(Cause::OutOfMemory)));
+    assert!(found.remove("stderr").unwrap().contains("ran out of memory"));
+    assert_eq!(found, files(&[("stdout", "begun\n"), ("files/new", "half\n"), ("files/edited", "more\n")]));
+}
