@@ -15,6 +15,7 @@ mod defaults;
 mod forms;
 mod gpus;
 mod image_needs;
+mod local_build;
 mod networks;
 mod order;
 mod out;
@@ -42,6 +43,7 @@ pub use data::DataRules;
 pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
 pub use gpus::GpuFilters;
 pub use image_needs::{ImageNeeds, rebuild_remedy};
+pub use local_build::LocalBuild;
 pub use networks::MAX_SHARED_PORTS;
 pub use order::Condition;
 pub use out::{Out, OutKind};
@@ -323,8 +325,24 @@ impl Workload {
         }
     }
 
+    /// Returns whether it only names an image. Such a workload wants `sudo` to work, as it does with `docker run`.
+    pub(crate) const fn is_plain_image(&self) -> bool {
+        matches!(self.image, Image::Oci(_))
+    }
+
     /// Turns a single container into a pod, and returns the pod; `None` for a component.
     pub fn make_pod(&mut self) -> Option<&mut Pod> {
+        let wants_sudo = self.is_plain_image();
+        let pod = self.make_deployed_pod()?;
+        if wants_sudo {
+            pod.containers.iter_mut().for_each(|container| container.request_sudo(true));
+        }
+        Some(pod)
+    }
+
+    /// Like [`make_pod`](Self::make_pod), but leaves the request for `sudo` to the options of the Deploy. A provider would replace
+    /// a running pod if it differed from the one that an earlier version sent.
+    fn make_deployed_pod(&mut self) -> Option<&mut Pod> {
         if let Image::Oci(image) = &mut self.image {
             let variable = |(name, value)| Variable { name, value: Value::Text(value) };
             let container = Container {

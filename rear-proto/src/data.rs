@@ -47,6 +47,9 @@ pub struct DataOptions {
     pub expects_data: bool,
     /// Whether to look for newer images, even if containers from an earlier start are still there.
     pub renews_images: bool,
+    /// Whether set-user-ID programs should work in new containers. This is for workloads that only name an image, and so can't
+    /// use [`request_sudo`](crate::pod::Container::request_sudo).
+    pub wants_sudo: bool,
 }
 
 /// What a driver needs to know about a pod, besides its specification.
@@ -88,16 +91,23 @@ impl DataOptions {
     /// Reads the options from the extensions of a Deploy.
     pub fn read(extensions: &Extensions) -> Self {
         let flags = DATA_FLAGS.read(extensions).unwrap_or_default();
-        let [is_docker, resumes, expects_data, renews_images] = [1, 2, 4, 8].map(|flag| flags & flag != 0);
+        let [is_docker, resumes, expects_data, renews_images, wants_sudo] =
+            [1, 2, 4, 8, 16].map(|flag| flags & flag != 0);
         let lifetimes = if is_docker { Lifetimes::Docker } else { Lifetimes::Kubernetes };
         let allowance = ALLOWANCE.read(extensions).unwrap_or_default();
-        Self { lifetimes, allowance, resumes, expects_data, renews_images }
+        Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo }
     }
 
     /// Adds the options to the extensions of a Deploy.
     pub fn write(self, extensions: &mut Extensions) {
-        let Self { lifetimes, allowance, resumes, expects_data, renews_images } = self;
-        let flags = [(1, lifetimes == Lifetimes::Docker), (2, resumes), (4, expects_data), (8, renews_images)];
+        let Self { lifetimes, allowance, resumes, expects_data, renews_images, wants_sudo } = self;
+        let flags = [
+            (1, lifetimes == Lifetimes::Docker),
+            (2, resumes),
+            (4, expects_data),
+            (8, renews_images),
+            (16, wants_sudo),
+        ];
         let flags: u8 = flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag)).sum();
         if flags > 0 {
             DATA_FLAGS.write(extensions, &flags);
@@ -131,6 +141,7 @@ mod tests {
             (DataOptions { resumes: true, ..none }, Some((29, vec![2]))),
             (DataOptions { expects_data: true, ..none }, Some((29, vec![4]))),
             (DataOptions { renews_images: true, resumes: true, ..none }, Some((29, vec![10]))),
+            (DataOptions { wants_sudo: true, ..none }, Some((29, vec![16]))),
             (DataOptions { allowance: 7, ..none }, Some((30, vec![0, 0, 0, 0, 0, 0, 0, 7]))),
         ] {
             let mut extensions = Extensions::new();

@@ -155,7 +155,7 @@ impl Component {
     /// Returns a replica as a pod that admits all ports. Its host name is that of the replica, since its programs announce it.
     fn open_replica(&self, number: u16) -> Workload {
         let mut workload = self.workload.clone();
-        if let Some(pod) = workload.make_pod() {
+        if let Some(pod) = workload.make_deployed_pod() {
             pod.all_ports = true;
             pod.hostname.get_or_insert_with(|| self.replica_name(number));
         }

@@ -172,7 +172,7 @@ impl Component {
     /// Returns the command of its tasks, with its placeholders, and without the parts that the image adds.
     pub fn command(&self) -> Vec<String> {
         let mut workload = self.workload.clone();
-        let Some(pod) = workload.make_pod() else { return workload.args };
+        let Some(pod) = workload.make_deployed_pod() else { return workload.args };
         let words = pod.containers.iter().take(1).flat_map(|it| it.command.iter().chain(&it.args));
         words.map(|word| word.replace("$$", "$")).collect()
     }
@@ -227,7 +227,7 @@ impl Component {
         // The worker limits the time of each task.
         let mut workload = Workload { wall: None, ..self.workload.clone() };
         let size = workload.resources.storage.to_units();
-        let Some(pod) = workload.make_pod() else { return workload };
+        let Some(pod) = workload.make_deployed_pod() else { return workload };
         // A slot closes when nobody needs its task any more.
         pod.grace_seconds = Some(0);
         let input = worker.input.clone().map(|reference| (INPUT_FOLDER, VolumeSource::Library { reference }));
@@ -265,7 +265,7 @@ impl Component {
         let variables = variables.map(|(name, number)| (name.to_owned(), number.to_string()));
         let fill = |text: &mut String| *text = text.replace(NUMBER_PLACEHOLDER, &task.to_string());
         workload.args.iter_mut().for_each(fill);
-        match workload.make_pod() {
+        match workload.make_deployed_pod() {
             None => workload.env.extend(variables),
             Some(pod) => {
                 pod.hostname = pod.hostname.take().or_else(|| tasks.indexed.then(|| stem.clone()));

@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
+    intent::Intent,
     view::Obstacle,
 };
 
@@ -94,10 +95,11 @@ impl Replica {
     }
 
     /// Returns the options of its Deploy.
-    pub(super) fn options(&self) -> DataOptions {
+    pub(super) fn options(&self, intent: &Intent) -> DataOptions {
         let mut options = self.rules.options();
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
         options.renews_images = self.renews_images;
+        options.wants_sudo = intent.component(&self.component).is_some_and(|it| it.workload.is_plain_image());
         options
     }
 

@@ -137,6 +137,7 @@ impl IntentState {
             replica: replica.workload.name.clone(),
             selector: self.intent.selector(&replica.component, &replica.workload),
             ceiling: self.ceiling(index),
+            local_build: self.local_build(index),
         })
     }
 
@@ -258,7 +259,7 @@ impl IntentState {
             request,
             on: place.on,
             workload,
-            options: replica.options(),
+            options: replica.options(&self.intent),
         }));
         self.is_dirty |= replica.data.as_mut().is_some_and(|data| std::mem::take(&mut data.is_claimed));
         // A job from before a restart has run since then at most, which decides how long it waits for its provider.

@@ -189,7 +189,7 @@ impl IntentState {
         let again = ToVfabric::Deploy {
             request,
             on: place.on,
-            options: replica.options(),
+            options: replica.options(&self.intent),
             workload: Box::new(replica.workload.clone()),
         };
         replica.state = State::Deployed { request, place, run };

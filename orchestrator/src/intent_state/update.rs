@@ -317,7 +317,7 @@ impl IntentState {
             if std::mem::replace(&mut replica.rules, rules) != rules
                 && let State::Deployed { request, place, .. } = &replica.state
             {
-                let (workload, options) = (Box::new(replica.workload.clone()), replica.options());
+                let (workload, options) = (Box::new(replica.workload.clone()), replica.options(&self.intent));
                 context.emit(Effect::Vfabric(ToVfabric::Deploy { request: *request, on: place.on, workload, options }));
                 self.changed = true;
             }

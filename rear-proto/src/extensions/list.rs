@@ -178,7 +178,7 @@ extensions! {
         WANTED: () = 28, FLAG;
         /// In Deploy, one byte of flags. 1: an image's `VOLUME` is persistent, and an unchanged container keeps its own files. 2: run
         /// again after a stop by the provider, even with `restart: never`. 4: don't start without the volumes of an earlier run.
-        /// 8: look for newer images, even if stopped containers are there.
+        /// 8: look for newer images, even if stopped containers are there. 16: allow `sudo` in new containers.
         DATA_FLAGS: u8 = 29, encoded();
         /// In Deploy: the bytes that the workload may write beyond its reserved storage, 8 bytes, big-endian.
         ALLOWANCE: u64 = 30, U64_BIG_ENDIAN;

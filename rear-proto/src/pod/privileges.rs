@@ -8,8 +8,6 @@ use super::Container;
 const ALL: &str = "ALL";
 /// Among the dropped capabilities, this disables set-user-ID programs.
 const NEW_PRIVILEGES: &str = "NEW_PRIVILEGES";
-/// The name of the container of a workload that only names an image, and so can't state a wish.
-const PLAIN: &str = "main";
 
 impl Container {
     /// The capability that sshd needs for a login with a terminal. With Docker and Podman, a container has it unless it drops it.
@@ -24,10 +22,10 @@ impl Container {
         }
     }
 
-    /// Returns whether set-user-ID programs should work. Earlier versions don't pass on that a file forbids them, so the
-    /// containers of manifests and compose files must ask.
+    /// Returns whether set-user-ID programs should work. Earlier versions don't pass on that a file forbids them, so a
+    /// container must ask.
     pub fn wants_sudo(&self) -> bool {
-        !self.is_restricted() && (self.name == PLAIN || self.add_capabilities.iter().any(|name| name == ALL))
+        !self.is_restricted() && self.add_capabilities.iter().any(|name| name == ALL)
     }
 
     /// Returns whether it keeps [`AUDIT_WRITE`](Self::AUDIT_WRITE).
@@ -45,5 +43,18 @@ impl Container {
 
     const fn is_restricted(&self) -> bool {
         self.non_root || !self.drop_capabilities.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_is_not_a_request_for_sudo() {
+        let mut container = Container { name: "main".to_owned(), ..Container::default() };
+        assert!(!container.wants_sudo());
+        container.request_sudo(true);
+        assert!(container.wants_sudo());
     }
 }

@@ -186,7 +186,7 @@ impl Engine {
             && mounts.iter().all(|mount| Path::new(&mount.path) != Path::new("/dev/shm"));
         let groups = spec.pod.fs_group.iter().chain(&spec.pod.groups).map(ToString::to_string);
         let device_groups = devices::groups(self, gpus).await;
-        let has_sudo = self.allows_sudo.load(Ordering::Relaxed) && container.wants_sudo();
+        let has_sudo = self.allows_sudo.load(Ordering::Relaxed) && (options.wants_sudo || container.wants_sudo());
         let mut capabilities = capabilities(container);
         capabilities.extend(container.wants_audit_write().then(|| Container::AUDIT_WRITE.to_owned()));
         let host = HostConfig {

@@ -82,7 +82,10 @@ pub trait Driver: Send + Sync {
 
     /// Accepts a pod with options. By default, a driver refuses those that it would have to act on.
     async fn start_pod_with(&self, pod: PodSpec, options: PodOptions) -> Result<(), StartError> {
-        if options.data != DataOptions::default() || !options.volumes.is_empty() {
+        let mut required = options.data;
+        // A provider is free to withhold this.
+        required.wants_sudo = false;
+        if required != DataOptions::default() || !options.volumes.is_empty() {
             return Err(StartError::Invalid("this node has no container engine that keeps data".to_owned()));
         }
         self.start_pod(pod).await

@@ -126,10 +126,27 @@ fn workload_with_data_stays_when_its_udp_port_is_demanded() {
 }
 
 #[test]
+fn plain_image_requests_sudo_but_a_pod_with_the_same_container_does_not() {
+    let requests_sudo = |intent| {
+        let mut harness = Harness::new();
+        harness.submit_intent(intent);
+        data::options(&data::place(&mut harness, 1, 5)).wants_sudo
+    };
+    let mut intent = containers(&[("web", 1)]);
+    assert!(requests_sudo(intent.clone()));
+
+    let container = &mut intent.workloads[0].workload.make_pod().unwrap().containers[0];
+    assert!(container.wants_sudo());
+    *container = container.clone().without_privilege_requests();
+    assert!(!requests_sudo(intent));
+}
+
+#[test]
 fn request_for_sudo_only_changes_a_container_that_was_stored_with_another_one() {
     let requesting = |wish: Option<bool>| {
         let mut intent = database().0;
         let container = &mut intent.workloads[0].workload.make_pod().unwrap().containers[0];
+        *container = container.clone().without_privilege_requests();
         wish.into_iter().for_each(|is_wanted| container.request_sudo(is_wanted));
         intent
     };
