@@ -20,6 +20,7 @@ mod moving;
 mod notes;
 mod order;
 mod persistence;
+mod pinned;
 mod placing;
 mod pulls;
 mod replica;

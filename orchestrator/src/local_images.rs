@@ -9,7 +9,7 @@ use rear_proto::{
 
 use crate::{
     Manager,
-    intent::{Component, Image, Intent, Workload},
+    intent::{Component, Image, Intent, LocalBuild, Workload},
     selector::selector,
     survey::{Offer, Provider},
 };
@@ -38,7 +38,7 @@ pub enum Source<'a> {
 pub enum Route {
     /// Providers look up the name themselves.
     Name,
-    /// Only this node can use the image, so its engine's copy is enough.
+    /// Only this node can use the image, so the workload is pinned to the [`LocalBuild`] in its engine.
     OwnEngine,
     Library,
 }
@@ -114,26 +114,52 @@ impl Intent {
         self.users_of_image(|name| name.starts_with(&format!("{REGISTRY}/{IMPORTED}"))).next().is_some()
     }
 
+    /// Returns the route that the user's `image` took when this intent was submitted.
+    fn route_of(&self, image: &str) -> Option<Route> {
+        let imported = format!("{REGISTRY}/{IMPORTED}{}@", library_name(image).0);
+        let references: Vec<_> = self.all_workloads().flat_map(|it| it.image.references()).collect();
+        if references
+            .iter()
+            .copied()
+            .filter_map(LocalBuild::parse)
+            .any(|it| library_name(&it.name) == library_name(image))
+        {
+            Some(Route::OwnEngine)
+        } else if references.contains(&image) {
+            Some(Route::Name)
+        } else {
+            references.iter().any(|name| name.starts_with(&imported)).then_some(Route::Library)
+        }
+    }
+
     fn users_of_image(&self, is_it: impl Fn(&str) -> bool) -> impl Iterator<Item = &Workload> {
         self.all_workloads().filter(move |workload| workload.image.references().into_iter().any(&is_it))
     }
 }
 
 impl Manager {
-    /// Returns the route that an update must keep, so that providers that come and go don't change a running application.
-    pub fn current_route(&self, id: &IntentId, update: &Intent, image: &str, now: Time) -> Option<Route> {
-        let state = self.known_intent(id)?;
+    /// Returns the route by which a live intent gets an image.
+    pub fn current_route(&self, id: &IntentId, image: &str) -> Option<Route> {
+        self.known_intent(id)?.intent().route_of(image)
+    }
+
+    /// Returns the route for an update, given the `fresh` one that a new intent would get. Providers that come and go don't change a
+    /// running application.
+    pub fn updated_route(&self, id: &IntentId, update: &Intent, image: &str, fresh: Route, now: Time) -> Route {
+        let Some((state, current)) = self.known_intent(id).zip(self.current_route(id, image)) else { return fresh };
         let live = state.intent();
-        let imported = format!("{REGISTRY}/{IMPORTED}{}@", library_name(image).0);
-        if live.users_of_image(|name| name == image).next().is_none() {
-            return live.users_of_image(|name| name.starts_with(&imported)).next().map(|_| Route::Library);
-        }
         // An image in this node's engine is of no use to the replicas that a larger application places elsewhere.
         let size = |it: &Component| (it.replicas, it.workload.resources);
-        let may_outgrow = live.users_of_image(|name| name == image).any(|it| it.images.is_some())
-            && !live.workloads.iter().map(size).eq(update.workloads.iter().map(size));
+        let is_in_engine =
+            current == Route::OwnEngine || live.users_of_image(|name| name == image).any(|it| it.images.is_some());
+        let may_outgrow = is_in_engine && !live.workloads.iter().map(size).eq(update.workloads.iter().map(size));
         // If it has never been placed, the missing image may be the reason.
-        (state.remaining_wait(now).is_none() && live.place == update.place && !may_outgrow).then_some(Route::Name)
+        let is_unplaced = state.remaining_wait(now).is_some();
+        match fresh {
+            Route::Library if is_unplaced || may_outgrow || live.place != update.place => fresh,
+            Route::OwnEngine if is_unplaced && current == Route::Name => fresh,
+            Route::Library | Route::OwnEngine | Route::Name => current,
+        }
     }
 }
 

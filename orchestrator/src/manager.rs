@@ -376,6 +376,13 @@ impl Manager {
         }
         match message {
             ToOrchestrator::LookedUp { request, local } => {
+                if local.is_none()
+                    && let Some(owner) = self.requests.owner(request)
+                    && let Some(refusal) =
+                        self.intents.get(&owner.intent).and_then(|it| it.refusal_to_leave(owner.replica))
+                {
+                    return self.handle_message(cx, ToOrchestrator::Failed { request, refusal });
+                }
                 self.with_replica(cx, request, |state, context, index| state.looked_up(context, index, request, local));
             }
             ToOrchestrator::Held { request } => {

@@ -189,6 +189,8 @@ pub struct Repair {
     pub time: Option<Span>,
     /// The storage of each slot, including the input.
     pub storage: Option<Quantity>,
+    /// A bundle with new registry logins, and whether other nodes may get them.
+    pub logins: Option<(kernel::Digest, bool)>,
 }
 
 /// The state of the transfers between this node and a worker.

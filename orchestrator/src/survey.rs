@@ -12,7 +12,7 @@ use rear_proto::{
     tasks::{WORKERS, WORKERS_2},
 };
 
-use crate::intent::{Intent, rebuild_remedy};
+use crate::intent::{Intent, LocalBuild, rebuild_remedy};
 
 /// The most providers that an explanation names, so that it stays readable.
 const MAX_NAMED: usize = 3;
@@ -21,6 +21,7 @@ const MAX_NAMED: usize = 3;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Provider {
     pub name: String,
+    pub is_this_node: bool,
     pub access: Access,
     /// The limit of each zone that it lends to this domain.
     pub limits: Vec<Resources>,
@@ -58,6 +59,7 @@ pub struct Offer {
 pub struct Diagnosis {
     named: Vec<(String, Obstacle)>,
     unnamed: usize,
+    local_build: Option<LocalBuild>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -179,12 +181,13 @@ impl Diagnosis {
     /// Returns `None` if a provider has capacity for the job, or there are no providers.
     pub fn of(intent: &Intent, providers: &[Provider]) -> Option<Self> {
         let selector = slot_selector(intent)?;
-        let all = providers.iter().map(|provider| Some((provider.name.clone(), provider.obstacle(&selector)?)));
+        let all =
+            eligible(intent, providers).map(|provider| Some((provider.name.clone(), provider.obstacle(&selector)?)));
         let mut named: Vec<_> = all.collect::<Option<_>>()?;
         named.sort_by_key(|(_, obstacle)| obstacle.rank());
         let unnamed = named.len().saturating_sub(MAX_NAMED);
         named.truncate(MAX_NAMED);
-        (!named.is_empty()).then_some(Self { named, unnamed })
+        (!named.is_empty()).then_some(Self { named, unnamed, local_build: local_build(intent) })
     }
 
     /// Returns whether waiting won't help unless somebody changes the job or a provider.
@@ -198,7 +201,11 @@ impl fmt::Display for Diagnosis {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let named = self.named.iter().map(|(name, obstacle)| obstacle.sentence(name));
         let others = (self.unnamed > 0).then(|| format!("{} more can't take it either", self.unnamed));
-        f.write_str(&named.chain(others).collect::<Vec<_>>().join("; "))
+        let obstacles = named.chain(others).collect::<Vec<_>>().join("; ");
+        match &self.local_build {
+            Some(build) => f.write_str(&build.explain(obstacles)),
+            None => f.write_str(&obstacles),
+        }
     }
 }
 
@@ -209,12 +216,22 @@ pub const WITHOUT_WORKER: &str = "no suitable provider has Docker or Podman, so 
 /// Returns the job without its worker, if it needs none and only providers without workers, such as clusters, suit it.
 pub fn without_worker(intent: &Intent, providers: &[Provider]) -> Option<Intent> {
     let has_offer = |intent: &Intent| {
-        let mut offers = providers.iter().flat_map(|provider| &provider.offers);
+        let mut offers = eligible(intent, providers).flat_map(|provider| &provider.offers);
         slot_selector(intent).is_some_and(|selector| offers.any(|offer| offer.mismatch(&selector).is_none()))
     };
     let mut plain = (intent.can_do_without_worker() && !has_offer(intent)).then(|| intent.clone())?;
     plain.drop_worker();
     Some(plain).filter(has_offer)
+}
+
+fn local_build(intent: &Intent) -> Option<LocalBuild> {
+    intent.local_build(&intent.job()?.0.workload.name)
+}
+
+/// Returns the providers that can get the images of a job.
+fn eligible<'a>(intent: &Intent, providers: &'a [Provider]) -> impl Iterator<Item = &'a Provider> {
+    let is_pinned = local_build(intent).is_some();
+    providers.iter().filter(move |provider| provider.is_this_node || !is_pinned)
 }
 
 fn slot_selector(intent: &Intent) -> Option<Selector> {

@@ -155,6 +155,10 @@ pub struct TasksView {
     pub sources: Vec<String>,
     /// Whether it runs a copy of one of the user's local images.
     pub has_imported_image: bool,
+    /// The references of its container images.
+    pub images: Vec<String>,
+    /// Whether other nodes may get its registry logins.
+    pub shares_logins: bool,
     /// Whether its tasks share a container whose folders should be reset between them.
     pub resets_folder: bool,
 }
@@ -277,6 +281,8 @@ pub struct Need {
     pub selector: Selector,
     /// The highest price.
     pub ceiling: Option<Rate>,
+    /// An image that restricts it to this node.
+    pub local_build: Option<crate::intent::LocalBuild>,
 }
 
 /// A replica whose program runs.

@@ -13,7 +13,7 @@ use daemon_host::clock::Stopwatch;
 use daemon_http::{body::Path, problem::Problem};
 use discovery::messages::{Discovered, Why};
 use kernel::{DomainKey, IntentId, NodeId, Time};
-use orchestrator::{IntentView, Need, Phase};
+use orchestrator::{IntentView, Need, Phase, intent::LocalBuild};
 use rear_proto::{
     Code, Flavour, Selector,
     local::Candidate,
@@ -61,22 +61,23 @@ async fn explain_now(state: &State, id: IntentId) -> Answer<Explanation> {
         Some((orchestrator.intent(&id)?, orchestrator.needs(&id), orchestrator.wait(&id, now)))
     };
     let (view, needs, wait) = state.0.agent.read(read).await?.ok_or_else(|| unknown(&id))?;
-    let mut groups = Vec::<(Selector, Vec<String>)>::new();
-    for Need { replica, mut selector, ceiling } in needs {
+    let mut groups = Vec::<(Selector, Option<LocalBuild>, Vec<String>)>::new();
+    for Need { replica, mut selector, ceiling, local_build } in needs {
         // Other nodes don't learn the highest price, so only this node checks it.
         selector.filters.extend(ceiling.map(|ceiling| Filter::Price(Bounds::AtMost(ceiling))));
-        match groups.iter_mut().find(|(known, _)| *known == selector) {
-            Some((_, replicas)) => replicas.push(replica),
-            None => groups.push((selector, vec![replica])),
+        match groups.iter_mut().find(|(known, build, _)| *known == selector && *build == local_build) {
+            Some((.., replicas)) => replicas.push(replica),
+            None => groups.push((selector, local_build, vec![replica])),
         }
     }
     let mut workloads = Vec::new();
-    for (selector, replicas) in groups.into_iter().take(MAX_SEARCHES) {
+    for (selector, local_build, replicas) in groups.into_iter().take(MAX_SEARCHES) {
         let placed = view.workloads.iter().filter(|workload| replicas.contains(&workload.name));
         let nodes = placed.clone().filter_map(|workload| workload.node).collect();
         let contracts = placed.filter_map(|workload| workload.contract).collect();
         let paths = paths::of(state, contracts).await?;
-        workloads.push(ExplainedWorkload { paths, ..workload(state, selector, replicas, nodes, &view).await? });
+        let explained = workload(state, selector, local_build, replicas, nodes, &view).await?;
+        workloads.push(ExplainedWorkload { paths, ..explained });
     }
     let position = state.0.agent.read(move |managers, _| managers.orchestrator.positions().remove(&id)).await?;
     let lacks_offer = view.tasks.is_some() && view.refusal() == Some(Code::Unavailable);
@@ -101,6 +102,7 @@ fn unknown(id: &IntentId) -> Problem {
 async fn workload(
     state: &State,
     selector: Selector,
+    local_build: Option<LocalBuild>,
     replicas: Vec<String>,
     nodes: Vec<NodeId>,
     intent: &IntentView,
@@ -134,8 +136,11 @@ async fn workload(
         (managers.rear.rank(&wanted, matching), own, neighbours)
     };
     let (mut ranked, own, neighbours) = state.0.agent.read(read).await?;
+    let has_image = |node| local_build.is_none() || neighbours.own.is_some_and(|(me, _)| me == node);
     // This node still knows the offers of nodes that have just gone.
-    let is_there = |offer: &Candidate| !neighbours.lost.contains(&offer.flavour.provider.node);
+    let is_there = |offer: &Candidate| {
+        !neighbours.lost.contains(&offer.flavour.provider.node) && has_image(offer.flavour.provider.node)
+    };
     ranked.retain(|it| is_there(&it.candidate));
     let excluded = ruled_out.into_iter().filter(|(_, why)| matches!(why, Why::Mismatch(_)));
     let all = candidates.into_iter().chain(excluded.map(|(candidate, _)| candidate)).filter(is_there);
@@ -163,6 +168,7 @@ async fn workload(
         _ if replica_count.waiting == 0 || has_ended && !has_given_up => Vec::new(),
         capacity if capacity >= replica_count.waiting && has_given_up => vec![remedies::again()],
         capacity if capacity >= replica_count.waiting => refused.into_iter().collect(),
+        _ if local_build.is_some() => local_build.iter().map(LocalBuild::remedy).collect(),
         capacity => {
             let found = remedies::find(&selector, &offers, replica_count, capacity, neighbours.partners);
             refused.into_iter().chain(lost).chain(found).collect()

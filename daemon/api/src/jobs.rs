@@ -39,8 +39,8 @@ use super::{
 /// How long a request waits for a check of the results, which a full disk or many modified archives can delay.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(20);
 /// The note for results of workers that don't undo the changes of a task.
-const OLD_WORKER: &str = "warning: a provider runs Tombolo 0.3, so its tasks may have seen each other's files; ask its \
-                          owner to upgrade, or choose another provider with --where";
+const OLD_WORKER: &str = "warning: some tasks ran under Tombolo 0.3, so they may have seen each other's files; if that \
+                          matters, run the job again on providers with 0.4 or later";
 
 fn jobs(state: &State) -> Result<&Jobs, Problem> {
     state.0.surroundings.as_ref().map(|it| &it.jobs).ok_or_else(|| Problem::not_found("this node stores no results"))
@@ -93,7 +93,7 @@ impl Input for Changes {
 pub(crate) async fn retry(
     Extract(state): Extract<State>,
     Path(id): Path<String>,
-    Changes(RetryBody { input, memory, time, storage, from_start }): Changes,
+    Changes(RetryBody { input, memory, time, storage, from_start, logins, shares_logins }): Changes,
 ) -> Answer<Submitted> {
     let id = resolve::intent(&state, &id).await?;
     if let Ok(jobs) = jobs(&state) {
@@ -103,7 +103,8 @@ pub(crate) async fn retry(
         return Err(Refusal::new(Code::Closed, "a running job can't start over: run 'tombolo job stop' first").into());
     }
     let input = retry_input(&state, id, input).await?;
-    state.0.agent.command(Command::Control(id, Control::RetryTasks(Repair { input, memory, time, storage }))).await?;
+    let repair = Repair { input, memory, time, storage, logins: logins.map(|bundle| (bundle, shares_logins)) };
+    state.0.agent.command(Command::Control(id, Control::RetryTasks(repair))).await?;
     // A refused retry must keep them. No slot reads them before its container has started.
     if from_start {
         let removed = jobs(&state)?.checkpoints(id).values().try_for_each(std::fs::remove_file);

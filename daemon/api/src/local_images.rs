@@ -1,11 +1,15 @@
-//! `POST /v1/local-images`: tells a client which of its images to import before it submits an intent.
+//! `POST /v1/local-images`: tells a client which of its images to import or pin before it submits an intent.
+
+use std::collections::BTreeMap;
 
 use agent::Managers;
 use axum::extract::State as Extract;
 use daemon_http::body::Json;
 use daemon_views::survey::others;
+use kernel::Digest;
 use orchestrator::{
     Destination,
+    intent::LocalBuild,
     local_images::{Route, route},
 };
 
@@ -23,32 +27,44 @@ pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<LocalI
     let available: Vec<_> = present.keys().cloned().chain(buildable).collect();
     let all = if available.is_empty() { Vec::new() } else { survey::take(&state).await? };
     let decide = move |managers: &Managers, now| {
-        let (orchestrator, others) = (&managers.orchestrator, others(managers, now));
+        let orchestrator = &managers.orchestrator;
+        let others = others(managers, now);
         let destination = match &names {
             Some(names) => orchestrator.destination(&intent, names),
             None => orchestrator.named(&intent.name),
         };
-        let current = |image: &str| match &destination {
-            Destination::Live(id, _) if replace => orchestrator.current_route(id, &intent, image, now),
+        let live = match destination {
+            Destination::Live(id, _) if replace => Some(id),
             Destination::Live(..) | Destination::New(_) => None,
         };
-        let chosen = |image: String| (current(&image).unwrap_or_else(|| route(&intent, &image, &all, &others)), image);
-        let missing = missing.into_iter().filter_map(|image| Some((current(&image)?, image)));
+        let chosen = |image: String| {
+            let fresh = route(&intent, &image, &all, &others);
+            (live.map_or(fresh, |id| orchestrator.updated_route(&id, &intent, &image, fresh, now)), image)
+        };
+        let missing =
+            missing.into_iter().filter_map(|image| Some((orchestrator.current_route(&live?, &image)?, image)));
         available.into_iter().map(chosen).chain(missing).collect::<Vec<_>>()
     };
     let mut import = Vec::new();
+    let mut pinned = BTreeMap::new();
     for (route, image) in state.0.agent.read(decide).await? {
-        let is_needed = match route {
-            Route::Name => false,
-            // The client may use a different engine than the node.
-            Route::OwnEngine => {
-                let own = posted_intent::image_ids(vec![image.clone()]).await.unwrap_or_default();
-                // Podman's command line omits `sha256:`.
-                !own.first().zip(present.get(&image)).is_some_and(|(own, id)| own.ends_with(id))
-            }
-            Route::Library => true,
-        };
-        import.extend(is_needed.then_some(image));
+        match route {
+            Route::Name => {}
+            Route::OwnEngine => match own_build(&state, &image, &present).await {
+                Some(build) => pinned.extend([(image, build.to_string())]),
+                None => import.push(image),
+            },
+            Route::Library => import.push(image),
+        }
     }
-    Ok(axum::Json(LocalImages { import }))
+    Ok(axum::Json(LocalImages { import, pinned }))
+}
+
+/// Returns the client's build of an image if this node has it, too. The node may use another engine, or a cluster.
+async fn own_build(state: &State, name: &str, present: &BTreeMap<String, String>) -> Option<LocalBuild> {
+    // Podman's command line omits `sha256:`.
+    let id: Digest = present.get(name)?.trim_start_matches("sha256:").parse().ok()?;
+    let has_engine = state.0.agent.read(|managers, _| managers.rear.engine().is_some()).await.ok()?;
+    let has_build = has_engine && posted_intent::image_ids(vec![format!("sha256:{id}")]).await.is_some();
+    has_build.then(|| LocalBuild { name: name.to_owned(), id })
 }

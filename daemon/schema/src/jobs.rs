@@ -38,6 +38,12 @@ pub struct Tasks {
     /// Whether it runs an imported copy of a local image; left out if not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
+    /// The references of its container images; left out if it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<String>,
+    /// Whether other nodes get its registry logins; left out if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub shares_logins: bool,
 }
 
 /// A task that runs.
@@ -163,6 +169,12 @@ pub struct RetryBody {
     /// Whether to delete the checkpoints, so that the tasks start over. The job must have ended.
     #[serde(default, rename = "fromStart")]
     pub from_start: bool,
+    /// The digest of new registry logins, from `POST /v1/bundles`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub logins: Option<Digest>,
+    /// Whether other nodes may get the new logins.
+    #[serde(default, rename = "sharesLogins", skip_serializing_if = "std::ops::Not::not")]
+    pub shares_logins: bool,
 }
 
 /// A tar archive with `stdout`, `stderr` and the folder `files`. It comes from a provider, so validate each path before

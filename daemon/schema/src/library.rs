@@ -87,10 +87,13 @@ pub struct LocalImagesBody {
 }
 
 /// The response to `POST /v1/local-images`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LocalImages {
-    /// The images to import into the library. A missing one is listed if the live intent runs an imported copy of it.
+    /// The images to import into the library. A missing one is listed if the live intent runs a local image of that name.
     pub import: Vec<String>,
+    /// The images that only this node will run, each with the reference that pins its present build.
+    #[serde(default)]
+    pub pinned: std::collections::BTreeMap<String, String>,
 }
 
 /// The body of `POST /v1/library/check`.

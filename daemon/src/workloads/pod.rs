@@ -1,6 +1,7 @@
 //! Converts workloads to the specifications of their drivers, within the limits and permissions of this node.
 
 use kernel::{Quantity, Resources, Span};
+use orchestrator::intent::LocalBuild;
 use rear_proto::{
     Refusal, gpu,
     library::Reference,
@@ -89,6 +90,9 @@ pub(crate) fn pod(
     pod.all_containers().try_for_each(|container| check_image(&container.image, abroad, policy))?;
     for container in pod.init_containers.iter_mut().chain(&mut pod.containers) {
         container.env.insert(0, Variable { name: NODE_VARIABLE.to_owned(), value: Value::NodeName });
+        if let Some(build) = LocalBuild::parse(&container.image) {
+            container.image = format!("sha256:{}", build.id);
+        }
     }
     let reach = permitted_hosts(&reach, &policy.reach);
     if let Some(entry) = reach.iter().find(|entry| !is_host_name(entry)) {
@@ -135,6 +139,9 @@ fn check_image(image: &str, abroad: bool, policy: &Policy) -> Result<(), String>
         let missing =
             || format!("{image} needs a digest: submit the intent with a version that finds it in the library");
         return reference.manifest().map(drop).ok_or_else(missing);
+    }
+    if let Some(build) = LocalBuild::parse(image).filter(|_| abroad) {
+        return Err(format!("only your own node has the local image {}: {}", build.name, build.remedy()));
     }
     let registry = registry_of(image);
     let is_allowed = || policy.registries.iter().any(|allowed| allowed == registry);

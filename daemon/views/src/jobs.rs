@@ -42,6 +42,8 @@ pub(crate) fn tasks(view: &TasksView) -> schema::Tasks {
         input,
         sources,
         imported: view.has_imported_image,
+        images: view.images.clone(),
+        shares_logins: view.shares_logins,
         out: out.iter().map(ToString::to_string).collect(),
         out_files: files.into_iter().map(|file| file.path).collect(),
     }

@@ -68,7 +68,13 @@ fn this_node(managers: &Managers) -> Option<Provider> {
     let offers: Vec<_> = managers.rear.flavours().filter(runs_workloads).map(offer).collect();
     let access = if managers.rear.is_draining() { Access::Draining } else { Access::Open };
     let is_provider = !offers.is_empty() || access == Access::Draining;
-    is_provider.then(|| Provider { name: "this node".to_owned(), access, limits: Vec::new(), offers })
+    is_provider.then(|| Provider {
+        name: "this node".to_owned(),
+        is_this_node: true,
+        access,
+        limits: Vec::new(),
+        offers,
+    })
 }
 
 fn partner(managers: &Managers, view: PartnerView) -> Provider {
@@ -85,7 +91,7 @@ fn partner(managers: &Managers, view: PartnerView) -> Provider {
     } else {
         Access::Open
     };
-    Provider { name: view.name, access, limits, offers: Vec::new() }
+    Provider { name: view.name, is_this_node: false, access, limits, offers: Vec::new() }
 }
 
 /// Returns this domain's limits at a partner, by zone.

@@ -250,6 +250,11 @@ impl Client {
         Ok(response.status().is_success())
     }
 
+    /// Returns whether the daemon is older than 0.4, which added the engine to its status.
+    pub(crate) async fn predates_0_4(&self) -> anyhow::Result<bool> {
+        Ok(self.get("/v1/status").await?.pointer("/0/engine").is_none())
+    }
+
     /// Learns the names of nodes, for tables and stories. Earlier daemons know none. Supernodes of partners are called like their
     /// domain.
     pub(crate) async fn learn_names(&self) {

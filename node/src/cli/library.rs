@@ -283,6 +283,7 @@ async fn import(global: &Global, client: &Client, image: &str, revision: Option<
     let default = || name.map(library_name).and_then(|(item, tag)| format!("{item}:{tag}").parse().ok());
     let revision =
         revision.or_else(default).context("the image needs a name in the library: add `--as ITEM:REVISION`")?;
+    anyhow::ensure!(!client.predates_0_4().await?, local_images::older_daemon(global));
     let imported = local_images::import(client, input, &revision.item, &revision.revision).await;
     imported.with_context(|| format!("cannot import {image}"))?;
     let done = serde_json::to_value(Done { done: true, reason: None, note: None })?;

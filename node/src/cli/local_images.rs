@@ -1,4 +1,4 @@
-//! Replaces the local images in an intent with copies in the node's library.
+//! Replaces the local images in an intent with copies in the node's library, or pins them to the node's engine.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -13,14 +13,14 @@ mod import;
 mod oci;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use compose::Build;
-use daemon::api::schema::{ApiError, LocalImages, LocalImagesBody};
+use daemon::api::schema::{LocalImages, LocalImagesBody};
 use kernel::Digest;
 use orchestrator::{
     intent::Intent,
@@ -31,9 +31,11 @@ use rear_proto::library::REGISTRY;
 use self::engine::Engine;
 pub(super) use self::import::{Input, import};
 use super::{
+    Global,
     cells::{Cell as _, size},
     client::Client,
     response::read,
+    system::restart_command,
     terminal,
 };
 
@@ -125,8 +127,17 @@ impl Plan {
     }
 
     /// Builds and imports the images that providers need, and makes the intent refer to the copies.
-    pub(super) async fn apply(self, client: &Client, intent: &mut Intent, replaces: Replaces) -> anyhow::Result<()> {
-        let needed = self.ask(client, intent, replaces).await?;
+    pub(super) async fn apply(
+        self,
+        global: &Global,
+        client: &Client,
+        intent: &mut Intent,
+        replaces: Replaces,
+    ) -> anyhow::Result<()> {
+        if !self.images.is_empty() && client.predates_0_4().await? {
+            return self.keep_names(global);
+        }
+        let LocalImages { import: needed, pinned } = self.ask(client, intent, replaces).await?;
         let built = self.build(&needed).await?;
         let mut references = BTreeMap::new();
         let mut imported = BTreeMap::new();
@@ -159,14 +170,41 @@ impl Plan {
             references.insert(name, format!("{REGISTRY}/{}@sha256:{digest}", target.0));
             imported.insert(target, digest);
         }
-        for (name, _) in intent.image_names_mut() {
-            references.get(name).inspect(|reference| name.clone_from(reference));
+        for name in pinned.keys() {
+            terminal::eprint_line(&format!(
+                "note: this build of your local image {0} will only run on this node; to allow other nodes, write \
+                 docker-daemon:{0}",
+                name.cell()
+            ));
+        }
+        for (name, is_always_pulled) in intent.image_names_mut() {
+            let pinned = pinned.get(name).filter(|_| !is_always_pulled);
+            references.get(name).or(pinned).inspect(|reference| name.clone_from(reference));
+        }
+        Ok(())
+    }
+
+    /// Leaves all names to the providers, for a daemon without local images. Fails if an image can only come from this machine.
+    fn keep_names(&self, global: &Global) -> anyhow::Result<()> {
+        let why = older_daemon(global);
+        ensure!(self.builds.iter().all(|build| build.is_optional), why);
+        for (name, local) in &self.images {
+            match local {
+                Local::Archive(_) | Local::Requested(_) => bail!(why),
+                Local::Present(_) | Local::Built(_) => {
+                    terminal::eprint_line(&format!(
+                        "note: providers will look up {} themselves, because {why}",
+                        name.cell()
+                    ));
+                }
+                Local::Missing => {}
+            }
         }
         Ok(())
     }
 
     /// Asks the node which of the ambiguous names must mean local images.
-    async fn ask(&self, client: &Client, intent: &Intent, replaces: Replaces) -> anyhow::Result<BTreeSet<String>> {
+    async fn ask(&self, client: &Client, intent: &Intent, replaces: Replaces) -> anyhow::Result<LocalImages> {
         let (replace, names) = match replaces {
             Replaces::Nothing => (false, None),
             Replaces::SameName => (true, None),
@@ -179,20 +217,14 @@ impl Plan {
         let missing: Vec<_> = missing.map(|(name, _)| name.clone()).collect();
         let buildable: Vec<_> = self.builds.iter().filter(|it| it.is_optional).map(|it| it.image.clone()).collect();
         if present.is_empty() && buildable.is_empty() && missing.is_empty() {
-            return Ok(BTreeSet::new());
+            return Ok(LocalImages::default());
         }
         let body =
             LocalImagesBody { intent: serde_json::to_value(intent)?, replace, names, present, buildable, missing };
-        match client.post("/v1/local-images", &body).await {
-            // Daemons of earlier versions can't import images.
-            Err(error) if error.downcast_ref::<ApiError>().is_some_and(|it| it.reason == "NotFound") => {
-                Ok(BTreeSet::new())
-            }
-            response => Ok(read::<LocalImages>(&response?)?.import.into_iter().collect()),
-        }
+        read(&client.post("/v1/local-images", &body).await?)
     }
 
-    async fn build(&self, needed: &BTreeSet<String>) -> anyhow::Result<BTreeMap<String, engine::Image>> {
+    async fn build(&self, needed: &[String]) -> anyhow::Result<BTreeMap<String, engine::Image>> {
         let (wanted, skipped): (Vec<_>, Vec<_>) =
             self.builds.iter().partition(|build| !build.is_optional || needed.contains(&build.image));
         for Build { image, .. } in skipped {
@@ -211,6 +243,11 @@ impl Plan {
         }
         Ok(built)
     }
+}
+
+pub(super) fn older_daemon(global: &Global) -> String {
+    let restart = restart_command(global);
+    format!("the running daemon is older than this command and can't use local images: restart it with `{restart}`")
 }
 
 async fn send(

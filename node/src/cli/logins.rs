@@ -5,8 +5,9 @@ mod keychain;
 use std::collections::BTreeSet;
 
 use clap::Args;
+use daemon::api::schema::{RetryBody, Tasks};
 use kernel::Digest;
-use orchestrator::Intent;
+use orchestrator::{Intent, intent::LocalBuild};
 use rear_proto::{library::Reference, pod::Bundle};
 use runtime::registry_of;
 
@@ -23,30 +24,73 @@ pub(crate) struct LoginArgs {
 }
 
 impl LoginArgs {
-    /// Uploads the logins for each workload. Failures are only notes, because the images may be public.
+    /// Uploads the logins for each workload.
     pub(crate) async fn attach(&self, client: &Client, intent: &mut Intent) {
-        let (mut keychain, mut notes) = (Keychain::of_user(), BTreeSet::new());
+        let mut uploader = Uploader::new(client, self);
         for workload in intent.all_workloads_mut() {
-            let mut logins = BTreeSet::new();
-            for image in workload.image.references().into_iter().filter(|image| !Reference::is_one(image)) {
-                let (login, registry) = (keychain.find(image).await, registry_of(image));
-                notes.extend(self.with_registry_auth.then(|| match login {
-                    Some(_) => format!("providers will receive your login for {registry}"),
-                    None => format!("you have no login for {registry}, so none is sent"),
-                }));
-                logins.extend(login.map(|config| config.to_string().into_bytes()));
-            }
-            if logins.is_empty() {
-                continue;
-            }
-            let bytes = Bundle::new(rand::random(), logins).encode();
-            let (digest, needs) = (Digest::of(&bytes), &mut workload.image_needs);
-            match client.upload("/v1/bundles", bytes).await {
-                Ok(_) => (needs.logins, needs.shares_logins) = (Some(digest), self.with_registry_auth),
-                Err(error) => notes.extend([format!("continuing without your registry logins: {error:#}")]),
+            if let Some(bundle) = uploader.upload(workload.image.references()).await {
+                workload.image_needs.logins = Some(bundle);
+                workload.image_needs.shares_logins = self.with_registry_auth;
             }
         }
-        for note in keychain.problems.iter().chain(&notes) {
+        uploader.print_notes();
+    }
+
+    /// Uploads the logins for the retry of a job. Without new ones, the job keeps those that it has.
+    pub(crate) async fn refresh(&self, client: &Client, tasks: &Tasks, retry: &mut RetryBody) {
+        if tasks.shares_logins && !self.with_registry_auth {
+            return terminal::eprint_line(
+                "note: providers get the registry logins that were sent earlier; pass --with-registry-auth to send \
+                 your current ones",
+            );
+        }
+        let mut uploader = Uploader::new(client, self);
+        retry.logins = uploader.upload(tasks.images.iter().map(String::as_str).collect()).await;
+        retry.shares_logins = retry.logins.is_some() && self.with_registry_auth;
+        uploader.print_notes();
+    }
+}
+
+/// Uploads logins. Failures are only notes, because the images may be public.
+struct Uploader<'a> {
+    client: &'a Client,
+    is_shared: bool,
+    keychain: Keychain,
+    notes: BTreeSet<String>,
+}
+
+impl<'a> Uploader<'a> {
+    fn new(client: &'a Client, args: &LoginArgs) -> Self {
+        Self { client, is_shared: args.with_registry_auth, keychain: Keychain::of_user(), notes: BTreeSet::new() }
+    }
+
+    /// Returns the bundle with the logins for some images, if the user has any.
+    async fn upload(&mut self, mut images: Vec<&str>) -> Option<Digest> {
+        images.retain(|image| !Reference::is_one(image) && LocalBuild::parse(image).is_none());
+        let mut logins = BTreeSet::new();
+        for image in images {
+            let login = self.keychain.find(image).await;
+            let registry = registry_of(image);
+            self.notes.extend(self.is_shared.then(|| match login {
+                Some(_) => format!("providers will receive your login for {registry}"),
+                None => format!("you have no login for {registry}, so none is sent"),
+            }));
+            logins.extend(login.map(|config| config.to_string().into_bytes()));
+        }
+        if logins.is_empty() {
+            return None;
+        }
+        let bytes = Bundle::new(rand::random(), logins).encode();
+        let digest = Digest::of(&bytes);
+        if let Err(error) = self.client.upload("/v1/bundles", bytes).await {
+            self.notes.insert(format!("continuing without your registry logins: {error:#}"));
+            return None;
+        }
+        Some(digest)
+    }
+
+    fn print_notes(self) {
+        for note in self.keychain.problems.iter().chain(&self.notes) {
             terminal::eprint_line(&format!("note: {}", note.cell()));
         }
     }

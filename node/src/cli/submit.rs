@@ -176,7 +176,7 @@ pub(crate) async fn submit(global: &Global, args: &SubmitArgs) -> anyhow::Result
         refuse_taken_names(&client, &intents).await?;
     }
     for (Described { intent, origin, .. }, images) in intents.iter_mut().zip(images) {
-        images.apply(&client, intent, args.replaces(origin)).await?;
+        images.apply(global, &client, intent, args.replaces(origin)).await?;
         args.logins.attach(&client, intent).await;
         earlier_daemon::adapt(&client, intent).await?;
     }

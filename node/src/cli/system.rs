@@ -88,6 +88,15 @@ pub(crate) fn start_command(global: &Global) -> String {
     }
 }
 
+/// Returns the command that restarts the daemon with the installed program.
+pub(crate) fn restart_command(global: &Global) -> String {
+    if global.means_system() {
+        let sudo = if rustix::process::geteuid().is_root() { "" } else { "sudo " };
+        return format!("{sudo}systemctl restart tombolo");
+    }
+    format!("{} && {}", global.command("tombolo node stop"), global.command("tombolo node start"))
+}
+
 /// Returns whether the package's service of this user would run the node that its commands mean.
 fn has_user_service(global: &Global) -> bool {
     has_systemd() && Path::new(USER_UNIT).exists() && global.has_default_dir() && serves(global.own_data_dir().path())

@@ -3,7 +3,7 @@
 use kernel::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::{Image, Intent, Workload};
+use super::{Image, Intent, LocalBuild, Workload};
 
 /// The architectures and the registry logins for the images of a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -51,6 +51,11 @@ impl Intent {
     pub fn architectures(&self, workload: &str) -> &[String] {
         let component = self.component(workload).filter(|_| self.place.architecture.is_none());
         component.map_or(&[], |it| &it.workload.image_needs.architectures)
+    }
+
+    /// Returns an image that restricts a workload to this node.
+    pub fn local_build(&self, workload: &str) -> Option<LocalBuild> {
+        self.component(workload)?.workload.image.references().into_iter().find_map(LocalBuild::parse)
     }
 
     /// Gives each workload with unchanged images the needs that it has in `stored`, so that the two intents can be compared.

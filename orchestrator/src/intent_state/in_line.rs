@@ -65,7 +65,8 @@ impl IntentState {
     fn need(&self, index: usize) -> Key {
         let of = |index: usize| {
             let selector = self.intent.selector(&self.replicas[index].component, &self.replicas[index].workload);
-            format!("{selector}; {:?}; {};", self.ceiling(index), self.intent.term)
+            let pinned = self.local_build(index).map(|build| build.name).unwrap_or_default();
+            format!("{selector}; {:?}; {};{pinned}", self.ceiling(index), self.intent.term)
         };
         let together = (0..self.replicas.len()).filter(|other| self.replicas[*other].slot.is_none());
         let text: String = if self.was_placed { of(index) } else { together.map(of).collect() };

@@ -305,6 +305,7 @@ impl IntentState {
         let running: Vec<_> = self.replicas.iter().filter_map(super::Replica::running_task).collect();
         let failures = job.table.failures().take(LISTED_FAILURES);
         let rounds = u64::from(job.table.left()).div_ceil(running.len().max(1) as u64);
+        let workload = self.intent.job().map(|(component, _)| &component.workload);
         Some(TasksView {
             count: job.table.count(),
             succeeded: job.table.succeeded(),
@@ -319,6 +320,8 @@ impl IntentState {
             input: job.limits.worker.as_ref().and_then(|worker| worker.input.clone()),
             sources: job.limits.worker.iter().flat_map(|worker| worker.sources.clone()).collect(),
             has_imported_image: self.intent.has_imported_image(),
+            images: workload.into_iter().flat_map(|it| it.image.references()).map(str::to_owned).collect(),
+            shares_logins: workload.is_some_and(|it| it.image_needs.shares_logins),
             resets_folder: job.limits.worker.as_ref().is_some_and(|worker| !worker.shared_folder),
         })
     }

@@ -18,6 +18,16 @@ impl IntentState {
         }
     }
 
+    /// Lets the providers of a retried job ask the registry again, with any new `logins`.
+    pub(super) fn renew_job_pulls(&mut self, logins: Option<(Digest, bool)>) {
+        self.renewals += 1;
+        let Some((bundle, is_shared)) = logins else { return };
+        for job in self.intent.workloads.iter_mut().filter(|it| it.tasks.is_some()) {
+            job.workload.image_needs.logins = Some(bundle);
+            job.workload.image_needs.shares_logins = is_shared;
+        }
+    }
+
     /// Returns the bundle with the logins that a replica may use in a place.
     pub(crate) fn logins(&self, index: usize, on: Placement) -> Option<Digest> {
         let needs = &self.intent.component(&self.replicas.get(index)?.component)?.workload.image_needs;

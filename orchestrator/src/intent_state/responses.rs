@@ -152,7 +152,7 @@ impl IntentState {
                 return self.slot_unstarted(context, index, reason);
             }
             if let Some(request) = self.replicas[index].request() {
-                context.emit(Effect::Rear(ToRear::Avoid { request }));
+                self.avoid_offer(context, index, request);
             }
             return self.replace(context, index, reason.to_string());
         }

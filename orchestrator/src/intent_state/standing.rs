@@ -189,6 +189,10 @@ impl IntentState {
             Trouble::Refused(refusal) if replica.is_service() || self.contract.is_some() => cut(&refusal.text()),
             Trouble::Refused(refusal) => match refusal.code() {
                 Code::Unavailable => {
+                    if let Some(build) = self.intent.local_build(&replica.component) {
+                        let need = amounts(&replica.workload.resources);
+                        return build.explain(format!("this node has no suitable offer with {need} free for {name}"));
+                    }
                     let kind = match (&replica.workload.image, self.intent.place == Constraints::default()) {
                         (Image::Oci(_) | Image::Pod(_), true) => " for containers",
                         (Image::Oci(_) | Image::Pod(_), false) => " for containers that fits `where`",

@@ -82,7 +82,7 @@ impl IntentState {
         } else {
             // The intent doesn't fail for it.
             (replica.unprepared, replica.losses) = (replica.unprepared + 1, 0);
-            context.emit(Effect::Rear(ToRear::Avoid { request }));
+            self.avoid_offer(context, index, request);
             context.emit(Effect::Rear(ToRear::GiveUp { request }));
             self.replace(context, index, why);
         }

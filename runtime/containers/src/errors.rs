@@ -42,6 +42,8 @@ pub(super) fn unless_missing(result: Result<(), Error>) -> Result<(), Error> {
 pub(super) enum PullFailure {
     /// The registry has no such image.
     Missing,
+    /// The engine has no image with this id, and ids can't be pulled.
+    Removed,
     /// The registry wants a login, or another one.
     Login,
     /// The registry has the image only for other processors.
@@ -95,7 +97,7 @@ impl PullFailure {
 
     /// Returns whether another attempt is of no use.
     pub(super) const fn is_final(self) -> bool {
-        matches!(self, Self::Missing | Self::Login | Self::OtherPlatform | Self::TooLarge)
+        matches!(self, Self::Missing | Self::Removed | Self::Login | Self::OtherPlatform | Self::TooLarge)
     }
 
     pub(super) const fn may_depend_on_login(self) -> bool {
@@ -118,6 +120,12 @@ impl PullFailure {
         let registry = registry_of(image);
         let why = match self {
             Self::Missing => format!("{registry} has no such image; {LOCAL_REMEDY}"),
+            Self::Removed => {
+                return format!(
+                    "the engine no longer has the submitted build of the image ({image:.19}): build the image if \
+                     necessary, then submit it again or start a new job"
+                );
+            }
             Self::Login => format!("{registry} has no such image, or wants a login: {LOGIN_REMEDY}; {LOCAL_REMEDY}"),
             Self::RateLimit => format!("the pull rate limit of {registry} is reached: wait, or {LOGIN_REMEDY}"),
             Self::OtherPlatform => {

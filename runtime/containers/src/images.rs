@@ -304,6 +304,9 @@ impl Images {
         if let Some(found) = self.usable(image, pull, Some(&customer)).await.map_err(|error| failure(image, &error))? {
             return Ok(found);
         }
+        if image.strip_prefix("sha256:").is_some_and(|id| id.parse::<kernel::Digest>().is_ok()) {
+            return Err(PullFailure::Removed);
+        }
         let recent = self.recent.lock().await.find(access, image, now()).transpose()?;
         if let Some(id) = recent
             && let Ok(Some(found)) = self.find(image).await

@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 use daemon::api::schema::{Intent, RetryBody};
 use kernel::{Quantity, Span};
+use orchestrator::intent::LocalBuild;
 
 use super::{
     Selection, amounts,
@@ -16,7 +17,7 @@ use super::{
     preview::note,
     stored,
 };
-use crate::cli::{Global, client::Client, complete, intents, terminal};
+use crate::cli::{Global, client::Client, complete, intents, logins::LoginArgs, terminal};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("in", |arg| arg.help("Replace the whole working folder, as in `job run`; the tasks keep their values and standard input")))]
@@ -41,6 +42,8 @@ pub(crate) struct RetryArgs {
     /// Delete the checkpoints instead of resuming from them
     #[arg(long)]
     from_start: bool,
+    #[command(flatten)]
+    logins: LoginArgs,
     /// Remove the job once it has ended and its files are written
     #[arg(long, conflicts_with = "detach")]
     rm: bool,
@@ -66,8 +69,15 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     );
     let checkpoints = stored::parse(client.get(stored::path(&id, None)?).await)?.checkpoints;
     let input = Input { listing, ..Input::default() }.upload(&client, name).await?;
-    let body =
-        RetryBody { input, memory: args.memory, time: args.time, storage: args.disk, from_start: args.from_start };
+    let mut body = RetryBody {
+        input,
+        memory: args.memory,
+        time: args.time,
+        storage: args.disk,
+        from_start: args.from_start,
+        ..RetryBody::default()
+    };
+    args.logins.refresh(&client, &tasks, &mut body).await;
     let printed = follow::count_results(&client, &id).await?;
     let response = client.post(intents::path(&id)?.push("retry"), &body).await?;
     if body.input.is_some() {
@@ -77,6 +87,8 @@ pub(super) async fn retry(global: &Global, args: RetryArgs) -> anyhow::Result<()
     }
     if tasks.imported {
         note(name, "retrying with the copy of the image that was sent earlier; start a new job to use a rebuilt one");
+    } else if tasks.images.iter().any(|image| LocalBuild::parse(image).is_some()) {
+        note(name, "retrying with the submitted build of the image; start a new job to use a rebuilt one");
     }
     if !checkpoints.is_empty() && !args.from_start {
         note(name, "resuming from checkpoints; to start over, stop the job and retry it with --from-start");

@@ -165,7 +165,7 @@ pub(super) async fn run(global: &Global, args: RunArgs) -> anyhow::Result<()> {
         input.notes.extend(images.preview());
         return preview::show(global, &intent, &input.values, &input.summary("would send"));
     };
-    images.apply(&client, &mut intent, Replaces::Nothing).await?;
+    images.apply(global, &client, &mut intent, Replaces::Nothing).await?;
     args.logins.attach(&client, &mut intent).await;
     if let Some(bytes) = component {
         client.upload("/v1/modules", bytes).await?;

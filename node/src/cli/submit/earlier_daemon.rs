@@ -7,8 +7,7 @@ use crate::cli::client::Client;
 /// Removes the requests for privileges if the daemon would take them for a change, and replace the containers.
 pub(super) async fn adapt(client: &Client, intent: &mut Intent) -> anyhow::Result<()> {
     let plain = without_privilege_requests(intent.clone());
-    // Daemons that know these requests also have this field.
-    if plain != *intent && client.get("/v1/status").await?.pointer("/0/engine").is_none() {
+    if plain != *intent && client.predates_0_4().await? {
         *intent = plain;
     }
     Ok(())

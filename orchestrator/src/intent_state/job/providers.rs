@@ -8,13 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kernel::{NodeId, Span};
-use manager_messages::ToRear;
 use rear_proto::tasks::TaskEnd;
 
 use crate::{
     context::Context,
     intent_state::{IntentState, replica::State},
-    messages::Effect,
 };
 
 /// The failed tasks that make a provider suspect. One or two are often the fault of their values.
@@ -116,7 +114,7 @@ impl IntentState {
             };
             let is_new = self.slot(index).is_some_and(|slot| !slot.has_reported);
             self.job.iter_mut().for_each(|job| job.providers.rejections += u32::from(is_new));
-            context.emit(Effect::Rear(ToRear::Avoid { request }));
+            self.avoid_offer(context, index, request);
             self.close_slot(context, index);
             // A search returns to an avoided offer if it finds no other.
             self.pause_slot(context, index, Span::ZERO);

@@ -26,7 +26,9 @@ impl IntentState {
             return Err(Refusal::new(Code::Closed, text));
         }
         let had_ended = job.end.is_some();
+        let logins = repair.logins;
         self.repair(repair, had_ended)?;
+        self.renew_job_pulls(logins);
         if had_ended {
             self.slots().for_each(|index| self.reset_slot(index));
         }
@@ -56,7 +58,7 @@ impl IntentState {
     }
 
     /// Changes the intent without touching the table of tasks.
-    fn repair(&mut self, Repair { input, memory, time, storage }: Repair, has_ended: bool) -> Result<(), Refusal> {
+    fn repair(&mut self, Repair { input, memory, time, storage, .. }: Repair, has_ended: bool) -> Result<(), Refusal> {
         let (mut intent, name) = (self.intent.clone(), &self.intent.name);
         if input.is_some() {
             let text = || format!("job '{name}' has no working folder: run it again with 'tombolo job run --in'");

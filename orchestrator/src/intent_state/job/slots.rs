@@ -7,7 +7,6 @@ use kernel::{
     NodeId, Quantity, Resources, Span,
     planted::{self, Bug},
 };
-use manager_messages::ToRear;
 use rear_proto::{
     Refusal,
     tasks::TaskEnd,
@@ -282,7 +281,7 @@ impl IntentState {
     /// Looks for another provider for a slot. The present one keeps any results for its usual time.
     pub(super) fn move_slot(&mut self, context: &mut Context<'_>, index: usize, why: String) {
         if let Some(request) = self.replicas[index].request() {
-            context.emit(Effect::Rear(ToRear::Avoid { request }));
+            self.avoid_offer(context, index, request);
         }
         self.replicas[index].data = None;
         self.replace(context, index, why);

@@ -1,8 +1,10 @@
 //! The routes of images from the user's machine.
 
+use rear_proto::workload::{Cause, Reason};
+
 use super::{queue::offering, *};
 use crate::{
-    intent::Image,
+    intent::{Image, LocalBuild},
     local_images::{Route, route},
 };
 
@@ -10,6 +12,10 @@ fn web(image: &str) -> Intent {
     let mut intent = intent(&[("web", 1)]);
     intent.workloads[0].workload.image = Image::Oci(image.to_owned());
     intent
+}
+
+fn pinned() -> String {
+    LocalBuild { name: "app".to_owned(), id: Digest([1; 32]) }.to_string()
 }
 
 #[test]
@@ -29,26 +35,59 @@ fn image_is_only_imported_for_providers_that_can_use_it() {
 #[test]
 fn running_application_keeps_its_route() {
     let imported = format!("library.internal/imported/app@sha256:{}", Digest([1; 32]));
-    for (image, same_place, elsewhere) in
-        [("app", Route::Name, None), (&imported, Route::Library, Some(Route::Library))]
-    {
+    for (image, kept) in [("app", Route::Name), (&imported, Route::Library), (&pinned(), Route::OwnEngine)] {
         let (mut harness, request, mut update) = (Harness::new(), RequestId(1), web("app"));
-        let current =
-            |harness: &Harness, update: &Intent| harness.manager.current_route(&ID, update, "app", harness.now);
+        let current = |harness: &Harness, update: &Intent| {
+            harness.manager.updated_route(&ID, update, "app", Route::Library, harness.now)
+        };
         let mut first = web(image);
         first.workloads[0].workload.images = Some(Digest([2; 32]));
         harness.submit_intent(first);
-        assert_eq!(current(&harness, &update), elsewhere, "it hasn't run yet");
-        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: None }));
-        harness.handle(ready(request, 7));
+        assert_eq!(current(&harness, &update), Route::Library, "it hasn't run yet");
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([3; 16])) }));
         harness.handle(Input::Manager(ToOrchestrator::Status { request, status: Status::Running }));
         harness.restart();
-        assert_eq!(current(&harness, &update), Some(same_place));
+        assert_eq!(current(&harness, &update), kept);
         let mut larger = web("app");
         larger.workloads[0].replicas = 2;
-        assert_eq!(current(&harness, &larger), elsewhere);
+        assert_eq!(current(&harness, &larger), Route::Library);
+        for fresh in [Route::Name, Route::OwnEngine] {
+            assert_eq!(harness.manager.updated_route(&ID, &larger, "app", fresh, harness.now), kept);
+        }
         assert_eq!(harness.manager.has_images(&larger), image == "app");
         update.place.domains.push("ben".to_owned());
-        assert_eq!(current(&harness, &update), elsewhere);
+        assert_eq!(current(&harness, &update), Route::Library);
     }
+}
+
+#[test]
+fn pinned_workload_never_asks_other_nodes() {
+    let mut harness = Harness::new();
+    harness.submit_intent(web(&pinned()));
+    let out = harness.handle(Input::Manager(ToOrchestrator::LookedUp { request: RequestId(1), local: None }));
+    assert!(!out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Acquire { .. }))), "{out:?}");
+    let problem = harness.view().standing.problem.unwrap();
+    assert!(problem.starts_with("this node") && problem.ends_with("docker-daemon:app"), "{problem}");
+}
+
+#[test]
+fn pinned_job_ends_when_this_node_cannot_start_it() {
+    let workload =
+        format!("{{name: a, image: '{}', resources: {{cpu: 1, memory: 1Gi}}, tasks: {{count: 1}}}}", pinned());
+    let text =
+        format!("{{apiVersion: tombolo/v1, kind: Intent, metadata: {{name: a}}, spec: {{workloads: [{workload}]}}}}");
+    let mut harness = Harness::new();
+    harness.submit_intent(crate::parse::parse(&text).unwrap().resolve(|_| Err(())).unwrap());
+    for request in (1..=3).map(RequestId) {
+        harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([3; 16])) }));
+        let status = Status::Failed { reason: Reason::new(Cause::NotStarted, "the build is gone") };
+        let out = harness.handle(Input::Manager(ToOrchestrator::Status { request, status }));
+        assert!(!out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Avoid { .. }))), "{out:?}");
+        let later = harness.now + Span::secs(60);
+        while harness.manager.next_wake().is_some_and(|wake| wake.0 <= later) {
+            harness.wake();
+        }
+    }
+    assert_eq!(harness.view().phase, Phase::Failed);
+    assert!(harness.view().reason.unwrap().contains("the build is gone"));
 }

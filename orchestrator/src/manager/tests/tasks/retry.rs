@@ -46,3 +46,19 @@ fn lost_results_are_computed_again_from_the_same_input() {
     batch.connect(1);
     assert_eq!(batch.plan(1), [2]);
 }
+
+#[test]
+fn retry_checks_the_image_again_with_the_latest_logins() {
+    let mut batch = Batch::new("count: 2, atOnce: 1");
+    let mut keys = BTreeSet::new();
+    let bundle = Digest([5; 32]);
+    for (logins, sent) in [(Some((bundle, false)), None), (Some((bundle, true)), Some(bundle)), (None, Some(bundle))] {
+        batch.control(Control::RetryTasks(Repair { logins, ..Repair::default() }));
+        let (key, granted) =
+            batch.harness.manager.registry_access(batch.slots[0], Placement::Remote(contract(1))).unwrap();
+        assert!(keys.insert(key));
+        assert_eq!(granted, sent);
+    }
+    batch.harness.restart();
+    assert!(batch.harness.manager.bundles().contains(&bundle));
+}
