@@ -81,7 +81,8 @@ fn pinned_job_ends_when_this_node_cannot_start_it() {
     for request in (1..=3).map(RequestId) {
         harness.handle(Input::Manager(ToOrchestrator::LookedUp { request, local: Some(AllocationId([3; 16])) }));
         let status = Status::Failed { reason: Reason::new(Cause::NotStarted, "the build is gone") };
-        let out = harness.handle(Input::Manager(ToOrchestrator::Status { request, status }));
+        harness.handle(Input::Manager(ToOrchestrator::Status { request, status }));
+        let out = harness.handle(Input::Manager(ToOrchestrator::LastLines { request, lines: Vec::new() }));
         assert!(!out.iter().any(|it| matches!(it, Effect::Rear(ToRear::Avoid { .. }))), "{out:?}");
         let later = harness.now + Span::secs(60);
         while harness.manager.next_wake().is_some_and(|wake| wake.0 <= later) {
