@@ -4,8 +4,9 @@ use kernel::Digest;
 use orchestrator::intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Priority};
 
 use crate::{
-    Project, field::Field, groups, images, names, order, ports, service::Service, settings, volumes, workload,
+    Project, field::Field, groups, images, kinds, names, order, ports, service::Service, settings, volumes, workload,
 };
+use rear_proto::workload::Restart;
 
 const KEYS: &str = "version name include services networks volumes secrets configs models";
 
@@ -46,6 +47,11 @@ pub(crate) fn read(
         workloads.push(component);
     }
     order::apply(&groups, &mut workloads);
+    for (group, component) in groups.iter().zip(&mut workloads) {
+        if component.workload.ports.is_empty() && component.workload.restart == Restart::OnFailure {
+            component.workload.kind = kinds::stated(group, &services);
+        }
+    }
     names::apply(&groups, &services, &mut workloads);
     let first = workloads.first().map(|component: &Component| component.workload.name.clone());
     let mut intent = Intent {

@@ -24,6 +24,7 @@ mod groups;
 mod images;
 mod interpolation;
 mod keys;
+mod kinds;
 mod load;
 mod machine;
 mod merge;

@@ -15,10 +15,12 @@ mod defaults;
 mod forms;
 mod gpus;
 mod image_needs;
+mod kind;
 mod local_build;
 mod networks;
 mod order;
 mod out;
+mod policy;
 mod ports;
 mod schedule;
 mod services;
@@ -43,10 +45,12 @@ pub use data::DataRules;
 pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
 pub use gpus::GpuFilters;
 pub use image_needs::{ImageNeeds, rebuild_remedy};
+pub use kind::Kind;
 pub use local_build::LocalBuild;
 pub use networks::MAX_SHARED_PORTS;
 pub use order::Condition;
 pub use out::{Out, OutKind};
+pub use policy::Policy;
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};
 pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
 pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
@@ -77,6 +81,12 @@ pub const MAX_WAIT: Span = MAX_TERM;
 
 /// Longest time that an intent can ask to go on without contact: the longest term.
 pub const MAX_AWAY: Span = MAX_TERM;
+/// How long a server goes on without contact to this node, unless its intent says otherwise: for a night.
+pub const SERVER_AWAY: Span = Span::secs(12 * 3600);
+/// The same for a job, which then has its result for its owner: for a long weekend.
+pub const JOB_AWAY: Span = Span::secs(3 * 86_400);
+/// The same for bought capacity: by then, a cluster has replaced its pods.
+pub const CAPACITY_AWAY: Span = Span::secs(600);
 
 /// Name of the only replica of an intent that buys capacity, as rows have it.
 pub(crate) const CAPACITY: &str = "room";
@@ -200,6 +210,9 @@ pub struct Workload {
     /// The rules for the files that it writes.
     #[serde(default, skip_serializing_if = "DataRules::is_default")]
     pub data: DataRules,
+    /// Whether it is a server or a job, if its source file says more about that than its ports and its restart rule do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<Kind>,
 }
 
 /// A program.
@@ -243,19 +256,32 @@ pub struct Constraints {
 }
 
 impl Intent {
+    /// Creates an intent with the default conditions.
+    pub fn new(name: impl Into<String>, workloads: Vec<Component>) -> Self {
+        Self {
+            name: name.into(),
+            workloads,
+            place: Constraints::default(),
+            ceiling: None,
+            gpu_ceiling: None,
+            term: DEFAULT_TERM,
+            wait: None,
+            priority: Priority::default(),
+            away: None,
+            services: Vec::new(),
+            namespace: None,
+            capacity: None,
+            within: None,
+            schedules: Vec::new(),
+            run: None,
+            uses: Vec::new(),
+        }
+    }
+
     /// Returns the number of replicas over all workloads, and of used services; each becomes a request.
     pub fn requests(&self) -> usize {
         let workloads: usize = self.workloads.iter().map(|component| usize::from(component.replicas)).sum();
         workloads + usize::from(self.capacity.is_some()) + self.uses.len()
-    }
-
-    /// Returns how long it waits for capacity before its first start.
-    pub fn wait_limit(&self) -> Span {
-        let is_job = |it: &Component| {
-            it.workload.ports.is_empty() && !it.workload.all_ports && it.workload.restart != Restart::Always
-        };
-        let are_jobs = !self.workloads.is_empty() && self.run.is_none() && self.workloads.iter().all(is_job);
-        self.wait.unwrap_or(if are_jobs || self.job().is_some() { JOB_WAIT } else { DEFAULT_WAIT })
     }
 
     /// Returns the workload with a name.
@@ -322,6 +348,7 @@ impl Workload {
             images: None,
             image_needs: ImageNeeds::default(),
             data: DataRules::default(),
+            kind: None,
         }
     }
 

@@ -189,7 +189,7 @@ impl IntentState {
             slot: intent.component(&component).and_then(|it| it.tasks.as_ref()).map(|_| Slot::new(number)),
             awaits_others: intent.component(&component).is_some_and(|it| !it.after.is_empty()),
             has_siblings: intent.component(&component).is_some_and(|it| it.replicas > 1),
-            rules: intent.component(&component).map(|it| it.workload.data).unwrap_or_default(),
+            policy: intent.policy(&component),
             component,
             number,
             provider: Provider::Unknown,

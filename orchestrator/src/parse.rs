@@ -286,6 +286,7 @@ fn read_component(item: &ValueReader<'_>, job_files: &mut JobFiles) -> Result<(C
         },
         images: None,
         image_needs: Default::default(),
+        kind: None,
         data: fields.optional("lifetimes").map_or(Ok(DataRules::default()), |at| read_lifetimes(&at))?,
     };
     workload.data.disk = fields.parsed("disk")?.unwrap_or(workload.data.disk);

@@ -143,7 +143,7 @@ impl Component {
             return wrong(format!("{path}.name"), why);
         }
         check_image(path, &workload.image)?;
-        self.check_data_rules(path)?;
+        self.check_rules(path)?;
         check_resources(path, workload)?;
         check_ports(path, workload)?;
         check_arguments(path, workload)?;

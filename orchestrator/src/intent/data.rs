@@ -1,14 +1,11 @@
 //! The rules for the files that a workload writes. They are no part of its program or its contract, so they change without a restart.
 
 use kernel::Quantity;
-use rear_proto::{
-    data::{DataOptions, Lifetimes},
-    workload::Restart,
-};
+use rear_proto::data::{DataOptions, Lifetimes};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Image, Intent, PERMITTED_HOSTS, Workload,
+    Component, Image, Intent, Kind, PERMITTED_HOSTS, Workload,
     check::{Checked, wrong},
 };
 
@@ -54,15 +51,13 @@ impl Workload {
     pub fn declares_volumes(&self) -> bool {
         matches!(&self.image, Image::Pod(pod) if pod.keeps_data())
     }
-
-    /// Returns whether it must never start a second time.
-    pub(crate) fn runs_once(&self) -> bool {
-        self.restart == Restart::Never && !self.data.resumes
-    }
 }
 
 impl Component {
-    pub(super) fn check_data_rules(&self, path: &str) -> Checked {
+    pub(super) fn check_rules(&self, path: &str) -> Checked {
+        if matches!(self.workload.kind, Some(Kind::Tasks | Kind::UsedService | Kind::Capacity)) {
+            return wrong(format!("{path}.kind"), "must be 'server' or 'job'");
+        }
         if !self.workload.data.is_default()
             && (self.tasks.is_some() || matches!(self.workload.image, Image::Wasm { .. }))
         {

@@ -450,6 +450,7 @@ impl From<Workload> for message::Workload {
             images: _,
             image_needs: _,
             data: _,
+            kind: _,
         } = it;
         let ports = ports
             .into_iter()
@@ -476,6 +477,7 @@ impl From<Workload> for stored::Workload {
             images: _,
             image_needs: _,
             data: _,
+            kind: _,
         } = it;
         let image = match image {
             Image::Wasm { digest, size, mounts } if mounts.is_empty() => stored::Image::Wasm { digest, size },
@@ -525,6 +527,7 @@ impl TryFrom<stored::Workload> for Workload {
             images: None,
             image_needs: ImageNeeds::default(),
             data: DataRules::default(),
+            kind: None,
         })
     }
 }

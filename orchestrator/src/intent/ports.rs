@@ -126,7 +126,7 @@ impl Workload {
     /// Returns the workload without the settings that don't change a running copy.
     pub(crate) fn comparable(&self) -> Self {
         let ports = self.ports.iter().map(|port| Port { optional: false, ..port.clone() }).collect();
-        Self { retries: None, images: None, data: DataRules::default(), ports, ..self.clone() }
+        Self { retries: None, kind: None, images: None, data: DataRules::default(), ports, ..self.clone() }
     }
 }
 

@@ -18,7 +18,7 @@ use manager_messages::{DataPlace, DataTerms};
 use rear_proto::{
     Code, Refusal,
     data::{DataOptions, VolumeState},
-    workload::{Cause, Reason, Restart, Status},
+    workload::{Cause, Reason, Status},
 };
 
 use super::{
@@ -26,7 +26,6 @@ use super::{
     backoff::{backoff, search_pause},
     keep::Stop,
     replica::{NOWHERE, Provider, Replica, ReplicaData, Run, State, Volumes},
-    silence::is_job,
     standing::{DATA_GONE, EMPTY_START, Trouble},
 };
 use crate::{
@@ -48,7 +47,7 @@ impl Replica {
     }
 
     pub(super) fn has_only_image_volumes(&self) -> bool {
-        self.rules.keeps_files() && self.has_volumes() && !self.workload.image.keeps_data()
+        self.policy.data.keeps_files() && self.has_volumes() && !self.workload.image.keeps_data()
     }
 
     /// Returns the data that the replica looks for before it runs again.
@@ -74,12 +73,7 @@ impl Replica {
 
     /// Returns whether its provider may have a result that it can't get again.
     pub(super) fn awaits_result(&self) -> bool {
-        self.runs_once() && self.exit.is_none() && self.needed_data().is_some_and(|data| !data.is_claimed)
-    }
-
-    /// Returns whether it may run only once, so that its result is all that it can still get.
-    pub(super) fn runs_once(&self) -> bool {
-        self.workload.restart == Restart::Never && !self.rules.resumes && self.slot.is_none()
+        self.policy.runs_once() && self.exit.is_none() && self.needed_data().is_some_and(|data| !data.is_claimed)
     }
 
     pub(super) const fn lacks_data(&self) -> bool {
@@ -96,7 +90,7 @@ impl Replica {
 
     /// Returns the options of its Deploy.
     pub(super) fn options(&self, intent: &Intent) -> DataOptions {
-        let mut options = self.rules.options();
+        let mut options = self.policy.data.options();
         options.expects_data = self.own_data().is_some_and(|data| data.volumes == Volumes::Certain);
         options.renews_images = self.renews_images;
         options.wants_sudo = intent.component(&self.component).is_some_and(|it| it.workload.is_plain_image());
@@ -166,7 +160,7 @@ impl IntentState {
     /// Handles a provider's report on the volumes of a replica.
     pub(crate) fn volumes_reported(&mut self, index: usize, state: VolumeState) {
         let replica = &mut self.replicas[index];
-        let are_persistent = replica.has_volumes() || replica.rules.keeps_files();
+        let are_persistent = replica.has_volumes() || replica.policy.data.keeps_files();
         let State::Deployed { run, .. } = &mut replica.state else { return };
         if are_persistent {
             (run.lacks_data, self.changed) = (state == VolumeState::Missing, true);
@@ -186,7 +180,7 @@ impl IntentState {
         let Some(data) = replica.needed_data().copied().filter(|_| !terms.is_some_and(|terms| terms.is_there)) else {
             return false;
         };
-        if !replica.has_data_to_find() && !replica.runs_once() {
+        if !replica.has_data_to_find() && !replica.policy.runs_once() {
             self.forget_data(context.now, index);
             self.free_slot(context, index);
             return false;
@@ -225,7 +219,7 @@ impl IntentState {
     pub(super) fn note_lapse(&mut self, index: usize) {
         let may_fail_over = self.away(index) == Span::ZERO;
         let replica = &mut self.replicas[index];
-        let keeps_files = replica.rules.keeps_files() && replica.provider != Provider::Outdated;
+        let keeps_files = replica.policy.data.keeps_files() && replica.provider != Provider::Outdated;
         let was_deployed =
             matches!(replica.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. });
         if (replica.has_volumes() || keeps_files && !may_fail_over)
@@ -267,7 +261,7 @@ impl IntentState {
         let Some(data) = &mut replica.data else { return };
         data.is_gone = true;
         let (node, data) = (data.node, *data);
-        if !replica.has_data_to_find() && !replica.runs_once() {
+        if !replica.has_data_to_find() && !replica.policy.runs_once() {
             self.forget_data(context.now, index);
             // Other slots run the tasks of a slot again.
             if self.replicas[index].slot.is_none() {
@@ -298,7 +292,7 @@ impl IntentState {
         let ReplicaData { place, node, until, .. } = data;
         let replica = &mut self.replicas[index];
         let has_own_data = replica.has_data_to_find();
-        if !has_own_data && !replica.runs_once() {
+        if !has_own_data && !replica.policy.runs_once() {
             let Some(left) = replica.result_retries.checked_sub(1) else {
                 self.leave_data(context.now, index);
                 return false;
@@ -312,7 +306,7 @@ impl IntentState {
         }
         // A provider that was off still has the data after its time, which is worth the wait. A result alone is not.
         let is_over =
-            self.replicas[index].runs_once() && !has_own_data && until.is_some_and(|until| until <= context.now);
+            self.replicas[index].policy.runs_once() && !has_own_data && until.is_some_and(|until| until <= context.now);
         if is_over || matches!(place, DataPlace::Local(_)) && refusal.code() == Code::NotFound {
             self.lose_data(context, index);
             return true;
@@ -329,7 +323,10 @@ impl IntentState {
             code => (code.sentence(), refusal.to_string()),
         };
         let replica = &self.replicas[index];
-        let awaited = if has_own_data || replica.rules.keeps_files() && !replica.runs_once() || !has_results(replica) {
+        let awaited = if has_own_data
+            || replica.policy.data.keeps_files() && !replica.policy.runs_once()
+            || !has_results(replica)
+        {
             "data"
         } else {
             "result"
@@ -416,6 +413,6 @@ fn has_results(replica: &Replica) -> bool {
     if replica.slot.is_some() {
         replica.workload.image.keeps_data()
     } else {
-        replica.runs_once() || is_job(&replica.workload)
+        replica.policy.runs_once() || replica.policy.ends_by_itself()
     }
 }

@@ -8,7 +8,7 @@ use kernel::{IntentId, Span};
 use manager_messages::ToVfabric;
 use rear_proto::{
     RecordError, Row, Table, record,
-    workload::{Cause, LogLine, Reason, Restart, Status},
+    workload::{Cause, LogLine, Reason, Status},
 };
 
 use super::{
@@ -85,7 +85,7 @@ impl IntentState {
             | State::Buying { .. }
             | State::Placed { fresh: true, .. } => false,
         };
-        let runs_once = replica.runs_once();
+        let runs_once = replica.policy.runs_once();
         // It may have started after the last contact.
         if may_have_run && runs_once && replica.data.is_some_and(|data| data.kept_for > Span::ZERO) {
             self.note_written(index, Volumes::Likely);
@@ -135,8 +135,8 @@ impl IntentState {
 
     /// Stops the other pods of a job, since one of them has failed for good.
     fn stop_job(&mut self, context: &mut Context<'_>, index: usize) {
-        let Replica { workload, component, .. } = &self.replicas[index];
-        if workload.restart == Restart::Always || !self.replicas[index].is_ended_pod() {
+        let Replica { policy, component, .. } = &self.replicas[index];
+        if !policy.fails_together() || !self.replicas[index].is_ended_pod() {
             return;
         }
         let has_ended =

@@ -99,7 +99,7 @@ impl IdleData {
 
     /// Returns whether a replica that has yet to start would use it.
     fn suits(&self, replica: &Replica) -> bool {
-        let can_use = replica.has_volumes() || replica.rules.keeps_files() || replica.is_service();
+        let can_use = replica.has_volumes() || replica.policy.data.keeps_files() || replica.is_service();
         self.is_of(replica) && !self.is_given_up() && self.service == service_of(replica) && can_use
     }
 }
@@ -252,7 +252,7 @@ impl IntentState {
             let replica = &mut self.replicas[index];
             (replica.losses, replica.data) = (0, None);
             // The volumes of a service that has ended would expire otherwise.
-            let has_volumes = replica.rules.resumes && self.idle.iter().any(|idle| idle.suits(replica));
+            let has_volumes = replica.policy.data.resumes && self.idle.iter().any(|idle| idle.suits(replica));
             if replica.slot.is_none() && (repeats_all || has_volumes || !replica.has_succeeded()) {
                 self.run_again(context, index);
             }

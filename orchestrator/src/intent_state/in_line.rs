@@ -8,7 +8,6 @@ use rear_proto::{Code, Refusal};
 use super::{
     IntentState, TargetState, Why,
     replica::{Replica, State},
-    silence::is_job,
 };
 use crate::{
     context::{Context, TimerKind},
@@ -202,8 +201,7 @@ impl IntentState {
 
     /// Returns the places that it will give up by itself, those of slots and jobs: each with its provider, runtime and resources.
     pub(crate) fn passing_places(&self) -> impl Iterator<Item = (NodeId, &'static str, Resources)> {
-        let passing =
-            self.replicas.iter().filter(|it| it.slot.is_some() || is_job(&it.workload) && !self.buys_capacity());
+        let passing = self.replicas.iter().filter(|it| it.policy.ends_by_itself());
         passing.filter_map(|it| Some((it.place()?.node, it.workload.image.runtime(), it.workload.resources)))
     }
 }

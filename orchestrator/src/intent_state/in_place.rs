@@ -13,7 +13,7 @@ use kernel::Span;
 use rear_proto::{
     Code, Refusal,
     pod::{Pod, VolumeSource},
-    workload::{Reason, Restart, Status, Workload},
+    workload::{Reason, Status, Workload},
 };
 
 use super::{
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
-    intent::{Component, Condition, Image, Intent},
+    intent::Image,
     selector::selector,
 };
 
@@ -59,7 +59,7 @@ impl IntentState {
             |why: &str| Err(Refusal::new(Code::Malformed, format!("cannot change '{}': {why}", replica.component)));
         let is_moved = self.intent.place.moves(&new.intent.place, !replica.workload.resources.gpu.is_zero());
         let (has_volumes, is_of_image) = (self.may_have_volumes(index), replica.has_only_image_volumes());
-        let turns_ephemeral = next.is_some_and(|next| !next.rules.keeps_files() && !next.has_volumes());
+        let turns_ephemeral = next.is_some_and(|next| !next.policy.data.keeps_files() && !next.has_volumes());
         if deletes_data && (replica.is_cut_off() || (is_moved || turns_ephemeral) && is_of_image) {
             return Ok(Some(Parting::Deletes));
         }
@@ -72,7 +72,7 @@ impl IntentState {
             return Ok(None);
         }
         // Its owner can go back until it has its new contract, and always to the image's volume that a named one may hide.
-        let goes_back = next.is_some_and(|next| next.rules.keeps_files() && !next.has_volumes());
+        let goes_back = next.is_some_and(|next| next.policy.data.keeps_files() && !next.has_volumes());
         if !is_of_image && !replica.data.is_some_and(|data| data.is_claimed || data.began_in_image && goes_back) {
             return self.obstacle_to_change(index, new).map_or(Ok(None), |why| refuse(&why));
         }
@@ -142,7 +142,7 @@ impl IntentState {
             )
         } else if old.resources != changed.resources {
             format!("its data is tied to a contract for {}. Keep these resources, or {ANEW}", old.resources)
-        } else if changed.runs_once() {
+        } else if new.intent.policy(&changed.name).runs_once() {
             "it is a job that may run only once. Wait for it to finish, or give it another restart policy".to_owned()
         } else if replica.data.is_none_or(|data| data.kept_for == Span::ZERO) {
             format!("its provider may remove the data when it stops. Leave it as it is, or {ANEW}")
@@ -186,10 +186,8 @@ impl IntentState {
     /// Returns whether a replica keeps its place after a failure, so that its owner can go back.
     pub(super) fn stays_in_place(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
-        let is_server = |component| !is_meant_to_end(&self.intent, component);
-        replica.is_changing
-            && self.target == TargetState::Live
-            && self.intent.component(&replica.component).is_some_and(is_server)
+
+        replica.is_changing && self.target == TargetState::Live && replica.policy.retries_update(true)
     }
 
     /// Handles the failure of a version on trial.
@@ -214,13 +212,6 @@ impl IntentState {
         }
         self.redeploy(context, index);
     }
-}
-
-/// Returns whether a workload is a job for certain. A service of a compose file restarts only after failures, too.
-fn is_meant_to_end(intent: &Intent, Component { workload, tasks, .. }: &Component) -> bool {
-    let is_awaited = intent.workloads.iter().any(|it| it.after.get(&workload.name) == Some(&Condition::Succeeded));
-    let has_limits = workload.retries.is_some() || workload.wall.is_some();
-    workload.restart == Restart::Never || tasks.is_some() || has_limits || is_awaited
 }
 
 /// Returns whether two versions of a pod find the same data at the same paths.

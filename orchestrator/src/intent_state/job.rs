@@ -23,7 +23,7 @@ use kernel::{NodeId, RequestId, Span, Time};
 use rear_proto::{
     Code, Refusal,
     tasks::{TaskEnd, describe},
-    workload::{Cause, LogLine, Reason, Restart, Status},
+    workload::{Cause, LogLine, Reason, Status},
 };
 
 use self::providers::Providers;
@@ -86,7 +86,7 @@ impl Job {
     /// Returns the job of an intent that has tasks.
     pub(super) fn of(intent: &Intent) -> Option<Self> {
         let (component, tasks) = intent.job()?;
-        let runs_once = component.workload.restart == Restart::Never;
+        let runs_once = !intent.policy(&component.workload.name).may_repeat();
         let retries = component.workload.retries.filter(|_| !runs_once).unwrap_or(0);
         Some(Self {
             limits: tasks.clone(),

@@ -4,7 +4,7 @@ use kernel::planted::Mutation;
 use manager_messages::Keep;
 use rear_proto::data::Deletion;
 
-use super::{IntentState, TargetState, silence::is_job};
+use super::{IntentState, TargetState};
 
 /// Why a replica stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,9 +50,8 @@ impl IntentState {
                     || stop == Stop::Loss && self.idle.iter().any(|idle| idle.awaits(replica))
             }
             TargetState::Live | TargetState::Failed => {
-                let is_repeated = replica.rules.resumes || replica.rules.keeps_files() || self.intent.run.is_some();
-                let is_server = !replica.is_service() && !is_job(&replica.workload);
-                replica.own_data().is_some() && (is_repeated || is_server || !has_succeeded)
+                let is_wanted = replica.policy.keeps_data_after_success() || self.intent.run.is_some();
+                replica.own_data().is_some() && (is_wanted || !has_succeeded)
             }
         };
         if returns { Keep::Wanted } else { Keep::Data }

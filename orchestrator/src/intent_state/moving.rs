@@ -20,7 +20,7 @@ use crate::{context::Context, view::Change};
 impl Replica {
     /// Returns its data if it has no volumes, but containers that keep their files.
     pub(super) fn container_files(&self) -> Option<&ReplicaData> {
-        let keeps_files = self.rules.keeps_files() && self.provider != Provider::Outdated && self.slot.is_none();
+        let keeps_files = self.policy.data.keeps_files() && self.provider != Provider::Outdated && self.slot.is_none();
         let was_deployed =
             matches!(self.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. });
         self.data.as_ref().filter(|data| {

@@ -39,7 +39,7 @@ impl IntentState {
         }
         let seconds = if let Image::Pod(pod) = &component.workload.image { pod.grace_seconds } else { None };
         match (replica.provider, seconds.map(|seconds| Span::secs(seconds.into()))) {
-            (Provider::Outdated, _) if replica.rules.keeps_files() => notes.push(
+            (Provider::Outdated, _) if replica.policy.data.keeps_files() => notes.push(
                 "its provider's version is too old to keep files outside of named volumes, or to grant more disk and long grace periods: ask for an upgrade".to_owned(),
             ),
             (Provider::Current { longest_grace }, Some(grace)) if grace > longest_grace => notes.push(format!(
@@ -71,6 +71,6 @@ impl Replica {
 
     /// Returns the setting that gives it the lifetimes of Kubernetes.
     pub(super) const fn ephemeral_key(&self) -> &'static str {
-        if self.rules.resumes { "'x-tombolo: { ephemeral: true }'" } else { "--ephemeral" }
+        if self.policy.data.resumes { "'x-tombolo: { ephemeral: true }'" } else { "--ephemeral" }
     }
 }

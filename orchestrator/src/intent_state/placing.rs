@@ -14,7 +14,6 @@ use super::{
     backoff::backoff,
     keep::Stop,
     replica::{Assignment, PhaseTimes, Replica, Run, Stage, State},
-    silence::is_job,
     standing::Trouble,
 };
 use crate::{
@@ -263,7 +262,7 @@ impl IntentState {
         }));
         self.is_dirty |= replica.data.as_mut().is_some_and(|data| std::mem::take(&mut data.is_claimed));
         // A job from before a restart has run since then at most, which decides how long it waits for its provider.
-        let since = first_run.filter(|_| !fresh && is_job(&replica.workload));
+        let since = first_run.filter(|_| !fresh && replica.policy.ends_by_itself());
         // It may have run before that restart.
         let preparations = (fresh || replica.slot.is_some()).then_some(0);
         let run = Run { is_first: replica.needed_data().is_none(), since, preparations, ..Run::starting() };

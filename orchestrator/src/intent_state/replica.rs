@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use super::{exit::ReplicaExit, slot::Slot, standing::Course};
 use crate::{
-    intent::DataRules,
+    intent::Policy,
     view::{Endpoint, Phase, Silence, Standing, WorkloadView},
 };
 
@@ -30,7 +30,7 @@ pub(crate) struct Replica {
     pub(crate) number: u16,
     /// Whether that workload has further replicas.
     pub(crate) has_siblings: bool,
-    pub(crate) rules: DataRules,
+    pub(crate) policy: Policy,
     pub(crate) provider: Provider,
     /// Whether its next start looks for newer images.
     pub(crate) renews_images: bool,

@@ -2,7 +2,7 @@
 
 use kernel::RequestId;
 use manager_messages::ToVfabric;
-use rear_proto::{Code, Refusal, workload::Restart};
+use rear_proto::{Code, Refusal};
 
 use super::{
     IntentState, TargetState,
@@ -61,7 +61,7 @@ impl IntentState {
             |replica: &Replica| name.is_none_or(|name| replica.workload.name == name || replica.component == name);
         let is_meant = |index: &usize| {
             let replica = &self.replicas[*index];
-            (runs(replica) || name.is_some() && replica.rules.resumes && replica.exit.is_some())
+            (runs(replica) || name.is_some() && replica.policy.data.resumes && replica.exit.is_some())
                 && is_named(replica)
                 && !replica.is_service()
         };
@@ -73,11 +73,7 @@ impl IntentState {
                 format!("intent '{}' has no running workload{which}", self.intent.name),
             ));
         }
-        if let Some(once) = meant
-            .iter()
-            .map(|index| &self.replicas[*index])
-            .find(|it| it.workload.restart == Restart::Never && !it.rules.resumes)
-        {
+        if let Some(once) = meant.iter().map(|index| &self.replicas[*index]).find(|it| !it.policy.may_repeat()) {
             let text = format!("workload '{}' has 'restart: never': submit it again instead", once.workload.name);
             return Err(Refusal::new(Code::Closed, text));
         }

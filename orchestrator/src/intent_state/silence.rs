@@ -3,31 +3,19 @@
 //! Nobody can know whether a silent provider still runs a workload, so a replica that must not run twice stays where it is. The
 //! old copy of any other one goes on until the new copy runs, and wins if its provider responds before that.
 //!
-//! | replica | waits for its provider | then runs again |
-//! |---|---|---|
-//! | server | one lease | anywhere |
-//! | job | as long as it has run, and at least one lease | anywhere, from the beginning |
-//! | slot | as long as its task has run since its start or checkpoint, and at least one lease | anywhere, as do its tasks |
-//! | with data | five leases | where its data is, by another path |
-//! | `restart: never`, or on a contract made by hand | until its contract ends | |
-//! | capacity for other intents | five leases | the intents that use it fail |
-//!
-//! Only the time in which this node was awake counts.
+//! The [policy](crate::intent::Policy) says how long each replica waits. Only the time in which this node was awake counts.
 
 use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
 use manager_messages::{ToRear, ToVfabric};
-use rear_proto::{
-    local::Placement,
-    workload::{Restart, Workload},
-};
+use rear_proto::local::Placement;
 
 use super::{
     IntentState, PendingRelease, TargetState,
     keep::Stop,
-    replica::{Replica, ReplicaData, State},
+    replica::{ReplicaData, State},
     update::{Replaced, SilentPlace},
 };
 use crate::{
@@ -36,65 +24,32 @@ use crate::{
     view::{Change, Silence},
 };
 
-/// How long a server goes on without contact to this node, unless its intent says otherwise: for a night.
-const SERVER_AWAY: Span = Span::secs(12 * 3600);
-/// The same for a job, which then has its result for its owner: for a long weekend.
-const JOB_AWAY: Span = Span::secs(3 * 86_400);
-/// The same for bought capacity: by then, a cluster has replaced its pods.
-const CAPACITY_AWAY: Span = Span::secs(600);
-/// How many leases a replica with data waits before it tries another path to its provider, since that restarts it.
-const DATA_LEASES: u64 = 5;
-/// How many leases the users of bought capacity wait for its provider, as a cluster waits for a machine.
-const CAPACITY_LEASES: u64 = 5;
-
-/// The decision of a replica whose provider is silent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Patience {
-    /// Moves after this time.
-    Moves(Span),
-    /// Waits until its contract ends.
-    Stays,
-}
-
 impl IntentState {
     /// Returns how long the contract of a replica should last without contact.
     pub(super) fn away(&self, index: usize) -> Span {
-        if let Some(away) = self.intent.away {
-            return away;
-        }
-        if self.buys_capacity() {
-            return CAPACITY_AWAY;
-        }
-        let usual = |replica: &Replica| {
-            if replica.slot.is_some() || is_job(&replica.workload) { JOB_AWAY } else { SERVER_AWAY }
-        };
-        if !self.replicas[index].is_service() {
-            return usual(&self.replicas[index]);
-        }
-        // The workloads need a service for as long as they go on.
-        self.replicas.iter().filter(|replica| !replica.is_service()).map(usual).max().unwrap_or(SERVER_AWAY)
+        let replica = &self.replicas[index];
+        // The workloads need a service for as long as they keep running.
+        let longest = replica.is_service().then(|| self.replicas.iter().map(|it| it.policy.away()).max());
+        self.intent.away.or(longest.flatten()).unwrap_or(replica.policy.away())
     }
 
-    fn patience(&self, context: &Context<'_>, index: usize, lasts: Span) -> Patience {
-        let (replica, lease) = (&self.replicas[index], context.config.lease);
-        let workload = &replica.workload;
+    /// Returns how long a replica waits for a provider that has been silent `since`; `None` if it stays until its contract ends.
+    fn patience(&self, lease: Span, index: usize, since: Time) -> Option<Span> {
+        let replica = &self.replicas[index];
+        let has_data = replica.has_data_to_find();
         // No other contract can replace one that the user named, or one whose data ends with it.
-        let needs_contract = self.contract.is_some()
-            || replica.has_data_to_find() && replica.data.is_some_and(|data| data.kept_for == Span::ZERO);
-        if self.buys_capacity() {
-            Patience::Moves(lease.times(CAPACITY_LEASES))
-        } else if replica.slot.is_some() {
-            self.work_at_risk(context, index)
-                .map_or(Patience::Stays, |ran| Patience::Moves(ran.minus(lasts).max(lease)))
-        } else if replica.runs_once() && !planted::is(Bug::RunAgain) || needs_contract {
-            Patience::Stays
-        } else {
-            let has_data = replica.has_data_to_find();
-            let least = if has_data { lease.times(DATA_LEASES) } else { lease };
-            let since = if let State::Deployed { run, .. } = &replica.state { run.since } else { None };
-            let ran = since.filter(|_| is_job(workload)).map(|since| context.now.since(since).minus(lasts));
-            Patience::Moves(ran.unwrap_or_default().max(least))
+        if self.contract.is_some() && !self.buys_capacity()
+            || has_data && replica.data.is_some_and(|data| data.kept_for == Span::ZERO)
+        {
+            return None;
         }
+        let began = match (&replica.slot, &replica.state) {
+            (Some(slot), _) => slot.working_since(since),
+            _ if replica.policy.runs_once() && planted::is(Bug::RunAgain) => None,
+            (None, State::Deployed { run, .. }) => run.since.or(Some(since)),
+            (None, _) => Some(since),
+        };
+        replica.policy.failover(lease, began.map(|began| since.since(began)), has_data)
     }
 
     /// Handles the silence of a provider, which has lasted for this time.
@@ -105,23 +60,19 @@ impl IntentState {
         if !is_meant || lasts < context.config.lease {
             return;
         }
-        let patience = self.patience(context, index, lasts);
+        let patience = self.patience(context.config.lease, index, context.now - lasts);
         let replica = &mut self.replicas[index];
         if let (None, Some(place)) = (&replica.silence, replica.place()) {
             let since = context.now - lasts;
             // A replica with data only looks for another path to it.
-            let until = match patience {
-                Patience::Moves(after) if !replica.has_data_to_find() => Some(since + after),
-                Patience::Moves(_) | Patience::Stays => None,
-            };
+            let until = patience.filter(|_| !replica.has_data_to_find()).map(|after| since + after);
             let node = place.node;
             replica.silence = Some(Silence { node, since, until });
             self.note_event(context.now, index, Change::Silent(node));
             self.changed = true;
         }
-        match patience {
-            Patience::Moves(after) if after <= lasts => self.leave_silent(context, index, lasts),
-            Patience::Moves(_) | Patience::Stays => {}
+        if patience.is_some_and(|after| after <= lasts) {
+            self.leave_silent(context, index, lasts);
         }
     }
 
@@ -217,11 +168,6 @@ impl IntentState {
         });
         self.is_dirty = true;
     }
-}
-
-/// Returns whether a workload ends by itself, and nobody connects to it.
-pub(super) fn is_job(workload: &Workload) -> bool {
-    workload.ports.is_empty() && workload.restart != Restart::Always
 }
 
 kernel::rebase!(Silence: since, until);

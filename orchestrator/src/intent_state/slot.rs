@@ -89,6 +89,11 @@ impl Slot {
         self.queue.len() + usize::from(self.running.is_some())
     }
 
+    /// Returns the start of the work that a move would lose; `None` if it has no tasks.
+    pub(super) fn working_since(&self, now: Time) -> Option<Time> {
+        (!self.is_idle()).then(|| self.since.filter(|_| self.running.is_some()).unwrap_or(now))
+    }
+
     pub(super) fn is_idle(&self) -> bool {
         self.load() == 0 && self.finished.is_empty()
     }

@@ -76,7 +76,7 @@ impl IntentState {
             self.reason = Some(format!("workload '{}' {text}", replica.workload.name).into());
             self.note_trouble(context.now, index, Trouble::Data(text));
             self.changed = true;
-        } else if replica.runs_once() {
+        } else if replica.policy.runs_once() {
             let reason = Reason::new(Cause::Lost, format!("{why}, and 'restart: never' prevents another attempt"));
             context.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
         } else {

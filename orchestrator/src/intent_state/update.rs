@@ -8,7 +8,7 @@ use manager_messages::{ToRear, ToVfabric};
 use rear_proto::{
     Code, Refusal, Row, Table,
     local::Placement,
-    workload::{self as message, Restart, Status},
+    workload::{self as message, Status},
 };
 
 use super::{
@@ -302,9 +302,10 @@ impl IntentState {
         self.intent.images(&replica.component).zip(new.images(&replica.component)).is_some_and(|(old, new)| old != new)
     }
 
-    /// Takes the rules for data from an intent that is otherwise the same.
+    /// Takes the kinds and the rules for data from an intent that is otherwise the same.
     pub(crate) fn learn_rules(&mut self, context: &mut Context<'_>, same: &Intent) {
         for (stored, same) in self.intent.workloads.iter_mut().zip(&same.workloads) {
+            self.is_dirty |= std::mem::replace(&mut stored.workload.kind, same.workload.kind) != same.workload.kind;
             self.is_dirty |= std::mem::replace(&mut stored.workload.data, same.workload.data) != same.workload.data;
         }
         self.apply_rules(context);
@@ -313,8 +314,8 @@ impl IntentState {
     /// Gives the replicas the rules of their workloads, without a restart.
     fn apply_rules(&mut self, context: &mut Context<'_>) {
         for replica in &mut self.replicas {
-            let rules = self.intent.component(&replica.component).map(|it| it.workload.data).unwrap_or_default();
-            if std::mem::replace(&mut replica.rules, rules) != rules
+            let policy = self.intent.policy(&replica.component);
+            if std::mem::replace(&mut replica.policy, policy).data != policy.data
                 && let State::Deployed { request, place, .. } = &replica.state
             {
                 let (workload, options) = (Box::new(replica.workload.clone()), replica.options(&self.intent));
@@ -485,7 +486,7 @@ impl IntentState {
     /// Returns whether the failure of a replica doesn't concern the others, which ran before the intent changed.
     pub(super) fn is_trial(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
-        let may_repeat = self.target == TargetState::Live && replica.workload.restart != Restart::Never;
+        let may_repeat = self.target == TargetState::Live && replica.policy.retries_update(false);
         may_repeat && (replica.is_trial || self.replaces(index))
     }
 

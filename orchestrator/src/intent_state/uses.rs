@@ -11,10 +11,7 @@ use kernel::{
     RequestId, Span, Time,
     planted::{self, Bug},
 };
-use rear_proto::{
-    local::Placement,
-    workload::{Image, Restart, Status},
-};
+use rear_proto::{local::Placement, workload::Status};
 
 use super::{
     IntentState, TargetState,
@@ -23,6 +20,7 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
+    intent::Kind,
     messages::{AccountRequest, Effect},
     services::{Backend, PortView, ServiceView},
 };
@@ -35,7 +33,7 @@ const ACCOUNT_RETRY_PAUSE: Span = Span::secs(1);
 impl Replica {
     /// Returns whether it is an offered service that the workloads use.
     pub(crate) const fn is_service(&self) -> bool {
-        matches!(self.workload.image, Image::Service { .. })
+        matches!(self.policy.kind, Kind::UsedService)
     }
 
     /// Returns the place of a service that was requested from its seller, and the state of that request.
@@ -144,8 +142,7 @@ impl IntentState {
                 _ => false,
             };
             // A workload that may run only once continues without the service.
-            if may_run && !replica.is_service() && (replica.workload.restart != Restart::Never || replica.rules.resumes)
-            {
+            if may_run && !replica.is_service() && replica.policy.may_repeat() {
                 self.redeploy(context, index);
             }
         }

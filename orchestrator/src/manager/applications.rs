@@ -73,6 +73,8 @@ impl Manager {
             if known.is_none() || workload.images.is_none() {
                 workload.images = known;
             }
+            // A new kind applies without a restart.
+            workload.kind = state.intent().component(&workload.name).and_then(|it| it.workload.kind);
             // Earlier versions have stored no rules.
             let has_none = state.intent().component(&workload.name).is_some_and(|it| it.workload.data.is_default());
             if has_none && [DataRules::COMPOSE, DataRules::DOCKER].contains(&workload.data) {

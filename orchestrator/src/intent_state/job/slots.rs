@@ -322,14 +322,6 @@ impl IntentState {
         self.job.iter_mut().for_each(|job| job.is_unsaved = true);
     }
 
-    /// Returns for how long the task of a slot has run since its start or its checkpoint; `None` if it must not run twice.
-    pub(in crate::intent_state) fn work_at_risk(&self, context: &Context<'_>, index: usize) -> Option<Span> {
-        let slot = self.replicas[index].slot.as_ref()?;
-        let since = slot.since.filter(|_| slot.running.is_some());
-        let may_repeat = slot.is_idle() || self.job.as_ref().is_some_and(|job| !job.runs_once);
-        may_repeat.then(|| since.map_or(Span::ZERO, |since| context.now.since(since)))
-    }
-
     // -- for other intents ------------------------------------------------------------------------------
 
     /// Returns the slots that run tasks: the index of each, and its provider.
