@@ -111,6 +111,22 @@ const ORDERED: &str = "services:
 ";
 
 #[test]
+fn a_service_without_ports_is_a_server_if_others_use_it() {
+    let text = "services:
+  web: { image: a, ports: [80], links: ['linked:alias'], depends_on: [cache, once] }
+  cache: { image: a, command: redis-server --maxmemory 20mb }
+  linked: { image: a }
+  exposed: { image: a, expose: [9000] }
+  once: { image: a, restart: 'no' }
+  train: { image: a, depends_on: { setup: { condition: service_completed_successfully } } }
+  setup: { image: a }";
+    let app = sample(text).runs();
+    let kind = |name| app.0.intent.policy(name).kind;
+    assert_eq!(["web", "cache", "linked", "exposed"].map(kind), [orchestrator::intent::Kind::Server; 4]);
+    assert_eq!(["once", "train", "setup"].map(kind), [orchestrator::intent::Kind::Job; 3]);
+}
+
+#[test]
 fn workloads_wait_for_health_and_success() {
     let app = sample(ORDERED).runs();
     assert_eq!(app.component("web").after, [("migrate".to_owned(), Condition::Succeeded)].into());

@@ -46,11 +46,10 @@ use rear_proto::{Action, Row, Step, Table, local::Placement, story::StepNode};
 
 pub(crate) use self::capacity_intents::CapacityState;
 pub(crate) use self::data_orders::OrderNews;
-#[cfg(test)]
 pub(crate) use self::exit::ReplicaExit;
 pub(crate) use self::finished::{MAX_LOG_BYTES, SHORT_LOG, replica_of};
 pub(crate) use self::job::task_row_of;
-pub(crate) use self::replica::{Assignment, State};
+pub(crate) use self::replica::{Assignment, ReplicaData, State, Volumes};
 pub(crate) use self::update::UpdateKind;
 use self::{
     addresses::Addresses,
@@ -72,6 +71,7 @@ use crate::{
     story::{RecordedStep, Steps},
     view::{Change, IntentView, Log, LogPlace, Obstacle, Phase, Times, WorkloadView},
 };
+use serde::{Deserialize, Serialize};
 
 /// An intent with its replicas and everything requested for them.
 #[derive(Debug)]
@@ -151,9 +151,10 @@ impl From<String> for Why {
 }
 
 /// Target state of an intent.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) enum TargetState {
     /// Should run.
+    #[default]
     Live,
     /// Failed; its allocations are released.
     Failed,
@@ -596,4 +597,10 @@ impl IntentState {
 /// Returns the place of a replica that runs on this node.
 const fn here(me: NodeId, on: Placement) -> replica::Assignment {
     replica::Assignment { on, node: me, price: None }
+}
+
+impl PendingRelease {
+    const fn new(request: RequestId, replica: usize, origin: Key, on: Option<Placement>, stopping: bool) -> Self {
+        Self { request, replica, origin, on, stopping, is_confirmed: false }
+    }
 }

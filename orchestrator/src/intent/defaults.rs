@@ -1,5 +1,8 @@
 //! Values that manifests get without asking, and that earlier versions left out. The same manifests must not replace a pod.
 
+use std::collections::BTreeSet;
+
+use rear_proto::workload::Restart;
 use rear_proto::{
     gpu::{GpuFilter, Vendor},
     selector::WordTest,
@@ -13,6 +16,15 @@ pub const PERMITTED_HOSTS: &str = "*:*";
 pub const NO_HOSTS: &str = "none";
 
 impl Intent {
+    /// Returns the workloads whose `restart: always` may not be in their compose file: version 0.3 gave it to servers with volumes.
+    pub(crate) fn implied_restarts(&self) -> BTreeSet<String> {
+        let workloads = self.workloads.iter().map(|it| &it.workload);
+        workloads
+            .filter(|it| it.restart == Restart::Always && it.declares_volumes())
+            .map(|it| it.name.clone())
+            .collect()
+    }
+
     /// Removes the requests for privileges from each container that `stored` has without them and otherwise unchanged.
     pub(crate) fn keep_stored_privileges(&mut self, stored: &Self) {
         let scheduled = self.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);

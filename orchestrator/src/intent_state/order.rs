@@ -1,8 +1,6 @@
 //! Replicas that start after other workloads. They hold their places meanwhile. The order applies to the first start of a
 //! replica only: after a loss or a restart, it starts at once.
 
-use std::collections::BTreeSet;
-
 use rear_proto::workload::{Cause, Reason, Status};
 
 use super::{IntentState, Replica, State, TargetState};
@@ -72,10 +70,5 @@ impl IntentState {
             Condition::Succeeded => "has succeeded",
         };
         Some(format!("starts when '{}' {state}", first.workload.name))
-    }
-
-    /// Returns the indexes of the replicas that still wait for other workloads, or whose new version is on trial.
-    pub(super) fn unstarted(&self) -> BTreeSet<u16> {
-        (0..).zip(&self.replicas).filter(|(_, it)| it.awaits_others || it.is_changing).map(|(index, _)| index).collect()
     }
 }

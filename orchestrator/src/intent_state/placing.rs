@@ -440,14 +440,7 @@ impl IntentState {
     fn track_release(&mut self, index: usize, request: RequestId, on: Option<Placement>, stopping: bool) {
         let replica = &mut self.replicas[index];
         replica.state = State::Empty;
-        self.releases.push(PendingRelease {
-            request,
-            replica: index,
-            origin: replica.origin,
-            on,
-            stopping,
-            is_confirmed: false,
-        });
+        self.releases.push(PendingRelease::new(request, index, replica.origin, on, stopping));
         self.changed = true;
     }
 }

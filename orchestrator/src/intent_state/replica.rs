@@ -8,6 +8,7 @@ use rear_proto::{
     price::Rate,
     workload::{Status, Workload},
 };
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 use super::{exit::ReplicaExit, slot::Slot, standing::Course};
@@ -87,7 +88,7 @@ pub(crate) enum Provider {
 }
 
 /// Whether a replica has persistent volumes in its place.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Volumes {
     /// None are known.
     None,
@@ -97,8 +98,8 @@ pub(crate) enum Volumes {
     Certain,
 }
 
-/// The data of a replica.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The data of a replica. It is stored under these names, so a new field needs `#[serde(default)]`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplicaData {
     /// Where its provider keeps it.
     pub(crate) place: DataPlace,

@@ -158,14 +158,7 @@ impl IntentState {
     fn drop_silent_place(&mut self, context: &mut Context<'_>, request: RequestId, replica: usize, on: Placement) {
         context.emit(Effect::Rear(ToRear::Release { request }));
         let origin = self.replicas[replica].origin;
-        self.releases.push(PendingRelease {
-            request,
-            replica,
-            origin,
-            on: Some(on),
-            stopping: false,
-            is_confirmed: false,
-        });
+        self.releases.push(PendingRelease::new(request, replica, origin, Some(on), false));
         self.is_dirty = true;
     }
 }

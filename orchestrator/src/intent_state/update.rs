@@ -420,14 +420,7 @@ impl IntentState {
         let Some(at) = self.replaced.iter().position(|replaced| replaced.request == request) else { return };
         let Replaced { on, origin, by, .. } = self.replaced.remove(at);
         context.emit(Effect::Rear(ToRear::Release { request }));
-        self.releases.push(PendingRelease {
-            request,
-            replica: by,
-            origin,
-            on: Some(on),
-            stopping: false,
-            is_confirmed: false,
-        });
+        self.releases.push(PendingRelease::new(request, by, origin, Some(on), false));
         if self.replicas.get(by).is_some_and(|replica| matches!(replica.state, State::Waiting { .. })) {
             self.wait(context, by, Span::ZERO);
         }
@@ -461,14 +454,7 @@ impl IntentState {
             } else {
                 Effect::Rear(ToRear::Release { request })
             });
-            self.releases.push(PendingRelease {
-                request,
-                replica: by,
-                origin,
-                on: Some(on),
-                stopping,
-                is_confirmed: false,
-            });
+            self.releases.push(PendingRelease::new(request, by, origin, Some(on), stopping));
             (self.is_dirty, self.changed) = (true, true);
         }
     }

@@ -26,9 +26,6 @@ impl IntentState {
             data.volumes = if self.has_run && !replica.awaits_others { Volumes::Certain } else { Volumes::Likely };
             data.is_in_engine = !replica.awaits_others && replica.workload.image.needs_compose();
         }
-        let workloads = self.intent.workloads.iter().map(|it| &it.workload);
-        let servers = workloads.filter(|it| it.restart == Restart::Always && it.declares_volumes());
-        self.implied_restarts = servers.map(|it| it.name.clone()).collect();
     }
 
     /// Notes the data of replicas whose row has nothing about it, and sets that of ended ones aside.

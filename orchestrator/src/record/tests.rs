@@ -2,14 +2,15 @@
 
 #![allow(clippy::unwrap_used)]
 
-use kernel::{IntentId, Quantity};
-use rear_proto::{RecordError, Table, pod::Pod, record, workload::Status};
+use std::collections::BTreeMap;
+
+use kernel::{IntentId, Quantity, Span, Time};
+use rear_proto::{Table, record, workload::Status};
 
 use super::*;
 use crate::{
-    intent::{Component, Image, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
+    intent::{Component, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
     intent_state::{IntentState, ReplicaExit, TargetState},
-    view::Phase,
 };
 
 /// An intent that runs on another node, written by version 1.
@@ -52,36 +53,21 @@ fn bytes(text: &str) -> Vec<u8> {
 
 #[test]
 fn a_record_of_version_1_is_read_whole() {
-    let record: IntentRecord = record::decode(Table::Intents, &bytes(VERSION_1)).unwrap();
-    assert_eq!(record.added, Added::default());
-    assert_eq!((record.going, record.ran, record.established), (StoredTargetState::Live, true, true));
-    assert_eq!((record.replicas.len(), record.steps.len()), (1, 34));
-    assert!(matches!(record.replicas[0].on, Some(StoredPlacement::Remote(ContractId(_)))));
-    let intent = Intent::from_stored(
-        record.intent.clone(),
-        &record.added,
-        record.names.clone(),
-        None,
-        None,
-        &record.unready,
-        record.scheduled.clone(),
-        Vec::new(),
-    )
-    .unwrap();
+    let IntentRow(IntentRecord { intent, progress }) = record::decode(Table::Intents, &bytes(VERSION_1)).unwrap();
+    assert_eq!((progress.target, progress.has_run, progress.was_placed), (TargetState::Live, true, true));
+    assert_eq!((progress.replicas.len(), progress.steps.len()), (1, 34));
+    assert!(matches!(progress.replicas[0].on, Some(rear_proto::local::Placement::Remote(_))));
     assert_eq!((&intent.name[..], intent.term, intent.wait), ("hello", Span::secs(3600), None));
     let web = &intent.workloads[0];
     assert_eq!((&web.workload.name[..], web.replicas, web.workload.ports[0].port), ("web", 1, 80));
     assert_eq!((web.workload.resources.cpu, web.local.len()), (Quantity::millis(500), 0));
-    // Encoding it again yields a record of the current version.
-    let again: IntentRecord = record::decode(Table::Intents, &record::encode(&record)).unwrap();
-    assert_eq!(again, record);
 }
 
 #[test]
 fn a_record_of_version_1_that_is_cut_off_is_an_error() {
     let whole = bytes(VERSION_1);
     for cut in 0..whole.len() {
-        assert!(record::decode::<IntentRecord>(Table::Intents, &whole[..cut]).is_err(), "{cut} bytes");
+        assert!(record::decode::<IntentRow>(Table::Intents, &whole[..cut]).is_err(), "{cut} bytes");
     }
 }
 
@@ -139,10 +125,9 @@ fn a_record_of_version_9_is_read_whole() {
 }
 
 #[test]
-fn intent_record_encoding_is_stable() {
+fn records_of_versions_10_to_15_are_read_whole() {
     let whole = bytes(VERSION_15);
     let state = IntentState::restore(IntentId([9; 16]), &whole).unwrap();
-    assert_eq!(hex::encode(record::encode(&state.record())), hex::encode(&whole));
     let mut intent = with_protocols();
     intent.workloads[0].networks = vec!["lab".to_owned()];
     intent.workloads[0].shared = [("http".to_owned(), "ward".to_owned())].into();
@@ -162,37 +147,6 @@ fn intent_record_encoding_is_stable() {
     intent.workloads[1].workload.image_needs = crate::intent::ImageNeeds { architectures, logins, shares_logins: true };
     assert_eq!(state.kept_data()[0].workload, "old-2");
     assert_eq!(state.intent(), &intent);
-}
-
-/// Restores the record of version 10 with another image in the workload that `choose` returns.
-fn restore_with(
-    choose: fn(&mut IntentRecord) -> &mut StoredComponent,
-    image: stored::Image,
-) -> Result<IntentState, RecordError> {
-    let mut record: IntentRecord = record::decode(Table::Intents, &bytes(VERSION_10)).unwrap();
-    choose(&mut record).workload.image = image;
-    IntentState::restore(IntentId([9; 16]), &record::encode(&record))
-}
-
-#[test]
-fn a_record_with_an_unreadable_image_is_an_error() {
-    let pod = || stored::Image::Pod(r#"{"containers": ["#.to_owned());
-    for (restored, why) in [
-        (restore_with(|it| &mut it.intent.workloads[0], pod()), "the pod 'web' is unreadable"),
-        (restore_with(|it| &mut it.scheduled.schedules[0].workloads[0], pod()), "the pod 'web' is unreadable"),
-        (restore_with(|it| &mut it.intent.workloads[0], stored::Image::Capacity), "the workload 'web' has no image"),
-    ] {
-        let error = restored.unwrap_err();
-        assert!(error.why.contains(why), "{error}");
-    }
-}
-
-#[test]
-fn a_stored_pod_that_fails_the_present_checks_is_read_whole() {
-    let text = r#"{"containers": [{"name": "twin", "image": "nginx"}, {"name": "twin", "image": "nginx"}]}"#;
-    assert!(Pod::from_json(text).is_err());
-    let state = restore_with(|it| &mut it.intent.workloads[0], stored::Image::Pod(text.to_owned())).unwrap();
-    assert!(matches!(&state.intent().workloads[0].workload.image, Image::Pod(pod) if pod.containers.len() == 2));
 }
 
 /// Returns the intent that the record of version 9 holds.
@@ -271,11 +225,29 @@ fn exit_record_encoding_is_stable() {
 }
 
 #[test]
-fn stored_phase_numbers_are_stable() {
-    use Phase::{Deleted, Deploying, Discovering, Failed, Peering, Pending, Reserving, Running, Succeeded};
-    let phases = [Pending, Discovering, Reserving, Peering, Deploying, Running, Failed, Deleted, Succeeded];
-    for (number, was) in (0..).zip(phases) {
-        let kept = StoredTargetState::from(TargetState::Deleting { was });
-        assert_eq!((codec::encode(&kept), TargetState::from(kept)), (vec![2, number], TargetState::Deleting { was }));
+fn a_record_of_version_16_is_read_whole() {
+    let mut expected = IntentState::restore(IntentId([9; 16]), &bytes(VERSION_15)).unwrap().record();
+    expected.0.progress.steps.clear();
+    let row = [vec![16, 0], codec::encode(&(include_str!("whole.v16.json"), Vec::<()>::new()))].concat();
+    assert_eq!(IntentState::restore(IntentId([9; 16]), &row).unwrap().record(), expected);
+}
+
+#[test]
+fn old_records_lose_nothing_when_they_are_written_again() {
+    for old in [VERSION_1, VERSION_7, VERSION_13, VERSION_15] {
+        let row = IntentState::restore(IntentId([9; 16]), &bytes(old)).unwrap().record();
+        assert_eq!(IntentState::restore(IntentId([9; 16]), &record::encode(&row)).unwrap().record(), row);
+    }
+}
+
+proptest::proptest! {
+    /// JSON has these as text, and some of them come from other nodes.
+    #[test]
+    fn any_span_and_quantity_can_be_read_back(number: u64, shift in 0..64) {
+        for number in [number >> shift, u64::MAX] {
+            let values = (Span(number), Time(number), Quantity::millis(number));
+            let text = serde_json::to_string(&values).unwrap();
+            assert_eq!(serde_json::from_str::<(Span, Time, Quantity)>(&text).unwrap(), values);
+        }
     }
 }

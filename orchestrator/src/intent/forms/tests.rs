@@ -1,14 +1,15 @@
-//! JSON and rows of intents stay compatible, and a new field changes only the forms that need it.
+//! The JSON of intents stays compatible.
 
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 
 use kernel::{Digest, Span};
-use rear_proto::{wire::codec, workload::Restart};
+use rear_proto::workload::Restart;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::intent::Intent;
 
 /// An intent with a value in every field, as clients post it.
 const JSON: &str = include_str!("intent.json");
@@ -73,17 +74,4 @@ fn provider_gets_complete_workload() {
     let container = sample().workloads[1].replica(2);
     assert_eq!(container.name, "db-2");
     assert_eq!(container.image, message::Image::Oci("docker.io/library/nginx:1.27".to_owned()));
-}
-
-/// `wait` and `local` were added after version 1 of the record and the message had been released.
-#[test]
-fn added_field_changes_no_message_or_old_record() {
-    let intent = sample();
-    let mut first = intent.clone();
-    first.wait = None;
-    first.workloads.iter_mut().for_each(|component| component.local.clear());
-    assert_ne!(first, intent);
-    let message = |intent: &Intent| codec::encode(&intent.workloads[0].replica(1));
-    let stored = |intent: &Intent| codec::encode(&intent.to_stored().0);
-    assert_eq!((message(&first), stored(&first)), (message(&intent), stored(&intent)));
 }

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::{parse::parse, record::Gpus, selector::selector};
+use crate::{parse::parse, selector::selector};
 
 const INTENT: &str = "
 apiVersion: tombolo/v1
@@ -32,11 +32,8 @@ fn conditions_and_the_price_for_each_gpu_apply_to_workloads_with_gpus() {
 }
 
 #[test]
-fn row_and_json_keep_the_conditions() {
-    let (intent, mut restored) = (intent(), intent());
-    (restored.place.gpu, restored.gpu_ceiling) = Default::default();
-    Gpus::of(&intent).add_to(&mut restored).unwrap();
-    assert_eq!(restored, intent);
+fn json_keeps_the_conditions() {
+    let intent = intent();
     assert_eq!(serde_json::from_value::<Intent>(serde_json::to_value(&intent).unwrap()).unwrap(), intent);
 }
 

@@ -268,8 +268,10 @@ fn a_compose_file_from_before_an_upgrade_is_unchanged_and_gets_the_new_rules() {
         stored.workloads[0].workload.restart = Restart::Always;
         let mut harness = running(stored);
         for row in harness.rows.values_mut() {
-            let record = rear_proto::record::decode(Table::Intents, row).unwrap();
-            *row = rear_proto::record::encode(&crate::record::IntentRecord { custody: None, ..record });
+            let mut record: crate::record::IntentRow = rear_proto::record::decode(Table::Intents, row).unwrap();
+            record.0.intent.infer_data_rules();
+            record.0.progress.lacks_data_details = true;
+            *row = rear_proto::record::encode(&record);
         }
         harness.restart();
         let sent = options(&harness.handle(ready(RequestId(1), 5)));

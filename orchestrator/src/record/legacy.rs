@@ -1,0 +1,732 @@
+//! Reads the rows of intents in versions 1 to 15. These have no field names, so the types in this file must never change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kernel::{AllocationId, ContractId, Digest, FlavourId, IntentId, Key, NodeId, Quantity, Span, Time};
+use manager_messages::{DataPlace, RemoteData};
+use rear_proto::{data::Lifetimes, local::Placement, record::stored, wire::codec};
+use serde::{Deserialize, Serialize};
+
+use super::fields::{
+    IdleRecord, IntentRecord, Progress, ReleaseRecord, ReplicaRecord, StoredKeep, StoredStep, StoredTimes,
+};
+use crate::{
+    intent::{
+        Component, Condition, Constraints, DataRules, Image, ImageNeeds, Intent, Overlap, Port, Priority, Protocol,
+        Run, Schedule, Service, ServicePort, UsedService, Workload,
+    },
+    intent_state::{ReplicaData, TargetState, Volumes},
+    view::Phase,
+};
+
+pub(super) fn read(version: u16, bytes: &[u8]) -> Result<IntentRecord, String> {
+    // The fields that each version added.
+    let added = [
+        (2, codec::encode(&Added::default())),
+        (3, codec::encode(&Names::default())),
+        (4, codec::encode(&CapacityUse::default())),
+        (5, codec::encode(&(Unready::default(), Scheduled::default()))),
+        (6, codec::encode(&Uses::default())),
+        (7, codec::encode(&Contact::default())),
+        (8, codec::encode(&Programs::default())),
+        (9, codec::encode(&Protocols::default())),
+        (10, codec::encode(&Networks::default())),
+        (11, codec::encode(&Gpus::default())),
+        (12, codec::encode(&Jobs::default())),
+        (13, codec::encode(&Relations::default())),
+        (14, codec::encode(&None::<Custody>)),
+        (15, codec::encode(&Vec::<StoredImageNeeds>::new())),
+    ];
+    if version == 0 {
+        return Err(format!("unknown version {version}"));
+    }
+    let lacking = added.into_iter().filter(|(by, _)| *by > version).flat_map(|(_, bytes)| bytes).collect::<Vec<_>>();
+    let row: LegacyRecord = codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())?;
+    Ok(IntentRecord { intent: row.clone().intent()?, progress: row.progress() })
+}
+
+impl LegacyRecord {
+    fn intent(self) -> Result<Intent, String> {
+        let StoredIntent { name, mut workloads, place, ceiling, term } = self.intent;
+        let capacity = workloads.pop_if(|component| component.workload.image == stored::Image::Capacity);
+        let component = |(at, StoredComponent { workload, replicas })| {
+            let local = self.added.chosen_ports.get(at).cloned().unwrap_or_default();
+            Ok(Component { local, ..Component::new(restored_workload(workload)?, replicas) })
+        };
+        let mut intent = Intent {
+            place: place.into(),
+            ceiling: ceiling.map(Into::into),
+            term,
+            wait: self.added.wait,
+            away: self.contact.away,
+            services: self.names.services.into_iter().map(|service| restored_service(service, &self.unready)).collect(),
+            namespace: self.names.namespace,
+            capacity: capacity.map(|component| component.workload.resources.into()),
+            within: self.capacity.within,
+            schedules: self.scheduled.schedules.into_iter().map(Schedule::try_from).collect::<Result<_, _>>()?,
+            run: self.scheduled.run.map(|(of, schedule, at)| Run { of, schedule, at }),
+            uses: self.uses.services.into_iter().map(Into::into).collect(),
+            ..Intent::new(name, workloads.into_iter().enumerate().map(component).collect::<Result<_, String>>()?)
+        };
+        self.programs.add_to(&mut intent);
+        self.protocols.add_to(&mut intent);
+        self.networks.add_to(&mut intent);
+        self.relations.add_to(&mut intent);
+        self.gpus.add_to(&mut intent)?;
+        self.jobs.add_to(&mut intent)?;
+        StoredImageNeeds::add_to(self.image_needs, &mut intent);
+        match &self.custody {
+            Some(custody) => StoredRules::add_to(&custody.rules, &mut intent),
+            None => intent.infer_data_rules(),
+        }
+        Ok(intent)
+    }
+
+    fn progress(self) -> Progress {
+        let release = |StoredRelease { replica, origin, on }| ReleaseRecord { replica, origin, on: on.into() };
+        let mut progress = Progress {
+            arrived: self.arrived,
+            number: self.jobs.number,
+            contract: self.contract,
+            target: self.going.into(),
+            reason: self.reason,
+            has_run: self.ran,
+            was_placed: self.established,
+            times: self.times,
+            releases: self.leaving.into_iter().map(release).collect(),
+            steps: self.steps,
+            scheduled: self.scheduled.latest,
+            accounts: self.uses.accounts.into_iter().map(Into::into).collect(),
+            deletes_data: self.contact.deletes_data,
+            lacks_data_details: self.custody.is_none(),
+            ..Progress::default()
+        };
+        for (index, replica) in self.replicas.iter().enumerate() {
+            let details = self.custody.as_ref().and_then(|it| it.details.get(index).copied()).unwrap_or_default();
+            progress.replicas.push(ReplicaRecord {
+                attempt: replica.round,
+                on: replica.on.map(Into::into),
+                is_unstarted: self.relations.unstarted.iter().any(|it| usize::from(*it) == index),
+                last_ports: self.added.last_ports.get(index).cloned().unwrap_or_default(),
+                data: self.contact.data.get(index).cloned().flatten().map(|data| restored_data((data, details))),
+                ..ReplicaRecord::default()
+            });
+        }
+        // One more entry has `WORKLOAD/PORT` for each address, and `WORKLOAD=NAME` for each first replica with an earlier name.
+        for (key, number) in self.added.last_ports.get(self.replicas.len()).into_iter().flatten() {
+            if let Some((workload, port)) = key.split_once('/') {
+                progress.addresses.push((workload.to_owned(), port.to_owned(), *number));
+            } else if let Some((workload, name)) = key.split_once('=') {
+                progress.kept_names.insert(workload.to_owned(), name.to_owned());
+            }
+        }
+        if let Some(custody) = self.custody {
+            progress.implied_restarts = custody.implied_restarts;
+            for StoredIdleData { component, number, name, service, data, keep, stopping, is_confirmed } in custody.idle
+            {
+                let data = restored_data(data);
+                let stopping = stopping.map(Into::into);
+                progress.idle.push(IdleRecord { component, number, name, service, data, keep, stopping, is_confirmed });
+            }
+        }
+        progress
+    }
+}
+
+fn restored_data((data, details): (StoredData, DataDetails)) -> ReplicaData {
+    let place = match data.place {
+        StoredDataPlace::Local(allocation) => DataPlace::Local(allocation),
+        StoredDataPlace::Remote { origin, channel } => DataPlace::Remote(RemoteData { origin, channel }),
+    };
+    let volumes = |is_certain| if is_certain { Volumes::Certain } else { Volumes::Likely };
+    ReplicaData {
+        is_written: data.is_written,
+        until: data.until,
+        is_gone: data.is_gone,
+        volumes: details.volumes.map_or(Volumes::None, volumes),
+        becomes_overdue: details.becomes_overdue,
+        is_claimed: details.is_claimed,
+        is_in_engine: details.is_in_engine,
+        began_in_image: details.began_in_image,
+        ..ReplicaData::new(place, data.node, data.kept_for)
+    }
+}
+
+/// Row of an intent.
+#[derive(Clone, Serialize, Deserialize)]
+struct LegacyRecord {
+    intent: StoredIntent,
+    arrived: Time,
+    /// Contract made by hand that the intent must run on, while the contract lives.
+    contract: Option<ContractId>,
+    going: StoredTargetState,
+    reason: Option<String>,
+    /// Whether all replicas have run at the same time.
+    ran: bool,
+    /// Whether all replicas have had a place at the same time.
+    established: bool,
+    times: StoredTimes,
+    replicas: Vec<StoredReplica>,
+    leaving: Vec<StoredRelease>,
+    steps: Vec<StoredStep>,
+    added: Added,
+    names: Names,
+    capacity: CapacityUse,
+    unready: Unready,
+    scheduled: Scheduled,
+    uses: Uses,
+    contact: Contact,
+    programs: Programs,
+    protocols: Protocols,
+    networks: Networks,
+    gpus: Gpus,
+    jobs: Jobs,
+    relations: Relations,
+    /// `None` in a row of an earlier version.
+    custody: Option<Custody>,
+    /// The workloads, and then those of each schedule.
+    image_needs: Vec<StoredImageNeeds>,
+}
+
+/// Fields added in version 2.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Added {
+    /// How long the intent waits for capacity.
+    wait: Option<Span>,
+    /// For each workload: local ports that the user chose, by the names of the workload's ports.
+    chosen_ports: Vec<BTreeMap<String, u16>>,
+    /// For each replica: local ports on which its ports were last reachable.
+    last_ports: Vec<BTreeMap<String, u16>>,
+}
+
+/// Fields added in version 3.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Names {
+    services: Vec<StoredService>,
+    namespace: Option<String>,
+}
+
+/// Fields added in version 4.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct CapacityUse {
+    /// The intent whose capacity this one uses.
+    within: Option<IntentId>,
+}
+
+/// Fields added in version 5.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Unready {
+    /// Names of the services that also lead to replicas that are not ready.
+    services: BTreeSet<String>,
+}
+
+/// Further fields added in version 5.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Scheduled {
+    schedules: Vec<StoredSchedule>,
+    /// For each schedule, the time of its latest run, or that from which on it applies.
+    latest: BTreeMap<String, Time>,
+    /// The intent, the schedule and the time of a run.
+    run: Option<(IntentId, String, Time)>,
+}
+
+/// Fields added in version 6.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Uses {
+    /// The offered services that the workloads use.
+    services: Vec<StoredUse>,
+    /// The places of the services whose accounts the workloads have, in the same order.
+    accounts: Vec<StoredPlacement>,
+}
+
+/// Fields added in version 7.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Contact {
+    /// How long the replicas go on without contact to this node.
+    away: Option<Span>,
+    /// For each replica: its data.
+    data: Vec<Option<StoredData>>,
+    /// Whether the owner has deleted the data, too.
+    deletes_data: bool,
+}
+
+/// Fields added in version 8.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Programs {
+    workloads: Vec<Program>,
+    /// The workloads of each schedule.
+    scheduled: Vec<Vec<Program>>,
+}
+
+/// Further parts of a workload.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Program {
+    /// How often a replica starts again after a failure.
+    retries: Option<u32>,
+    /// The images that its references meant.
+    images: Option<Digest>,
+}
+
+/// Fields added in version 9. Ports without an entry use TCP.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Protocols {
+    /// The workloads, and then those of each schedule.
+    workloads: Vec<WorkloadPorts>,
+    /// For each service: the protocols of its ports.
+    services: Vec<Vec<StoredProtocol>>,
+}
+
+/// Further parts of a workload's ports.
+#[derive(Clone, Serialize, Deserialize)]
+struct WorkloadPorts {
+    all: bool,
+    /// For each listed port: its protocol, and whether it is optional.
+    listed: Vec<(StoredProtocol, bool)>,
+}
+
+/// The protocol of a port.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum StoredProtocol {
+    Tcp,
+    Udp,
+}
+
+/// Fields added in version 10.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Networks {
+    /// For each workload: the networks that it uses, and those of its shared ports by the name of the port.
+    workloads: Vec<(Vec<String>, BTreeMap<String, String>)>,
+}
+
+/// Fields added in version 11.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Gpus {
+    /// The conditions on GPUs, as a selector.
+    filters: String,
+    /// The highest price for each GPU.
+    ceiling: Option<stored::Rate>,
+}
+
+/// Fields added in version 12.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Jobs {
+    priority: StoredPriority,
+    /// The number of the intent's submission.
+    number: u64,
+    /// The workload that has tasks, and these as JSON.
+    tasks: Option<(String, String)>,
+}
+
+/// Fields added in version 13.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Relations {
+    /// By the name of a workload: the workloads that start before it, and its aliases.
+    workloads: BTreeMap<String, (BTreeMap<String, StoredCondition>, Vec<String>)>,
+    /// The indexes of the replicas that still wait for other workloads.
+    unstarted: BTreeSet<u16>,
+}
+
+/// Fields added in version 14.
+#[derive(Clone, Serialize, Deserialize)]
+struct Custody {
+    /// The workloads, and then those of each schedule.
+    rules: Vec<StoredRules>,
+    /// For each replica: more about its data.
+    details: Vec<DataDetails>,
+    idle: Vec<StoredIdleData>,
+    /// The workloads whose `restart: always` may not be in their compose file.
+    implied_restarts: BTreeSet<String>,
+}
+
+/// Fields added in version 15.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredImageNeeds {
+    architectures: Vec<String>,
+    logins: Option<Digest>,
+    shares_logins: bool,
+}
+
+/// The rules for the files of a workload.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct StoredRules {
+    keeps_files: bool,
+    disk_millis: u64,
+    resumes: bool,
+}
+
+/// The parts of a replica's data that [`StoredData`] lacks.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct DataDetails {
+    /// If it has volumes, whether that is certain.
+    volumes: Option<bool>,
+    becomes_overdue: bool,
+    is_claimed: bool,
+    is_in_engine: bool,
+    began_in_image: bool,
+}
+
+/// Data that no replica uses.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredIdleData {
+    component: String,
+    number: u16,
+    name: String,
+    service: Option<String>,
+    data: (StoredData, DataDetails),
+    keep: StoredKeep,
+    /// The place in which its replica is being stopped.
+    stopping: Option<StoredPlacement>,
+    is_confirmed: bool,
+}
+
+/// The state that a workload must reach before another one starts.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum StoredCondition {
+    Ready,
+    Succeeded,
+}
+
+/// The priority of an intent.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+enum StoredPriority {
+    #[default]
+    Normal,
+    Low,
+    High,
+}
+
+/// The data of a replica.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredData {
+    place: StoredDataPlace,
+    node: NodeId,
+    kept_for: Span,
+    is_written: bool,
+    until: Option<Time>,
+    is_gone: bool,
+}
+
+/// Where a provider keeps data.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum StoredDataPlace {
+    Local(AllocationId),
+    Remote { origin: FlavourId, channel: Key },
+}
+
+/// An offered service that the workloads of an intent use.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredUse {
+    name: String,
+    service: String,
+    ceiling: Option<stored::Rate>,
+}
+
+/// Jobs that run at certain times.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredSchedule {
+    name: String,
+    times: String,
+    time_zone: Option<String>,
+    workloads: Vec<StoredComponent>,
+    overlap: StoredOverlap,
+    start_within: Option<Span>,
+    keep_succeeded: u16,
+    keep_failed: u16,
+    suspended: bool,
+}
+
+/// The policy for a time at which an earlier run is still going.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum StoredOverlap {
+    Allow,
+    Forbid,
+    Replace,
+}
+
+/// Name under which workloads of an intent reach each other.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredService {
+    name: String,
+    /// Ports of the service, each with the workloads' own port.
+    ports: Vec<(u16, u16)>,
+    workloads: Vec<String>,
+}
+
+/// The user's intent, with the fields of version 1.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredIntent {
+    name: String,
+    workloads: Vec<StoredComponent>,
+    place: StoredPlace,
+    ceiling: Option<stored::Rate>,
+    term: Span,
+}
+
+/// One workload of an intent, with its number of replicas.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredComponent {
+    workload: stored::Workload,
+    replicas: u16,
+}
+
+/// Constraints on where an intent may run.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredPlace {
+    location: Option<String>,
+    latency_ms: Option<u32>,
+    domains: Vec<String>,
+    not_domains: Vec<String>,
+    architecture: Option<String>,
+    tags: Vec<String>,
+}
+
+/// Target state of an intent.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum StoredTargetState {
+    Live,
+    Failed,
+    Deleting { was: StoredPhase },
+}
+
+/// Phase of an intent before its deletion.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum StoredPhase {
+    Pending,
+    Discovering,
+    Reserving,
+    Peering,
+    Deploying,
+    Running,
+    Failed,
+    Deleted,
+    Succeeded,
+}
+
+/// A replica in an intent's row.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredReplica {
+    /// Number of the latest attempt to find a place.
+    round: u32,
+    /// Place where the replica runs, or will run.
+    on: Option<StoredPlacement>,
+}
+
+/// An allocation that is being released.
+#[derive(Clone, Serialize, Deserialize)]
+struct StoredRelease {
+    replica: u16,
+    origin: Key,
+    on: StoredPlacement,
+}
+
+/// Place of a replica.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum StoredPlacement {
+    Local(AllocationId),
+    Remote(ContractId),
+}
+
+impl Programs {
+    fn add_to(self, intent: &mut Intent) {
+        let scheduled = intent.schedules.iter_mut().map(|schedule| &mut schedule.workloads);
+        let all = std::iter::once(&mut intent.workloads).chain(scheduled);
+        for (components, programs) in all.zip(std::iter::once(self.workloads).chain(self.scheduled)) {
+            for (component, Program { retries, images }) in components.iter_mut().zip(programs) {
+                (component.workload.retries, component.workload.images) = (retries, images);
+            }
+        }
+    }
+}
+
+impl Protocols {
+    fn add_to(self, intent: &mut Intent) {
+        let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+        for (Component { workload, .. }, stored) in intent.workloads.iter_mut().chain(scheduled).zip(self.workloads) {
+            workload.all_ports = stored.all;
+            for (port, (protocol, optional)) in workload.ports.iter_mut().zip(stored.listed) {
+                (port.protocol, port.optional) = (protocol.into(), optional);
+            }
+        }
+        for (service, protocols) in intent.services.iter_mut().zip(self.services) {
+            service.ports.iter_mut().zip(protocols).for_each(|(port, protocol)| port.protocol = protocol.into());
+        }
+    }
+}
+
+impl Networks {
+    fn add_to(self, intent: &mut Intent) {
+        for (component, stored) in intent.workloads.iter_mut().zip(self.workloads) {
+            (component.networks, component.shared) = stored;
+        }
+    }
+}
+
+impl Gpus {
+    fn add_to(self, intent: &mut Intent) -> Result<(), String> {
+        (intent.place.gpu, intent.gpu_ceiling) = (self.filters.parse()?, self.ceiling.map(Into::into));
+        Ok(())
+    }
+}
+
+impl Jobs {
+    fn add_to(&self, intent: &mut Intent) -> Result<(), String> {
+        intent.priority = match self.priority {
+            StoredPriority::Low => Priority::Low,
+            StoredPriority::Normal => Priority::Normal,
+            StoredPriority::High => Priority::High,
+        };
+        let Some((name, text)) = &self.tasks else { return Ok(()) };
+        let tasks =
+            serde_json::from_str(text).map_err(|error| format!("the tasks of '{name}' are unreadable: {error}"))?;
+        let component = intent.workloads.iter_mut().find(|component| component.workload.name == *name);
+        component.ok_or_else(|| format!("there is no workload '{name}' for the tasks"))?.tasks = Some(tasks);
+        Ok(())
+    }
+}
+
+impl Relations {
+    fn add_to(&self, intent: &mut Intent) {
+        let entry = |(name, condition): (&String, &StoredCondition)| match condition {
+            StoredCondition::Ready => (name.clone(), Condition::Ready),
+            StoredCondition::Succeeded => (name.clone(), Condition::Succeeded),
+        };
+        for component in &mut intent.workloads {
+            if let Some((after, aliases)) = self.workloads.get(&component.workload.name) {
+                (component.after, component.aliases) = (after.iter().map(entry).collect(), aliases.clone());
+            }
+        }
+    }
+}
+
+impl StoredRules {
+    fn add_to(all: &[Self], intent: &mut Intent) {
+        let scheduled = intent.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
+        for (component, &Self { keeps_files, disk_millis, resumes }) in
+            intent.workloads.iter_mut().chain(scheduled).zip(all)
+        {
+            let lifetimes = if keeps_files { Lifetimes::Docker } else { Lifetimes::Kubernetes };
+            component.workload.data = DataRules { lifetimes, disk: Quantity::millis(disk_millis), resumes };
+        }
+    }
+}
+
+impl StoredImageNeeds {
+    fn add_to(all: Vec<Self>, intent: &mut Intent) {
+        for (workload, Self { architectures, logins, shares_logins }) in intent.all_workloads_mut().zip(all) {
+            workload.image_needs = ImageNeeds { architectures, logins, shares_logins };
+        }
+    }
+}
+
+impl From<StoredProtocol> for Protocol {
+    fn from(it: StoredProtocol) -> Self {
+        match it {
+            StoredProtocol::Tcp => Self::Tcp,
+            StoredProtocol::Udp => Self::Udp,
+        }
+    }
+}
+
+impl From<StoredUse> for UsedService {
+    fn from(it: StoredUse) -> Self {
+        let StoredUse { name, service, ceiling } = it;
+        Self { name, service, ceiling: ceiling.map(Into::into) }
+    }
+}
+
+impl TryFrom<StoredSchedule> for Schedule {
+    type Error = String;
+
+    fn try_from(it: StoredSchedule) -> Result<Self, String> {
+        let StoredSchedule {
+            name,
+            times,
+            time_zone,
+            workloads,
+            overlap,
+            start_within,
+            keep_succeeded,
+            keep_failed,
+            suspended,
+        } = it;
+        let overlap = match overlap {
+            StoredOverlap::Allow => Overlap::Allow,
+            StoredOverlap::Forbid => Overlap::Forbid,
+            StoredOverlap::Replace => Overlap::Replace,
+        };
+        let component =
+            |StoredComponent { workload, replicas }| Ok(Component::new(restored_workload(workload)?, replicas));
+        let workloads = workloads.into_iter().map(component).collect::<Result<_, String>>()?;
+        Ok(Self { name, times, time_zone, workloads, overlap, start_within, keep_succeeded, keep_failed, suspended })
+    }
+}
+
+fn restored_service(it: StoredService, unready: &Unready) -> Service {
+    let StoredService { name, ports, workloads } = it;
+    let ports = ports.into_iter().map(|(port, target)| ServicePort::tcp(port, target)).collect();
+    Service { unready: unready.services.contains(&name), name, ports, workloads }
+}
+
+impl From<StoredPlace> for Constraints {
+    fn from(it: StoredPlace) -> Self {
+        let StoredPlace { location, latency_ms, domains, not_domains, architecture, tags } = it;
+        Self { location, latency_ms, domains, not_domains, architecture, tags, ..Self::default() }
+    }
+}
+
+fn restored_workload(it: stored::Workload) -> Result<Workload, String> {
+    let stored::Workload { name, image, resources, ports, args, env, restart, wall, reach } = it;
+    let image = match image {
+        stored::Image::Wasm { digest, size } => Image::Wasm { digest, size, mounts: BTreeMap::new() },
+        stored::Image::Component { digest, size, mounts } => Image::Wasm { digest, size, mounts },
+        stored::Image::Oci(reference) => Image::Oci(reference),
+        // `Pod::from_json` would apply today's checks, so a pod that an earlier version accepted could keep the node from
+        // starting. Its provider checks it.
+        stored::Image::Pod(text) => {
+            Image::Pod(serde_json::from_str(&text).map_err(|error| format!("the pod '{name}' is unreadable: {error}"))?)
+        }
+        stored::Image::Capacity | stored::Image::Service(_) => {
+            return Err(format!("the workload '{name}' has no image"));
+        }
+    };
+    let ports = ports.into_iter().map(|stored::Port { name, port }| Port::tcp(name, port)).collect();
+    Ok(Workload { ports, args, env, restart, wall, reach, ..Workload::new(name, image, resources.into()) })
+}
+
+impl From<StoredTargetState> for TargetState {
+    fn from(target: StoredTargetState) -> Self {
+        match target {
+            StoredTargetState::Live => Self::Live,
+            StoredTargetState::Failed => Self::Failed,
+            StoredTargetState::Deleting { was } => Self::Deleting { was: was.into() },
+        }
+    }
+}
+
+impl From<StoredPhase> for Phase {
+    fn from(phase: StoredPhase) -> Self {
+        match phase {
+            StoredPhase::Pending => Self::Pending,
+            StoredPhase::Discovering => Self::Discovering,
+            StoredPhase::Reserving => Self::Reserving,
+            StoredPhase::Peering => Self::Peering,
+            StoredPhase::Deploying => Self::Deploying,
+            StoredPhase::Running => Self::Running,
+            StoredPhase::Failed => Self::Failed,
+            StoredPhase::Deleted => Self::Deleted,
+            StoredPhase::Succeeded => Self::Succeeded,
+        }
+    }
+}
+
+impl From<StoredPlacement> for Placement {
+    fn from(on: StoredPlacement) -> Self {
+        match on {
+            StoredPlacement::Local(allocation) => Self::Local(allocation),
+            StoredPlacement::Remote(contract) => Self::Remote(contract),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
