@@ -1,7 +1,7 @@
 //! The merged project: chooses the services that run, and joins their workloads to an intent.
 
+use intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Priority};
 use kernel::Digest;
-use orchestrator::intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Priority};
 
 use crate::{
     Project, field::Field, groups, images, kinds, names, order, ports, service::Service, settings, volumes, workload,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use orchestrator::intent::Constraints;
+use intent::Constraints;
 use rear_proto::{
     gpu::{GpuFilter, VISIBLE_DEVICES, Vendor},
     selector::WordTest,

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, path::Path};
 
-use orchestrator::{
-    intent::MAX_WORKLOADS,
-    local_images::{ARCHIVE_PREFIX, Source, escaped, library_name},
+use intent::{
+    MAX_WORKLOADS,
+    image_source::{ARCHIVE_PREFIX, Source, escaped, library_name},
 };
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Recognises the servers among services that publish no ports.
 
-use orchestrator::intent::{Condition, Kind};
+use intent::{Condition, Kind};
 use rear_proto::workload::Restart;
 
 use crate::{groups::Group, service::Service};

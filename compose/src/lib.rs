@@ -50,8 +50,8 @@ use std::{
     rc::Rc,
 };
 
+use intent::Intent;
 use manifests::{InvalidManifests, Note};
-use orchestrator::intent::Intent;
 
 use crate::{
     context::Context,

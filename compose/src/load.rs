@@ -6,8 +6,8 @@ use std::{
     rc::Rc,
 };
 
+use intent::yaml::SyntaxError;
 use manifests::Note;
-use orchestrator::yaml::SyntaxError;
 
 use crate::{
     context::Context,

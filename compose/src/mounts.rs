@@ -5,6 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use intent::MEMORY_VOLUME;
 use rear_proto::library::Reference;
 
 use crate::{
@@ -18,8 +19,6 @@ use crate::{
     variables::Filled,
 };
 
-/// Size of folders in memory without one, as engines give to `/dev/shm`.
-const DEFAULT_MEMORY: u64 = 64 << 20;
 /// The parts of a machine that describe or control it.
 const SYSTEM: [&str; 7] = ["/proc", "/sys", "/dev", "/run", "/var/run", "/lib/modules", "/var/lib/docker"];
 const TIME_ZONE: [&str; 3] = ["/etc/localtime", "/etc/timezone", "/usr/share/zoneinfo"];
@@ -144,7 +143,7 @@ pub(crate) fn read<'a>(
 }
 
 fn memory(size: Option<u64>) -> Source {
-    Source::Memory(size.filter(|size| *size > 0).unwrap_or(DEFAULT_MEMORY))
+    Source::Memory(size.filter(|size| *size > 0).unwrap_or(MEMORY_VOLUME))
 }
 
 fn entry<'a>(field: &Field<'a>) -> Option<Entry<'a>> {

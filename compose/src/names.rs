@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use orchestrator::intent::{Component, Image, MAX_ALIASES, is_alias};
+use intent::{Component, Image, MAX_ALIASES, is_alias};
 
 use crate::{field::Field, groups::Group, service::Service};
 

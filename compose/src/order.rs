@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use orchestrator::intent::{Component, Condition};
+use intent::{Component, Condition};
 use rear_proto::workload::Restart;
 
 use crate::{container, field::Field, groups::Group, service::Service};

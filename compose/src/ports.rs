@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
-use orchestrator::intent::Protocol;
+use intent::Protocol;
 use rear_proto::limits::MAX_PORTS;
 
 use crate::{field::Field, service::Service};

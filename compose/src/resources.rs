@@ -1,12 +1,11 @@
 //! The processor time, memory and GPUs of a service.
 
+use intent::COMPOSE_MEMORY;
+use intent::CONTAINER_CPU;
 use kernel::{Quantity, Resources};
-use manifests::shared::DEFAULT_CPU;
 
 use crate::{amounts, field::Field};
 
-/// Hardly any compose file has limits, and an idle MySQL already takes 435 MB.
-const DEFAULT_MEMORY: Quantity = Quantity::bytes(1 << 30);
 /// The least limit that Docker accepts; a smaller one lacks its unit.
 const LEAST_MEMORY: u64 = 6 << 20;
 
@@ -19,8 +18,8 @@ pub(crate) fn read(service: &Field<'_>, gpus: u64) -> Resources {
     let least_cpu = limit(None, deployed("reservations", "cpus"), cpus).unwrap_or_default();
     let least_memory = limit(service.get("mem_reservation"), deployed("reservations", "memory"), bytes);
     let resources = Resources {
-        cpu: cpu.unwrap_or(least_cpu.max(DEFAULT_CPU)),
-        memory: memory.unwrap_or(least_memory.unwrap_or_default().max(DEFAULT_MEMORY)),
+        cpu: cpu.unwrap_or(least_cpu.max(CONTAINER_CPU)),
+        memory: memory.unwrap_or(least_memory.unwrap_or_default().max(COMPOSE_MEMORY)),
         gpu: Quantity::units(gpus),
         ..Resources::default()
     };

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use intent::{DataRules, MAX_REPLICAS};
 use kernel::Resources;
-use orchestrator::intent::{DataRules, MAX_REPLICAS};
 use rear_proto::{pod::Container, workload::Restart};
 
 use crate::{

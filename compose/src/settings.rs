@@ -1,19 +1,13 @@
 //! The settings for which Compose has no word, under `x-tombolo`, and the conditions on machines.
 
+use intent::{DataRules, Intent, NO_HOSTS, PERMITTED_HOSTS, ParseError, parse};
 use kernel::Quantity;
 use manifests::shared::is_reach_entry;
-use orchestrator::{
-    ParseError,
-    intent::{DataRules, Intent, NO_HOSTS, PERMITTED_HOSTS},
-    parse,
-};
 use rear_proto::data::Lifetimes;
 
 use crate::{amounts, field::Field, gpus, service::Service};
 
 const KEY: &str = "x-tombolo";
-/// Enough for the databases of small applications, and several of them fit into a small offer.
-pub(crate) const DEFAULT_SIZE: u64 = 2 << 30;
 
 /// Returns the first of these places that has a setting.
 fn setting<'a>(places: &[&Field<'a>], key: &str) -> Option<Field<'a>> {

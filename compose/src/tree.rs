@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, rc::Rc};
 
-use orchestrator::yaml::{self, Limits, Node, SyntaxError};
+use intent::yaml::{self, Limits, Node, SyntaxError};
 
 use crate::{
     context::Context,

@@ -5,6 +5,7 @@ use std::{
     path::Path,
 };
 
+use intent::COMPOSE_VOLUME;
 use kernel::Quantity;
 use manifests::shared::Contents;
 use rear_proto::pod::{File, MAX_VOLUMES, Mount, Pod, Seed, SeedSource, Volume, VolumeSource};
@@ -13,7 +14,6 @@ use crate::{
     mounts::{Mounted, Source, Start, Store},
     names,
     service::Service,
-    settings::DEFAULT_SIZE,
     travel::Content,
 };
 
@@ -147,13 +147,13 @@ impl Volumes {
                 };
                 self.seeds.extend(from.map(|from| Seed { volume: mount.volume.clone(), from }));
                 if size.is_none() {
-                    let size = Quantity::bytes(DEFAULT_SIZE);
+                    let size = Quantity::bytes(COMPOSE_VOLUME);
                     field.cx.note(
                         "volumes",
                         format!("each volume holds up to {size}: set 'x-tombolo: {{ size: 20Gi }}' to change this"),
                     );
                 }
-                VolumeSource::Kept { size: size.unwrap_or(DEFAULT_SIZE) }
+                VolumeSource::Kept { size: size.unwrap_or(COMPOSE_VOLUME) }
             }
             Source::Folder(all) => {
                 mount.read_only = true;

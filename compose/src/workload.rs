@@ -1,8 +1,8 @@
 //! Builds the workload of the services that share a pod.
 
+use intent::{Component, DataRules, Image, NO_HOSTS, Port, Workload};
 use kernel::{Quantity, Resources};
 use manifests::shared::{Contents, with_volumes};
-use orchestrator::intent::{Component, DataRules, Image, NO_HOSTS, Port, Workload};
 use rear_proto::{
     data::Lifetimes,
     limits::MAX_ARGUMENT,

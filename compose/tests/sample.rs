@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use compose::{Application, Machine, Memory, Project};
+use intent::{Component, Image};
 use kernel::Digest;
-use orchestrator::intent::{Component, Image};
 use rear_proto::pod::{Bundle, Container, Pod, Value, VolumeSource};
 
 const FOLDER: &str = "/home/ada/My_Shop";

@@ -1,7 +1,7 @@
 //! The keys of services.
 
+use intent::{Condition, DataRules};
 use kernel::Quantity;
-use orchestrator::intent::{Condition, DataRules};
 use rear_proto::{pod::Check, workload::Restart};
 
 use crate::sample::{sample, web};
@@ -122,8 +122,8 @@ fn a_service_without_ports_is_a_server_if_others_use_it() {
   setup: { image: a }";
     let app = sample(text).runs();
     let kind = |name| app.0.intent.policy(name).kind;
-    assert_eq!(["web", "cache", "linked", "exposed"].map(kind), [orchestrator::intent::Kind::Server; 4]);
-    assert_eq!(["once", "train", "setup"].map(kind), [orchestrator::intent::Kind::Job; 3]);
+    assert_eq!(["web", "cache", "linked", "exposed"].map(kind), [intent::Kind::Server; 4]);
+    assert_eq!(["once", "train", "setup"].map(kind), [intent::Kind::Job; 3]);
 }
 
 #[test]

@@ -16,7 +16,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("kernel", &[]),
     ("rear-proto", &["kernel"]),
     ("manager-messages", TYPES),
-    ("orchestrator", MANAGER),
+    ("intent", TYPES),
+    ("orchestrator", &["kernel", "rear-proto", "manager-messages", "intent"]),
     ("rear", MANAGER),
     ("discovery", MANAGER),
     ("contract", MANAGER),
@@ -24,8 +25,8 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("vfabric", MANAGER),
     ("federation", MANAGER),
     ("library", MANAGER),
-    ("manifests", &["kernel", "rear-proto", "orchestrator"]),
-    ("compose", &["kernel", "rear-proto", "orchestrator", "manifests"]),
+    ("manifests", &["kernel", "rear-proto", "intent"]),
+    ("compose", &["kernel", "rear-proto", "intent", "manifests"]),
     (
         "virtual-node",
         &[
@@ -193,6 +194,7 @@ const PURE: &[&str] = &[
     "federation",
     "library",
     "agent",
+    "intent",
     "manifests",
     "compose",
 ];

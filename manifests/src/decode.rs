@@ -13,7 +13,7 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use orchestrator::yaml::{Node, Value};
+use intent::yaml::{Node, Value};
 
 use crate::report::At;
 

@@ -2,12 +2,12 @@
 //!
 //! Such a Job that cannot have tasks runs all its pods at once, as replicas, up to their limit.
 
+use intent::{MAX_REPLICAS, MAX_RETRIES, MAX_SLOTS, Tasks};
 use k8s_openapi::api::{
     batch::v1::JobSpec,
     core::v1::{DownwardAPIVolumeFile, ObjectFieldSelector, Volume},
 };
 use kernel::Span;
-use orchestrator::intent::{MAX_REPLICAS, MAX_RETRIES, MAX_SLOTS, Tasks};
 use rear_proto::{
     tasks::{MAX_TASKS, NUMBER_PLACEHOLDER},
     workload::Restart,

@@ -33,11 +33,11 @@ mod workloads;
 
 use std::{fmt, rc::Rc};
 
-use kernel::{Digest, Resources};
-use orchestrator::intent::{
+use intent::yaml::Value;
+use intent::{
     Component, DEFAULT_NAMESPACE, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Schedule, Workload,
 };
-use orchestrator::yaml::Value;
+use kernel::{Digest, Resources};
 
 use crate::{
     claims::Claims,
@@ -62,7 +62,7 @@ pub mod shared {
         decode::nearest,
         reach::is_entry as is_reach_entry,
         report::Report,
-        resources::{DEFAULT_CPU, with_volumes},
+        resources::with_volumes,
         security::{GivenCapabilities, capabilities},
         values::Contents,
     };

@@ -5,8 +5,8 @@ use std::{
     rc::Rc,
 };
 
+use intent::yaml::{Node, Value};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use orchestrator::yaml::{Node, Value};
 
 use crate::{
     MAX_TEXT,

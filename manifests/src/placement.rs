@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use intent::{Constraints, GpuFilters, Priority, UsedService};
 use k8s_openapi::api::core::v1::{Affinity, NodeAffinity, NodeSelectorRequirement, NodeSelectorTerm};
 use kernel::{Resource, Resources, Span};
-use orchestrator::intent::{Constraints, GpuFilters, Priority, UsedService};
 use rear_proto::{
     Selector,
     gpu::GpuFilter,
@@ -286,9 +286,7 @@ impl Conditions {
             Filter::Word(Field::Domain, WordTest::NotIn(words)) => add_words(&mut place.not_domains, words),
             Filter::Word(Field::Domain, WordTest::Is(word)) => self.add_domains(vec![word], at),
             Filter::Word(Field::Domain, WordTest::In(words)) => self.add_domains(words, at),
-            Filter::Word(Field::Runtime, WordTest::Is(word))
-                if word.eq_ignore_ascii_case(orchestrator::intent::UDP) =>
-            {
+            Filter::Word(Field::Runtime, WordTest::Is(word)) if word.eq_ignore_ascii_case(intent::UDP) => {
                 self.needs_udp = true
             }
             // Each workload asks for these by itself.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use intent::{Port, Protocol};
 use k8s_openapi::{
     api::core::v1::{Container, ContainerPort, PodSpec},
     apimachinery::pkg::util::intstr::IntOrString,
 };
-use orchestrator::intent::{Port, Protocol};
 use rear_proto::limits::MAX_PORTS;
 
 use crate::report::At;

@@ -1,6 +1,6 @@
 //! The hosts of the internet that a pod asks for.
 
-use orchestrator::intent::{NO_HOSTS, PERMITTED_HOSTS};
+use intent::{NO_HOSTS, PERMITTED_HOSTS};
 
 use crate::workloads::Template;
 

@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, fmt, rc::Rc};
 
-use orchestrator::yaml::Node;
+use intent::yaml::Node;
 
 /// The most names of objects that a merged note lists.
 const MAX_NAMES: usize = 4;

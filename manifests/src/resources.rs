@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use intent::CONTAINER_CPU;
+use intent::MANIFEST_MEMORY;
 use k8s_openapi::{
     api::core::v1::{Container, PodSpec, ResourceRequirements},
     apimachinery::pkg::api::resource::Quantity as Written,
@@ -14,10 +16,6 @@ use rear_proto::{
 
 use crate::{gpus::is_gpu_resource, report::At};
 
-/// For a container without a limit. Most small services need less, and small machines offer as much.
-pub const DEFAULT_CPU: Quantity = Quantity::millis(250);
-/// The same for memory.
-const DEFAULT_MEMORY: Quantity = Quantity::bytes(256 << 20);
 /// Less than this is a slip.
 const LEAST_BYTES: Quantity = Quantity::bytes(1 << 10);
 
@@ -59,8 +57,8 @@ impl Share {
         let mut counted = self.limits;
         for resource in Resource::ALL {
             let least = match resource {
-                Resource::Cpu => DEFAULT_CPU,
-                Resource::Memory => DEFAULT_MEMORY,
+                Resource::Cpu => CONTAINER_CPU,
+                Resource::Memory => MANIFEST_MEMORY,
                 Resource::Pods | Resource::Storage | Resource::Gpu => Quantity::ZERO,
             };
             if counted.of(resource).is_zero() {
@@ -110,8 +108,8 @@ impl Shares {
         }
         if !unlimited.is_empty() && !whole.is_limited() {
             at.note(format!(
-                "without limits in the manifest, a container gets its request, and at least {DEFAULT_CPU} cpu and \
-                 {DEFAULT_MEMORY} memory"
+                "without limits in the manifest, a container gets its request, and at least {CONTAINER_CPU} cpu and \
+                 {MANIFEST_MEMORY} memory"
             ));
         }
         if shares.containers.len() > 1 && shares.containers.values().any(|share| !share.counted().storage.is_zero()) {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use intent::{Protocol, Service, ServicePort};
 use k8s_openapi::{
     api::core::v1::{ServicePort as Written, ServiceSpec},
     apimachinery::pkg::util::intstr::IntOrString,
 };
-use orchestrator::intent::{Protocol, Service, ServicePort};
 use rear_proto::pod::{Value, Variable};
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Reads manifests as trees, from YAML or JSON.
 
-use orchestrator::yaml::{self, Limits, Node, SyntaxError, Value};
+use intent::yaml::{self, Limits, Node, SyntaxError, Value};
 
 /// Schemas of custom resources nest values about 40 deep. Few texts within the size limit have as many values without aliases.
 const LIMITS: Limits = Limits { depth: 128, nodes: 1 << 20, documents: 4096, bytes: 4 * crate::MAX_TEXT };

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use intent::INDEX_VARIABLE;
 use k8s_openapi::api::core::v1::{
     ConfigMapEnvSource, ConfigMapKeySelector, Container, EnvFromSource, EnvVar, EnvVarSource, ObjectFieldSelector,
     ResourceFieldSelector, SecretEnvSource, SecretKeySelector,
 };
 use kernel::Quantity;
-use orchestrator::intent::INDEX_VARIABLE;
 use rear_proto::{
     limits::MAX_ARGUMENTS,
     pod::{Value, Variable},

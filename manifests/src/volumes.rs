@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use intent::MEMORY_VOLUME;
 use k8s_openapi::api::core::v1::{
     EmptyDirVolumeSource, EphemeralVolumeSource, ImageVolumeSource, PersistentVolumeClaimVolumeSource,
     Volume as Written, VolumeMount,
@@ -17,8 +18,6 @@ use crate::{claims::size, files, report::At, resources::bytes, scope::Scope, wor
 /// The folder in which clusters mount the tokens of accounts.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 const TIME_ZONES: &str = "/usr/share/zoneinfo";
-/// Size of volumes in memory without a limit, as engines give to `/dev/shm`.
-const DEFAULT_MEMORY: u64 = 64 << 20;
 const KEPT: &str = "its content stays at the provider, by default for a week after the contract ends";
 /// The fields of a volume that `source` reads. It refuses all others, including those of later versions of Kubernetes.
 const KNOWN: &[&str] = &[
@@ -193,7 +192,7 @@ fn empty(source: Option<&EmptyDirVolumeSource>, at: &At) -> Option<VolumeSource>
     };
     let mut size = size_limit.as_ref().map_or(Some(0), |size| bytes(size, &at.field("sizeLimit")))?;
     if memory && size == 0 {
-        size = DEFAULT_MEMORY;
+        size = MEMORY_VOLUME;
         at.note(format!("without a sizeLimit, it has {} of memory", Quantity::bytes(size)));
     }
     Some(VolumeSource::Empty { memory, size })

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use intent::{Calendar, DEFAULT_NAMESPACE, KEPT_RUNS, MAX_REPLICAS, Overlap, Schedule, Tasks};
 use k8s_openapi::{
     api::{
         apps::v1::{DaemonSetSpec, DeploymentSpec, ReplicaSetSpec, StatefulSetOrdinals, StatefulSetSpec},
@@ -11,7 +12,6 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
 use kernel::Span;
-use orchestrator::intent::{Calendar, DEFAULT_NAMESPACE, KEPT_RUNS, MAX_REPLICAS, Overlap, Schedule, Tasks};
 use rear_proto::workload::Restart;
 use serde::de::DeserializeOwned;
 

@@ -1,6 +1,6 @@
 //! Whole applications.
 
-use orchestrator::intent::{Image, Service, ServicePort};
+use intent::{Image, Service, ServicePort};
 use rear_proto::workload::Restart;
 
 use crate::sample::{component, converted, deployment, documents, notes};

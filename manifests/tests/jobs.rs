@@ -1,7 +1,7 @@
 //! Jobs whose pods become tasks, and those that cannot have any.
 
+use intent::{Component, Priority, Tasks};
 use kernel::Span;
-use orchestrator::intent::{Component, Priority, Tasks};
 use rear_proto::{pod::Value, workload::Restart};
 
 use crate::sample::{component, converted, deployment, documents, notes, pod, refused, text_of};

@@ -1,6 +1,6 @@
 //! Place and price.
 
-use orchestrator::intent::Constraints;
+use intent::Constraints;
 
 use crate::sample::{component, converted, deployment, documents, notes, refused};
 

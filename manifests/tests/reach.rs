@@ -1,6 +1,6 @@
 //! The hosts of the internet that pods ask for.
 
-use orchestrator::intent::{NO_HOSTS, PERMITTED_HOSTS};
+use intent::{NO_HOSTS, PERMITTED_HOSTS};
 
 use crate::sample::{component, converted, deployment, notes, refused};
 

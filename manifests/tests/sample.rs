@@ -1,7 +1,7 @@
 //! Short ways to write and convert manifests.
 
+use intent::{Component, Image};
 use manifests::{Application, convert};
-use orchestrator::intent::{Component, Image};
 use rear_proto::pod::{Bundle, Container, Pod, Value};
 
 /// Converts one text; bundles get the bytes 1, 2 …

@@ -1,8 +1,8 @@
 //! CronJobs become schedules of the intent.
 
 use crate::sample::{converted, documents, notes, refused};
+use intent::{Overlap, Schedule};
 use kernel::Span;
-use orchestrator::intent::{Overlap, Schedule};
 
 const SITE: &str = "apiVersion: apps/v1
 kind: Deployment

@@ -1,6 +1,6 @@
 //! Services, ports and the variables with their addresses.
 
-use orchestrator::intent::{Port, Protocol, Service, ServicePort};
+use intent::{Port, Protocol, Service, ServicePort};
 
 use crate::sample::{component, converted, deployment, documents, notes, refused, variable};
 

@@ -25,27 +25,22 @@
 
 pub mod config;
 mod context;
-pub mod intent;
 mod intent_state;
 mod line;
 pub mod local_images;
 mod manager;
 pub mod messages;
-pub mod parse;
 mod record;
 pub mod schedules;
-mod selector;
 pub mod services;
 pub mod story;
 pub mod survey;
 mod tasks;
 pub mod view;
-pub mod yaml;
 
 pub use config::Config;
-pub use intent::Intent;
+pub use intent::{self, Intent, ParseError, Parsed, parse, parse_many, yaml};
 pub use manager::{Changes, Destination, Manager};
 pub use messages::{Effect, Input};
-pub use parse::{ParseError, Parsed, parse, parse_many};
 pub use story::check_story;
 pub use view::{IntentView, Need, Phase, page_host};

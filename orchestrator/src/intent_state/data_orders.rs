@@ -12,8 +12,8 @@ use super::{
 };
 use crate::{
     context::{Context, TimerKind},
+    intent::selector::for_data,
     messages::Effect,
-    selector::for_data,
 };
 
 /// How long such a contract lasts without contact: enough to delete a large volume.

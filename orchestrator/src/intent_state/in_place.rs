@@ -23,7 +23,7 @@ use super::{
 use crate::{
     context::{Context, TimerKind},
     intent::Image,
-    selector::selector,
+    intent::selector::selector,
 };
 
 /// Pause before a stop that the provider has not confirmed is ordered again.

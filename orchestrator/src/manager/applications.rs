@@ -101,12 +101,3 @@ fn is_same(one: &Intent, other: &Intent) -> bool {
     let pods = |intent| Intent::pods(intent).collect::<BTreeSet<_>>();
     one.namespace() == other.namespace() && !pods(one).is_disjoint(&pods(other))
 }
-
-impl Intent {
-    /// Returns the names of the workloads that come from Kubernetes manifests.
-    fn pods(&self) -> impl Iterator<Item = &str> {
-        let scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
-        let workloads = self.workloads.iter().chain(scheduled).map(|component| &component.workload);
-        workloads.filter(|workload| matches!(workload.image, Image::Pod(_))).map(|workload| workload.name.as_str())
-    }
-}

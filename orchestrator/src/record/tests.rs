@@ -73,7 +73,7 @@ fn a_record_of_version_1_that_is_cut_off_is_an_error() {
 
 /// Returns the intent that the records of versions 2 and 3 hold, without services.
 fn posted() -> Intent {
-    serde_json::from_str(include_str!("../intent/forms/intent.json")).unwrap()
+    serde_json::from_str(include_str!("../../../intent/src/forms/intent.json")).unwrap()
 }
 
 #[test]

@@ -7,8 +7,8 @@ use clap::Args;
 use daemon::api::schema::{self, Created, SubmitBody};
 use kernel::{Digest, Quantity, Resources, Span};
 use orchestrator::intent::{
-    Component, DEFAULT_SLOTS, DEFAULT_TERM, Image, Intent, MAX_SLOTS, Out, Port, Priority, Tasks, WORKER_STORAGE,
-    Worker, Workload,
+    Component, DEFAULT_SLOTS, DEFAULT_TERM, Image, Intent, MAX_SLOTS, Out, Port, Priority, TASK_CPU, TASK_MEMORY,
+    Tasks, WORKER_STORAGE, Worker, Workload,
 };
 use rear_proto::{Rate, Selector, library::Reference, tasks::MAX_TASKS};
 
@@ -39,10 +39,10 @@ pub(crate) struct RunArgs {
     #[arg(long)]
     use_entrypoint: bool,
     /// CPU cores for each task
-    #[arg(long, default_value = "1", value_name = "CORES")]
+    #[arg(long, default_value_t = TASK_CPU, value_name = "CORES")]
     cpu: Quantity,
     /// Memory for each task
-    #[arg(long, default_value = "2Gi", value_name = "BYTES", value_parser = amounts::bytes)]
+    #[arg(long, default_value_t = TASK_MEMORY, value_name = "BYTES", value_parser = amounts::bytes)]
     memory: Quantity,
     /// Number of GPUs for each task
     #[arg(long, default_value = "0", value_name = "NUMBER")]

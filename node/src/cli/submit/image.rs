@@ -7,7 +7,7 @@ use clap::Args;
 use daemon::documents::{Described, Origin};
 use kernel::{Quantity, Span};
 use orchestrator::{
-    intent::{Constraints, DEFAULT_WAIT, DataRules, MAX_REPLICAS, PERMITTED_HOSTS},
+    intent::{Constraints, DEFAULT_WAIT, DataRules, IMAGE_CPU, IMAGE_MEMORY, MAX_REPLICAS, PERMITTED_HOSTS},
     local_images::{Source, escaped},
     parse,
 };
@@ -34,10 +34,10 @@ pub(super) struct ImageArgs {
     #[arg(short, long, value_name = "[LOCAL:]PORT")]
     port: Vec<PortOption>,
     /// CPU cores for each replica
-    #[arg(long, default_value = "500m", value_name = "CORES")]
+    #[arg(long, default_value_t = IMAGE_CPU, value_name = "CORES")]
     cpu: Quantity,
     /// Memory for each replica
-    #[arg(long, default_value = "512Mi", value_name = "BYTES")]
+    #[arg(long, default_value_t = IMAGE_MEMORY, value_name = "BYTES")]
     memory: Quantity,
     /// Limit on the disk space that each replica may use; the space isn't reserved
     #[arg(long, default_value_t = DataRules::DOCKER.disk, value_name = "BYTES")]

@@ -30,7 +30,7 @@ pub struct UsedService {
 
 impl UsedService {
     /// Returns the message that requests an account from the seller.
-    pub(crate) fn replica(&self) -> message::Workload {
+    pub fn replica(&self) -> message::Workload {
         message::Workload {
             name: self.name.clone(),
             image: message::Image::Service { name: self.service.clone(), extensions: Extensions::new() },

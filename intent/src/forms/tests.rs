@@ -9,7 +9,7 @@ use rear_proto::workload::Restart;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::intent::Intent;
+use crate::Intent;
 
 /// An intent with a value in every field, as clients post it.
 const JSON: &str = include_str!("intent.json");

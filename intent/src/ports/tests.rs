@@ -2,11 +2,11 @@
 
 #![allow(clippy::unwrap_used)]
 
-use kernel::{Digest, IntentId, Time};
-use rear_proto::{pod::Pod, record};
+use kernel::Digest;
+use rear_proto::pod::Pod;
 
 use super::*;
-use crate::{intent_state::IntentState, parse::parse};
+use crate::parse::parse;
 
 fn intent(program: &str, more: &str) -> Result<Intent, String> {
     let text = format!(
@@ -56,14 +56,13 @@ fn components_get_neither_udp_nor_all_ports() {
 }
 
 #[test]
-fn rows_keep_protocols_and_all_ports() {
+fn json_keeps_protocols_and_all_ports() {
     let open = intent("image: a", &format!("ports: [all, {DNS}]")).unwrap();
     let mut served = intent("image: a", &format!("ports: [{DNS}]")).unwrap();
     served.services = served.services().into_owned();
     served.workloads[0].workload.ports[1].optional = true;
     for intent in [open, served] {
         intent.check().unwrap();
-        let row = record::encode(&IntentState::new(IntentId([1; 16]), intent.clone(), Time(0), None).record());
-        assert_eq!(IntentState::restore(IntentId([1; 16]), &row).unwrap().intent(), &intent);
+        assert_eq!(serde_json::from_value::<Intent>(serde_json::to_value(&intent).unwrap()).unwrap(), intent);
     }
 }

@@ -6,10 +6,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::check::{Checked, label, most, wrong};
-use super::{Intent, MAX_WORKLOADS, Port, Protocol};
+use super::{DEFAULT_NAMESPACE, Intent, MAX_WORKLOADS, Port, Protocol};
 
-/// Namespace in the full names of services, unless the intent sets one.
-pub const DEFAULT_NAMESPACE: &str = "default";
 /// Maximum number of ports of a service.
 const MAX_PORTS: usize = 64;
 /// Maximum number of services of an intent: some workloads have several.
@@ -78,7 +76,7 @@ impl Intent {
 
     /// Returns whether workloads have names to reach each other. A single replica has nobody to reach, and only the runs of
     /// schedules reach it, or its own containers by its aliases. A workload without replicas counts, since it may get some.
-    pub(crate) fn has_names(&self) -> bool {
+    pub fn has_names(&self) -> bool {
         let has_aliases = self.workloads.iter().any(|component| !component.aliases.is_empty());
         let has_users = self.requests().max(self.workloads.len()) > 1 || !self.schedules.is_empty() || has_aliases;
         !self.services.is_empty() || !self.uses.is_empty() || (has_users && !self.services().is_empty())

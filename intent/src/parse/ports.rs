@@ -6,7 +6,7 @@ use super::{
     ParseError,
     reader::{self, ValueReader},
 };
-use crate::intent::{Port, Protocol};
+use crate::{Port, Protocol};
 
 /// The word for all TCP ports.
 const ALL: &str = "all";

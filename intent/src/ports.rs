@@ -52,7 +52,7 @@ impl Port {
 
 impl Intent {
     /// Returns the words that the offers for its containers need among their runtimes. The providers of clients need them, too.
-    pub(crate) fn port_words(&self) -> Vec<&'static str> {
+    pub fn port_words(&self) -> Vec<&'static str> {
         let workloads = || self.workloads.iter().map(|component| &component.workload);
         let has_all = self.has_names() && workloads().any(|workload| workload.all_ports);
         let mut ports = workloads().flat_map(|workload| &workload.ports);
@@ -61,7 +61,7 @@ impl Intent {
     }
 
     /// Returns the protocol of a workload's port.
-    pub(crate) fn protocol(&self, workload: &str, port: &str) -> Protocol {
+    pub fn protocol(&self, workload: &str, port: &str) -> Protocol {
         let mut ports = self.component(workload).into_iter().flat_map(|component| &component.workload.ports);
         ports.find(|known| known.name == port).map(|port| port.protocol).unwrap_or_default()
     }
@@ -69,7 +69,7 @@ impl Intent {
     /// Removes the optional ports of each workload that `stored` has without them and otherwise unchanged, and the ports of services
     /// that lead to them. Earlier versions left out the UDP ports of manifests, and the same manifests must not replace a pod.
     #[must_use]
-    pub(crate) fn with_stored_ports(mut self, stored: &Self) -> Self {
+    pub fn with_stored_ports(mut self, stored: &Self) -> Self {
         for schedule in &mut self.schedules {
             let Some(known) = stored.schedules.iter().find(|known| known.name == schedule.name) else { continue };
             for component in &mut schedule.workloads {
@@ -124,7 +124,7 @@ impl Intent {
 
 impl Workload {
     /// Returns the workload without the settings that don't change a running copy.
-    pub(crate) fn comparable(&self) -> Self {
+    pub fn comparable(&self) -> Self {
         let ports = self.ports.iter().map(|port| Port { optional: false, ..port.clone() }).collect();
         Self { retries: None, kind: None, images: None, data: DataRules::default(), ports, ..self.clone() }
     }

@@ -7,7 +7,7 @@ use super::{
     ParseError, read_path,
     reader::{MapReader, ValueReader},
 };
-use crate::intent::{Component, DEFAULT_SLOTS, Image, MAX_RETRIES, MAX_SLOTS, Out, Tasks, WORKER_STORAGE, Worker};
+use crate::{Component, DEFAULT_SLOTS, Image, MAX_RETRIES, MAX_SLOTS, Out, Tasks, WORKER_STORAGE, Worker};
 
 /// The input of a job as its document names it, relative to that.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

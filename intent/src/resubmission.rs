@@ -17,7 +17,7 @@ pub const NO_HOSTS: &str = "none";
 
 impl Intent {
     /// Returns the workloads whose `restart: always` may not be in their compose file: version 0.3 gave it to servers with volumes.
-    pub(crate) fn implied_restarts(&self) -> BTreeSet<String> {
+    pub fn implied_restarts(&self) -> BTreeSet<String> {
         let workloads = self.workloads.iter().map(|it| &it.workload);
         workloads
             .filter(|it| it.restart == Restart::Always && it.declares_volumes())
@@ -26,7 +26,7 @@ impl Intent {
     }
 
     /// Removes the requests for privileges from each container that `stored` has without them and otherwise unchanged.
-    pub(crate) fn keep_stored_privileges(&mut self, stored: &Self) {
+    pub fn keep_stored_privileges(&mut self, stored: &Self) {
         let scheduled = self.schedules.iter_mut().flat_map(|schedule| &mut schedule.workloads);
         for Component { workload, .. } in self.workloads.iter_mut().chain(scheduled) {
             let known = stored.workloads.iter().chain(stored.schedules.iter().flat_map(|it| &it.workloads));
@@ -44,7 +44,7 @@ impl Intent {
 
     /// Removes these values from each workload that `stored` has without them and otherwise unchanged.
     #[must_use]
-    pub(crate) fn without_new_defaults(mut self, stored: &Self) -> Self {
+    pub fn without_new_defaults(mut self, stored: &Self) -> Self {
         for schedule in &mut self.schedules {
             let Some(known) = stored.schedules.iter().find(|known| known.name == schedule.name) else { continue };
             schedule.workloads.iter_mut().for_each(|component| component.keep_stored_reach(&known.workloads));
@@ -70,7 +70,7 @@ impl Component {
 impl Constraints {
     /// Returns whether a workload needs another place when its intent gets the constraints `new`. Conditions on GPUs move only
     /// workloads that have some, and not if they just add the vendor that `nvidia.com/gpu` has always meant.
-    pub(crate) fn moves(&self, new: &Self, has_gpus: bool) -> bool {
+    pub fn moves(&self, new: &Self, has_gpus: bool) -> bool {
         let others = WordTest::NotIn([Vendor::Amd, Vendor::Intel].map(|vendor| vendor.name().to_owned()).into());
         let names_vendor = new.gpu.0 == [GpuFilter::Vendor(others)];
         if has_gpus && !(self.gpu.is_empty() && names_vendor) {

@@ -64,7 +64,7 @@ impl From<GpuFilters> for String {
 
 impl Intent {
     /// Returns the highest price of a replica with this many GPUs.
-    pub(crate) fn ceiling_with(&self, gpus: Quantity) -> Option<Rate> {
+    pub fn ceiling_with(&self, gpus: Quantity) -> Option<Rate> {
         let of_all =
             |each: Rate| Rate { amount: Money(each.amount.0.saturating_mul(gpus.to_units()).min(MAX_MONEY)), ..each };
         let ceilings = self.ceiling.into_iter().chain(self.gpu_ceiling.filter(|_| !gpus.is_zero()).map(of_all));

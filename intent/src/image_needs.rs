@@ -3,7 +3,8 @@
 use kernel::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::{Image, Intent, LocalBuild, Workload};
+use super::{Image, Intent, LocalBuild, Workload, image_source::IMPORTED};
+use rear_proto::library::REGISTRY;
 
 /// The architectures and the registry logins for the images of a workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -18,7 +19,7 @@ pub struct ImageNeeds {
 }
 
 impl ImageNeeds {
-    pub(crate) fn is_default(&self) -> bool {
+    pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
 }
@@ -59,7 +60,7 @@ impl Intent {
     }
 
     /// Gives each workload with unchanged images the needs that it has in `stored`, so that the two intents can be compared.
-    pub(crate) fn keep_image_needs(&mut self, stored: &Self) {
+    pub fn keep_image_needs(&mut self, stored: &Self) {
         for workload in self.all_workloads_mut() {
             let is_same =
                 |it: &&Workload| it.name == workload.name && it.image.references() == workload.image.references();
@@ -76,4 +77,26 @@ pub fn rebuild_remedy(needed: &[String], offered: &str) -> String {
         "rebuild the image with `docker build --platform linux/{offered}`, or add a node with {}",
         needed.join(" or ")
     )
+}
+
+impl Intent {
+    /// Returns the image of each container, and whether it must be pulled at every start.
+    pub fn image_names_mut(&mut self) -> impl Iterator<Item = (&mut String, bool)> {
+        self.all_workloads_mut().flat_map(|workload| match &mut workload.image {
+            Image::Wasm { .. } => Vec::new(),
+            Image::Oci(name) => vec![(name, false)],
+            Image::Pod(pod) => {
+                let containers = pod.init_containers.iter_mut().chain(&mut pod.containers);
+                containers.map(|container| (&mut container.image, container.always_pull)).collect()
+            }
+        })
+    }
+
+    pub fn has_imported_image(&self) -> bool {
+        self.users_of_image(|name| name.starts_with(&format!("{REGISTRY}/{IMPORTED}"))).next().is_some()
+    }
+
+    pub fn users_of_image(&self, is_it: impl Fn(&str) -> bool) -> impl Iterator<Item = &Workload> {
+        self.all_workloads().filter(move |workload| workload.image.references().into_iter().any(&is_it))
+    }
 }

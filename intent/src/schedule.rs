@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::check::{Checked, label, most, wrong};
 use super::{Calendar, Component, Intent, MAX_WORKLOADS};
 
-/// Numbers of ended runs that are kept by default, as in Kubernetes: succeeded and failed ones.
-pub const KEPT_RUNS: (u16, u16) = (3, 1);
 /// Longest name of a schedule: a run's name also has the number of its minute.
 const MAX_NAME: usize = 52;
 

@@ -5,12 +5,9 @@ use rear_proto::data::{DataOptions, Lifetimes};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Image, Intent, Kind, PERMITTED_HOSTS, Workload,
+    Component, DEFAULT_DISK, Image, Intent, Kind, PERMITTED_HOSTS, Workload,
     check::{Checked, wrong},
 };
-
-/// Enough for the packages that people install in a container. Providers charge only what is written.
-const DEFAULT_DISK: Quantity = Quantity::bytes(4 << 30);
 
 /// The rules for the files of a workload. The default ones are those of Kubernetes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -30,16 +27,16 @@ impl DataRules {
     /// Those of a service in a compose file.
     pub const COMPOSE: Self = Self { resumes: true, ..Self::DOCKER };
 
-    pub(crate) fn is_default(&self) -> bool {
+    pub fn is_default(&self) -> bool {
         *self == Self::default()
     }
 
     /// Returns whether the volumes of images, and the containers' own files, outlast a restart.
-    pub(crate) fn keeps_files(self) -> bool {
+    pub fn keeps_files(self) -> bool {
         self.lifetimes == Lifetimes::Docker
     }
 
-    pub(crate) fn options(self) -> DataOptions {
+    pub fn options(self) -> DataOptions {
         let mut options = DataOptions::default();
         (options.lifetimes, options.allowance, options.resumes) = (self.lifetimes, self.disk.to_units(), self.resumes);
         options
@@ -69,7 +66,7 @@ impl Component {
 
 impl Intent {
     /// Sets the rules of an intent that was stored without any, if its form shows where it came from.
-    pub(crate) fn infer_data_rules(&mut self) {
+    pub fn infer_data_rules(&mut self) {
         // Manifests don't open all ports, and the container of an intent file has another name.
         let is_service = |Component { workload, .. }: &Component| {
             let Image::Pod(pod) = &workload.image else { return false };

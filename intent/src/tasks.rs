@@ -14,16 +14,12 @@ use rear_proto::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Component, Image, Intent, MAX_WORDS, Out, OutKind, Workload,
+    Component, Image, Intent, MAX_WORDS, Out, OutKind, WORKER_STORAGE, Workload,
     check::{Checked, most, wrong},
 };
 
 /// The most slots of a job.
 pub const MAX_SLOTS: u16 = 256;
-/// The most slots of a job that names no number.
-pub const DEFAULT_SLOTS: u16 = 64;
-/// The storage of a slot with a worker, besides its input, unless the job names one.
-pub const WORKER_STORAGE: u64 = 2 << 30;
 /// The most retries of a task.
 pub const MAX_RETRIES: u32 = 1000;
 /// The most characters in the name of a job whose tasks add their number and that of their attempt.
@@ -139,13 +135,13 @@ impl Intent {
     }
 
     /// Returns the runtime that offers need, if workers of the first version would misread the job.
-    pub(crate) fn worker_word(&self) -> Option<&'static str> {
+    pub fn worker_word(&self) -> Option<&'static str> {
         let worker = self.job()?.1.worker.as_ref()?;
         (worker.stdin || worker.columns || worker.out.iter().any(|out| out.kind == OutKind::File)).then_some(WORKERS_2)
     }
 
     /// Returns the reference of the job's input.
-    pub(crate) fn input(&self) -> Option<Reference> {
+    pub fn input(&self) -> Option<Reference> {
         self.job()?.1.worker.as_ref()?.input.as_ref()?.parse().ok()
     }
 
@@ -250,14 +246,14 @@ impl Component {
     }
 
     /// Returns the workload of a slot before it has a task.
-    pub(crate) fn slot(&self, intent: IntentId, number: u16) -> message::Workload {
+    pub fn slot(&self, intent: IntentId, number: u16) -> message::Workload {
         let worker = self.tasks.as_ref().and_then(|tasks| tasks.worker.as_ref());
         let workload = worker.map_or_else(|| self.workload.clone(), |worker| self.worker_pod(worker, key(intent)));
         message::Workload { name: self.replica_name(number), ..workload.into() }
     }
 
     /// Returns the workload of a task that has a pod or a component of its own.
-    pub(crate) fn task(&self, tasks: &Tasks, Attempt { task, number }: Attempt) -> message::Workload {
+    pub fn task(&self, tasks: &Tasks, Attempt { task, number }: Attempt) -> message::Workload {
         let mut workload = self.workload.clone();
         let stem = format!("{}-{}", workload.name, task - u32::from(tasks.indexed));
         let index = tasks.indexed.then(|| (INDEX_VARIABLE, task - 1));
@@ -282,7 +278,7 @@ impl Component {
     }
 
     /// Returns the settings for its workers; `None` if it has none.
-    pub(crate) fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
+    pub fn brief(&self, intent: IntentId, lease: Span) -> Option<Brief> {
         let tasks = self.tasks.as_ref()?;
         let Worker { out, setup, input: _, sources: _, shared_folder: _, stdin: _, columns: _ } =
             tasks.worker.as_ref()?;

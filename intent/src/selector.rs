@@ -9,11 +9,11 @@ use rear_proto::{
     workload::{Image, Workload},
 };
 
-use crate::intent::{Constraints, Intent};
+use crate::{Constraints, Intent};
 
 impl Intent {
     /// Returns the selector for a replica of the named workload.
-    pub(crate) fn selector(&self, name: &str, replica: &Workload) -> Selector {
+    pub fn selector(&self, name: &str, replica: &Workload) -> Selector {
         let mut selector = selector(replica, &self.place, &self.port_words());
         // Explanations tell this filter from that of `where` by its list.
         if let architectures @ [_, ..] = self.architectures(name) {
@@ -26,7 +26,7 @@ impl Intent {
 /// Returns the selector of one replica. `port_words` are the runtimes that the ports of its intent demand for containers.
 ///
 /// Leaves out the price: other nodes see the selector, and must not learn the most that the user would pay.
-pub(crate) fn selector(workload: &Workload, place: &Constraints, port_words: &[&str]) -> Selector {
+pub fn selector(workload: &Workload, place: &Constraints, port_words: &[&str]) -> Selector {
     if let Image::Service { name, .. } = &workload.image {
         return service(name, place);
     }
@@ -70,7 +70,7 @@ pub(crate) fn selector(workload: &Workload, place: &Constraints, port_words: &[&
 }
 
 /// Returns the selector of an order that runs nothing, and only leads to volumes or to the account at a service.
-pub(crate) fn for_data(account_at: Option<&str>) -> Selector {
+pub fn for_data(account_at: Option<&str>) -> Selector {
     let slice = || Selector { filters: vec![Filter::Word(Field::Kind, WordTest::Is("K8Slice".to_owned()))] };
     let mut selector = account_at.map_or_else(slice, |name| service(name, &Constraints::default()));
     selector.filters.retain(|filter| !matches!(filter, Filter::Amount(..)));
@@ -116,7 +116,7 @@ mod tests {
             wall: None,
             reach: Vec::new(),
         };
-        assert_eq!(selector(&workload, &place, &[crate::intent::UDP]).to_string(), expected);
+        assert_eq!(selector(&workload, &place, &[crate::UDP]).to_string(), expected);
     }
 
     #[test]
@@ -140,7 +140,7 @@ mod tests {
         let words = |list: &[&str]| list.iter().map(|&word| word.to_owned()).collect();
         check(
             Constraints {
-                gpu: crate::intent::GpuFilters::default(),
+                gpu: crate::GpuFilters::default(),
                 location: Some("IT".to_owned()),
                 latency_ms: Some(50),
                 domains: words(&["beta"]),

@@ -1,11 +1,22 @@
 //! Intents: the workloads that a user wants to run, with their place, price and duration.
 //!
-//! The orchestrator uses these types internally, and their JSON is the body of `POST /v1/intents`. One type can serve
-//! both because JSON names its fields: new fields are optional and omitted when empty, so programs of different
-//! versions can read each other's intents.
+//! The JSON of these types is the body of `POST /v1/intents`, and is also how intents are stored. New fields are optional and
+//! omitted when empty, so programs of different versions can read each other's intents.
 //!
-//! Rows and messages don't name their fields, so they have separate types. `intent/forms.rs` converts between the
-//! three, and `intent/check.rs` validates intents.
+//! | file | contents |
+//! |---|---|
+//! | `kind.rs`, `policy.rs` | the kinds of replicas; how each waits, fails over, is updated and ends |
+//! | `defaults.rs`, `check.rs` | all default values; limits and validation |
+//! | `parse.rs`, `yaml.rs` | intent files; reading YAML within limits |
+//! | `forms.rs`, `selector.rs` | the message that a provider gets; the offers that suit a replica |
+//! | `ports.rs`, `services.rs`, `aliases.rs`, `networks.rs`, `uses.rs` | how workloads reach each other, and services of other nodes |
+//! | `tasks.rs`, `out.rs` | jobs with tasks; the files that they return |
+//! | `schedule.rs`, `calendar.rs`, `order.rs` | when workloads start |
+//! | `data.rs`, `gpus.rs` | rules for files; conditions on GPUs |
+//! | `image_source.rs`, `local_build.rs`, `image_needs.rs` | where images come from; their architectures and logins |
+//! | `resubmission.rs` | keeps an unchanged file from restarting what an earlier version has started |
+//!
+//! The crates `compose` and `manifests`, in this folder, translate other formats into intents.
 
 mod aliases;
 mod calendar;
@@ -15,17 +26,22 @@ mod defaults;
 mod forms;
 mod gpus;
 mod image_needs;
+pub mod image_source;
 mod kind;
 mod local_build;
 mod networks;
 mod order;
 mod out;
+pub mod parse;
 mod policy;
 mod ports;
+mod resubmission;
 mod schedule;
+pub mod selector;
 mod services;
 mod tasks;
 mod uses;
+pub mod yaml;
 
 use std::collections::BTreeMap;
 
@@ -42,7 +58,7 @@ pub use aliases::{MAX_ALIASES, is_alias};
 pub use calendar::Calendar;
 pub use check::InvalidIntent;
 pub use data::DataRules;
-pub use defaults::{NO_HOSTS, PERMITTED_HOSTS};
+pub use defaults::*;
 pub use gpus::GpuFilters;
 pub use image_needs::{ImageNeeds, rebuild_remedy};
 pub use kind::Kind;
@@ -50,11 +66,13 @@ pub use local_build::LocalBuild;
 pub use networks::MAX_SHARED_PORTS;
 pub use order::Condition;
 pub use out::{Out, OutKind};
+pub use parse::{ParseError, Parsed, parse, parse_many};
 pub use policy::Policy;
 pub use ports::{ALL_PORTS, Port, Protocol, UDP};
-pub use schedule::{KEPT_RUNS, Overlap, Run, Schedule};
-pub use services::{DEFAULT_NAMESPACE, Service, ServicePort};
-pub use tasks::{DEFAULT_SLOTS, INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, WORKER_STORAGE, Worker};
+pub use resubmission::{NO_HOSTS, PERMITTED_HOSTS};
+pub use schedule::{Overlap, Run, Schedule};
+pub use services::{Service, ServicePort};
+pub use tasks::{INDEX_VARIABLE, MAX_RETRIES, MAX_SLOTS, Priority, Tasks, Worker};
 pub use uses::UsedService;
 
 /// Maximum number of workloads of one intent.
@@ -70,26 +88,14 @@ pub const MAX_WORDS: usize = 16;
 pub const MIN_TERM: Span = Span::secs(1);
 /// Longest term: sellers don't sell for longer at once.
 pub const MAX_TERM: Span = Span::secs(30 * 86_400);
-/// Term of intents that set none.
-pub const DEFAULT_TERM: Span = Span::secs(3600);
-/// How long an intent waits for capacity before its first start, unless it sets `wait`.
-pub const DEFAULT_WAIT: Span = Span::secs(60);
-/// The same for an intent that consists of jobs, or has tasks: these have to take turns.
-pub const JOB_WAIT: Span = Span::secs(86_400);
 /// Longest wait that an intent can set: the longest term.
 pub const MAX_WAIT: Span = MAX_TERM;
 
 /// Longest time that an intent can ask to go on without contact: the longest term.
 pub const MAX_AWAY: Span = MAX_TERM;
-/// How long a server goes on without contact to this node, unless its intent says otherwise: for a night.
-pub const SERVER_AWAY: Span = Span::secs(12 * 3600);
-/// The same for a job, which then has its result for its owner: for a long weekend.
-pub const JOB_AWAY: Span = Span::secs(3 * 86_400);
-/// The same for bought capacity: by then, a cluster has replaced its pods.
-pub const CAPACITY_AWAY: Span = Span::secs(600);
 
 /// Name of the only replica of an intent that buys capacity, as rows have it.
-pub(crate) const CAPACITY: &str = "room";
+pub const CAPACITY: &str = "room";
 
 /// Workloads that a user wants to run, and the conditions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -285,17 +291,17 @@ impl Intent {
     }
 
     /// Returns the workload with a name.
-    pub(crate) fn component(&self, name: &str) -> Option<&Component> {
+    pub fn component(&self, name: &str) -> Option<&Component> {
         self.workloads.iter().find(|component| component.workload.name == name)
     }
 
     /// Returns the images of a workload when it was submitted.
-    pub(crate) fn images(&self, workload: &str) -> Option<Digest> {
+    pub fn images(&self, workload: &str) -> Option<Digest> {
         self.component(workload)?.workload.images
     }
 
     /// Returns the workload of each replica, with the name of its component and its number. Used services come last.
-    pub(crate) fn replicas(&self, id: IntentId) -> impl Iterator<Item = (message::Workload, String, u16)> {
+    pub fn replicas(&self, id: IntentId) -> impl Iterator<Item = (message::Workload, String, u16)> {
         let replicas = self.workloads.iter().flat_map(move |component| {
             let replica = move |number| {
                 let workload =
@@ -314,14 +320,14 @@ impl Intent {
     }
 
     /// Returns the references of all workloads to the library.
-    pub(crate) fn library_references(&self) -> impl Iterator<Item = Reference> {
+    pub fn library_references(&self) -> impl Iterator<Item = Reference> {
         let scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
         let images = self.workloads.iter().chain(scheduled).map(|component| &component.workload.image);
         images.flat_map(|image| message::Image::from(image.clone()).library_references())
     }
 
     /// Returns the workloads whose pods have a bundle, by name.
-    pub(crate) fn bundles(&self) -> impl Iterator<Item = (&str, Digest)> {
+    pub fn bundles(&self) -> impl Iterator<Item = (&str, Digest)> {
         let scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
         self.workloads.iter().chain(scheduled).filter_map(|Component { workload, .. }| match &workload.image {
             Image::Pod(pod) => Some((workload.name.as_str(), pod.bundle?)),
@@ -353,7 +359,7 @@ impl Workload {
     }
 
     /// Returns whether it only names an image. Such a workload wants `sudo` to work, as it does with `docker run`.
-    pub(crate) const fn is_plain_image(&self) -> bool {
+    pub const fn is_plain_image(&self) -> bool {
         matches!(self.image, Image::Oci(_))
     }
 
@@ -407,5 +413,14 @@ impl Component {
     pub fn replica_name(&self, number: u16) -> String {
         let name = &self.workload.name;
         if self.replicas == 1 { name.clone() } else { format!("{name}-{number}") }
+    }
+}
+
+impl Intent {
+    /// Returns the names of the workloads that come from Kubernetes manifests.
+    pub fn pods(&self) -> impl Iterator<Item = &str> {
+        let scheduled = self.schedules.iter().flat_map(|schedule| &schedule.workloads);
+        let workloads = self.workloads.iter().chain(scheduled).map(|component| &component.workload);
+        workloads.filter(|workload| matches!(workload.image, Image::Pod(_))).map(|workload| workload.name.as_str())
     }
 }

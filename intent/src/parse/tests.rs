@@ -61,7 +61,7 @@ fn every_field_is_read() {
     let [web, db] = &intent.workloads[..] else { unreachable!() };
     assert_eq!(web.workload.image, Image::Wasm { digest: Digest([7; 32]), size: 1234, mounts: BTreeMap::new() });
     assert_eq!(web.workload.resources.to_string(), "cpu 500m, memory 64Mi, storage 1Gi");
-    assert_eq!(web.workload.ports, [crate::intent::Port::tcp("http", 80)]);
+    assert_eq!(web.workload.ports, [crate::Port::tcp("http", 80)]);
     assert_eq!(web.workload.env["GREETING"], "hello");
     assert_eq!(web.workload.args, ["--loud"]);
     assert_eq!(web.workload.reach, ["example.org"]);

@@ -12,7 +12,7 @@ const MAX_NETWORKS: usize = 8;
 
 impl Intent {
     /// Returns the networks that a workload uses.
-    pub(crate) fn networks_of(&self, workload: &str) -> &[String] {
+    pub fn networks_of(&self, workload: &str) -> &[String] {
         self.component(workload).map_or(&[], |component| &component.networks)
     }
 

@@ -24,10 +24,8 @@ use self::{
     tasks::read_tasks,
 };
 use crate::{
-    intent::{
-        Component, Condition, Constraints, DEFAULT_TERM, DataRules, GpuFilters, Image, Intent, MAX_REPLICAS,
-        UsedService, Workload,
-    },
+    Component, Condition, Constraints, DEFAULT_TERM, DataRules, GpuFilters, Image, Intent, MAX_REPLICAS, UsedService,
+    Workload,
     yaml::{self, Limits, Node, SyntaxError},
 };
 
