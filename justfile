@@ -79,13 +79,13 @@ flame part node:
 
 # Searches for inputs that break a parser, such as `just fuzz selectors 3600` for an hour (wants cargo-fuzz)
 fuzz check seconds="60":
-    cargo run --package fuzz --example seeds -- fuzz/targets/corpus
-    cargo fuzz run --fuzz-dir fuzz/targets --sanitizer none {{ check }} -- \
+    cargo run --package fuzz --example seeds -- simulations/fuzz/targets/corpus
+    cargo fuzz run --fuzz-dir simulations/fuzz/targets --sanitizer none {{ check }} -- \
         -max_total_time={{ seconds }} -timeout=10 -rss_limit_mb=4096 -max_len=65536
 
 # The same for every parser, one on each processor; each run continues with the inputs that earlier ones have found
 fuzz-all seconds="3600":
-    cargo fuzz list --fuzz-dir fuzz/targets | xargs -P "$(nproc)" -I CHECK just fuzz CHECK {{ seconds }}
+    cargo fuzz list --fuzz-dir simulations/fuzz/targets | xargs -P "$(nproc)" -I CHECK just fuzz CHECK {{ seconds }}
 
 # Licences, sources, and versions of crates (wants cargo-deny)
 licences:

@@ -248,7 +248,7 @@ const NEVER_BELOW_PURE: &[&str] =
 
 /// Words that only these files or folders may use in code.
 const ALLOWED_IN: &[(&str, &[&str])] = &[
-    ("sled", &["ledger/src/store.rs", "ledger/src/store/"]),
+    ("sled", &["storage/ledger/src/store.rs", "storage/ledger/src/store/"]),
     ("bincode", &["rear-proto/src/wire/codec.rs"]),
     ("libp2p", &["transport/"]),
     // The others measure how long guests, simulations and benchmarks run; no decision depends on it.
@@ -259,10 +259,10 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
             "runtime/driver/src/clock.rs",
             "runtime/worker/src/clock.rs",
             "simulations/src/search/stopwatch.rs",
-            "benchmarks/",
+            "simulations/benchmarks/",
             "transport/src/bare.rs",
             // The silence of connections, by the clock of tokio's timers.
-            "places/src/clock.rs",
+            "transport/places/src/clock.rs",
             "transport/src/tunnel/tests.rs",
             // Its tests need any instant.
             "transport/src/quic/congestion.rs",
@@ -311,7 +311,7 @@ const FORBIDDEN_WORDS: &[&str] = &[
 const LONGEST: usize = 800;
 
 /// The generated files, which may be longer.
-const GENERATED: &str = "compatibility/src/v";
+const GENERATED: &str = "node/compatibility/src/v";
 
 fn metadata() -> Metadata {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("Cargo.toml");
@@ -450,7 +450,7 @@ fn code(text: &str) -> impl Iterator<Item = (usize, &str)> {
 #[test]
 fn only_listed_files_name_restricted_libraries() {
     for (path, text) in crate::sources::all(".rs") {
-        if path == "kernel/tests/architecture.rs" || path.starts_with("compatibility/") {
+        if path == "kernel/tests/architecture.rs" || path.starts_with("node/compatibility/") {
             continue;
         }
         for (at, line) in code(&text) {
@@ -474,8 +474,8 @@ fn contains_word(line: &str, word: &str) -> bool {
 #[test]
 fn deciders_use_no_clock_disk_or_randomness() {
     for (path, text) in crate::sources::all(".rs") {
-        let pure = PURE.iter().any(|name| path.starts_with(&format!("{name}/src/")))
-            || path.starts_with("rear-proto/manager-messages/");
+        let folder = path.split_once("/src/").and_then(|(folder, _)| folder.rsplit('/').next());
+        let pure = folder.is_some_and(|name| PURE.contains(&name)) && !path.starts_with("daemon/");
         if !pure || path.ends_with("/tests.rs") || path.contains("/tests/") {
             continue;
         }

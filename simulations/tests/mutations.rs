@@ -9,7 +9,7 @@
 //! `TOMBOLO_BUGS=drop-tasks,jump-line` searches only for these.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "../../compatibility/src/v0_3/planted.rs"]
+#[path = "../../node/compatibility/src/v0_3/planted.rs"]
 #[rustfmt::skip]
 mod v0_3;
 

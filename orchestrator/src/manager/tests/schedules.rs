@@ -118,7 +118,7 @@ fn a_changed_schedule_applies_from_then_on_and_the_runs_of_a_removed_one_end() {
     update(&mut harness, changed);
     assert!(harness.manager.intent(&IntentId([8; 16])).is_none_or(|run| run.phase != Phase::Running));
     let refused = requests_in(&harness.handle(submit(7, job)));
-    assert!(refused[0].contains("schedule 'night' is gone"), "{refused:?}");
+    assert!(refused[0].contains("schedule 'night' no longer exists"), "{refused:?}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Division of a pod's limits among its containers and memory volumes. `manifests/src/resources.rs` decides how much a
+//! Division of a pod's limits among its containers and memory volumes. `intent/manifests/src/resources.rs` decides how much a
 //! container without limits adds to its pod.
 
 use rear_proto::pod::{Container, Pod, VolumeSource};

@@ -14,7 +14,7 @@ use rear_proto::{
 
 /// Returns the contents of the files with this extension in a folder of the project; none outside of its checkout.
 fn files(folder: &str, extension: &str) -> Vec<(String, Vec<u8>)> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder);
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(folder);
     let mut files: Vec<_> = fs::read_dir(folder)
         .into_iter()
         .flatten()
@@ -180,7 +180,7 @@ pub(crate) fn manifests() -> Vec<Vec<u8>> {
 
 pub(crate) fn compose() -> Vec<Vec<u8>> {
     texts(&[
-        include_str!("../../examples/compose/compose.yaml"),
+        include_str!("../../../examples/compose/compose.yaml"),
         "services: {web: {image: 'a:${TAG:-1}', ports: ['[::1]:80-81:90-91/udp'], env_file: .env, command: sh -c 'a $$(b)', \
          volumes: ['./other:/a', './.env:/b:ro', 'v:/c'], secrets: [s], user: 'a:1', shm_size: 1.5g}}\nvolumes: {v: }\n\
          secrets: {s: {environment: A}}\0A=\"1\\n$B\" # c\nexport B='2'\0services: {web: {ports: !override [1], user: !reset a}}",

@@ -1,4 +1,4 @@
-"""Writes the compile test for the public API of a release to compatibility/src."""
+"""Writes the compile test for the public API of a release to node/compatibility/src."""
 
 import argparse
 import re
@@ -11,7 +11,7 @@ from . import GenerationError, release
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python3 -m compatibility.generate", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python3 -m node.compatibility.generate", description=__doc__)
     parser.add_argument("version", help="the version of the release, such as 0.4")
     parser.add_argument("checkout", type=Path, help="a Git checkout of the release")
     options = parser.parse_args()

@@ -26,8 +26,8 @@ step = {{ cpu = "100m", memory = "64Mi", pods = "1" }}
 pub(crate) const EXPOSE: &str = "[[discovery.expose]]\npartners = [\"*\"]\n";
 /// Slots of an offer that the example takes.
 pub(crate) const SLOTS_OF_EXAMPLE: u32 = 5;
-const COMPONENT: &[u8] = include_bytes!("../../examples/hello.wasm");
-const INTENT: &str = include_str!("../../examples/hello.yaml");
+const COMPONENT: &[u8] = include_bytes!("../../../examples/hello.wasm");
+const INTENT: &str = include_str!("../../../examples/hello.yaml");
 
 /// The nodes; all of them end with this value.
 pub(crate) struct World {
