@@ -152,6 +152,7 @@ impl Process<'_> {
         let mut command = Command::new(program);
         command.args(args).envs(self.invocation.variables.iter().cloned()).env_remove(KEY_VARIABLE);
         self.folder.map(|folder| command.current_dir(folder));
+        reap_orphans();
         let others = self.owns_daemons.then(Others::now).flatten();
         let kills = memory_kills();
         let stdin = self.stdin.map(File::open).transpose()?.map_or_else(Stdio::null, Stdio::from);
@@ -338,6 +339,11 @@ fn readable(pipes: &[Option<File>; 2]) -> Vec<usize> {
         .unzip();
     let _ = poll(&mut polled, Some(&CHECK_INTERVAL));
     streams.into_iter().zip(polled).filter(|(_, polled)| !polled.revents().is_empty()).map(|(at, _)| at).collect()
+}
+
+/// Removes the zombies of earlier tasks, which `pidof` and `kill -0` would take for running processes.
+fn reap_orphans() {
+    while getpid().is_init() && matches!(wait(WaitOptions::NOHANG), Ok(Some(_))) {}
 }
 
 /// Waits for a child; `None` if it is still running long after the worker has tried to kill it.
