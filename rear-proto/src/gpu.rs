@@ -3,6 +3,7 @@
 //! A flavour has GPUs of one kind. Their description travels in its additional properties, which nodes of all versions pass on.
 
 mod filter;
+pub mod mig;
 mod price;
 
 use std::{collections::BTreeMap, fmt, str::FromStr};

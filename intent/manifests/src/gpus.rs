@@ -5,7 +5,7 @@ mod labels;
 use k8s_openapi::api::core::v1::PodSpec;
 use kernel::Quantity;
 use rear_proto::{
-    gpu::{Description, GpuFilter, Share, Vendor},
+    gpu::{Description, GpuFilter, Share, Vendor, mig},
     selector::{Bounds, Filter, WordTest},
 };
 
@@ -33,7 +33,7 @@ impl GpuConditions {
         if filters.is_empty() {
             return at.note("offers can't be filtered by this vendor, so the container may get a GPU from any vendor");
         }
-        if name.starts_with("nvidia.com/mig-") {
+        if name.starts_with(mig::RESOURCE_PREFIX) {
             at.note("it gets a MIG slice with at least this much memory, but its share of the GPU's cores may differ");
         }
         match self.resource.get_or_insert_with(|| (name.to_owned(), filters.clone())) {
@@ -99,7 +99,7 @@ fn resource_filters(name: &str) -> Option<Vec<GpuFilter>> {
         "nvidia.com/gpu.shared" => vec![is(Vendor::Nvidia), shared_as(Share::TimeSliced)],
         _ if name.ends_with("/gpu") => Vec::new(),
         _ => {
-            let [share, memory] = slice_filters(name.strip_prefix("nvidia.com/mig-")?)?;
+            let [share, memory] = slice_filters(name.strip_prefix(mig::RESOURCE_PREFIX)?)?;
             vec![is(Vendor::Nvidia), share, memory]
         }
     })
@@ -107,8 +107,7 @@ fn resource_filters(name: &str) -> Option<Vec<GpuFilter>> {
 
 /// Returns the conditions for a profile of MIG, such as `1g.5gb`.
 fn slice_filters(profile: &str) -> Option<[GpuFilter; 2]> {
-    let gigabytes: u16 = profile.split(['.', '+', '-']).find_map(|part| part.strip_suffix("gb")?.parse().ok())?;
-    Some([shared_as(Share::Mig), GpuFilter::Memory(Bounds::AtLeast(Quantity::bytes(u64::from(gigabytes) << 30)))])
+    Some([shared_as(Share::Mig), GpuFilter::Memory(Bounds::AtLeast(mig::memory(profile)?))])
 }
 
 fn shared_as(share: Share) -> GpuFilter {

@@ -5,7 +5,7 @@
 use std::{fs, path::Path};
 
 use kernel::Quantity;
-use rear_proto::gpu::{Description, Device, Fault, GpuUsage, Share, Vendor};
+use rear_proto::gpu::{Description, Device, Fault, GpuUsage, Share, Vendor, mig};
 
 use crate::{
     Sources,
@@ -95,7 +95,7 @@ impl Cards {
             slice.zip(card.description.model.as_ref()).map(|(slice, card)| format!("{card} MIG {}", slice.profile));
         // A slice of an unknown size must not be sold.
         let unlisted = if self.slices.is_some() { Fault::Gone } else { Fault::Unchecked };
-        let memory = slice.and_then(|slice| memory_of(&slice.profile));
+        let memory = slice.and_then(|slice| mig::memory(&slice.profile));
         Device {
             name: gpu.full_name(),
             aliases: gpu.aliases.clone(),
@@ -125,12 +125,6 @@ fn machine_memory(root: &Path) -> Option<Quantity> {
     let kib: u64 =
         text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?.split_whitespace().next()?.parse().ok()?;
     Some(Quantity::bytes((kib + (1 << 19)) >> 20 << 30))
-}
-
-/// Returns the memory in the name of a profile: `1g.5gb`, `1c.3g.20gb`, `1g.10gb+me`.
-fn memory_of(profile: &str) -> Option<Quantity> {
-    let count: u32 = profile.split(['.', '+', '-']).find_map(|part| part.strip_suffix("gb")?.parse().ok())?;
-    Some(Quantity::bytes(u64::from(count) << 30))
 }
 
 /// Reads the cards in the driver's files.

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use driver::pod::GpuKind;
 use k8s_openapi::api::core::v1::NodeStatus;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity as Amount;
-use rear_proto::gpu::{Description, Vendor};
+use rear_proto::gpu::{Description, Vendor, mig};
 
 use self::labels::Labels;
 pub use self::survey::GpuSurvey;
@@ -97,7 +97,7 @@ pub(super) fn of_machine(status: &NodeStatus, labels: &BTreeMap<String, String>)
 /// Returns whether a resource counts GPUs or their slices. Vendors have others for parts of a GPU, such as its memory.
 pub(super) fn is_gpu(resource: &str) -> bool {
     resource.ends_with("/gpu")
-        || resource.starts_with(labels::MIG)
+        || resource.starts_with(mig::RESOURCE_PREFIX)
         || ["nvidia.com/gpu.shared", "gpu.intel.com/i915", "gpu.intel.com/xe"].contains(&resource)
 }
 

@@ -4,12 +4,10 @@
 use std::collections::BTreeMap;
 
 use kernel::Quantity;
-use rear_proto::gpu::{Description, Share, Vendor, Version};
+use rear_proto::gpu::{Description, Share, Vendor, Version, mig};
 
 use super::{GpuObstacle, UnusableGpus, vendor};
 
-/// Start of the resources for MIG slices in the mixed strategy; the profile follows.
-pub(super) const MIG: &str = "nvidia.com/mig-";
 /// End of a resource that NVIDIA's plugin has renamed because pods share its cards.
 const SHARED: &str = ".shared";
 
@@ -55,20 +53,20 @@ impl<'a> Labels<'a> {
             .map(|product| product.trim_end_matches("-SHARED"));
         let in_product = card.and_then(|card| card.split_once("-MIG-"));
         let profile = base
-            .strip_prefix(MIG)
+            .strip_prefix(mig::RESOURCE_PREFIX)
             .or(in_product.map(|(_, profile)| profile))
             .or_else(|| self.text("cloud.google.com/gke-gpu-partition-size"));
         let card = in_product.map(|(card, _)| card).or(card);
         // Without a product of its own, a slice has at most the label with the memory of its whole card.
-        let is_of_card = profile.is_some() && in_product.is_none() && !base.starts_with(MIG);
+        let is_of_card = profile.is_some() && in_product.is_none() && !base.starts_with(mig::RESOURCE_PREFIX);
         let mebibytes = self.number(&format!("{base}.memory")).filter(|_| !is_of_card);
-        let bytes = mebibytes.and_then(|it| it.checked_mul(1 << 20)).or_else(|| memory_of_profile(profile?));
+        let labelled = mebibytes.and_then(|it| it.checked_mul(1 << 20)).map(Quantity::bytes);
         Description {
             model: match profile {
                 Some(profile) => Some(format!("{}-MIG-{profile}", card.unwrap_or("NVIDIA"))),
                 None => card.map(str::to_owned),
             },
-            memory: bytes.filter(|bytes| *bytes > 0).map(Quantity::bytes),
+            memory: labelled.or_else(|| mig::memory(profile?)).filter(|memory| *memory != Quantity::ZERO),
             vendor: None,
             driver: self
                 .version("nvidia.com/cuda.driver-version", &["full"])
@@ -122,12 +120,6 @@ impl<'a> Labels<'a> {
         let parts: Vec<_> = parts.iter().map_while(|part| self.text(&format!("{start}.{part}"))).collect();
         parts.join(".").parse().ok()
     }
-}
-
-/// Returns the bytes in the name of a MIG profile, such as `1g.5gb` or `1g.10gb.me`.
-fn memory_of_profile(profile: &str) -> Option<u64> {
-    let gibibytes = profile.split(['.', '+', '-']).find_map(|part| part.strip_suffix("gb")?.parse::<u64>().ok())?;
-    gibibytes.checked_mul(1 << 30)
 }
 
 #[cfg(test)]
