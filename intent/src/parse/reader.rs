@@ -171,30 +171,11 @@ impl<'a> MapReader<'a> {
 
 /// Returns the known key most similar to this one, if any is similar enough.
 fn nearest<'a>(key: &str, known: &[&'a str]) -> Option<&'a str> {
-    let key = key.to_lowercase();
-    let (distance, nearest) =
-        known.iter().map(|&name| (distance(&key, &name.to_lowercase()), name)).min_by_key(|(distance, _)| *distance)?;
+    let key: String = key.to_lowercase().chars().take(MAX_SHOWN).collect();
+    let (distance, nearest) = known
+        .iter()
+        .map(|&name| (strsim::osa_distance(&key, &name.to_lowercase()), name))
+        .min_by_key(|(distance, _)| *distance)?;
     // Tolerates errors in a third of the letters, and at least one.
     (distance <= (nearest.len() / 3).max(1)).then_some(nearest)
-}
-
-/// Returns the edit distance of two words: insertions, deletions, replacements, and swaps of neighbouring letters.
-fn distance(one: &str, other: &str) -> usize {
-    let one: Vec<char> = one.chars().take(MAX_SHOWN).collect();
-    let other: Vec<char> = other.chars().collect();
-    // `rows[i][j]` is the distance between the first `i` letters of one word and the first `j` of the other.
-    let mut rows = vec![(0..=other.len()).collect::<Vec<usize>>()];
-    for (i, letter) in one.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, wanted) in other.iter().enumerate() {
-            let replaced = rows[i][j] + usize::from(letter != wanted);
-            let mut least = replaced.min(rows[i][j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && one[i - 1] == *wanted && other[j - 1] == *letter {
-                least = least.min(rows[i - 1][j - 1] + 1);
-            }
-            row.push(least);
-        }
-        rows.push(row);
-    }
-    rows.last().and_then(|row| row.last()).copied().unwrap_or(0)
 }
