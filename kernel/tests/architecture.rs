@@ -79,11 +79,12 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("pod-streams", &["rear-proto"]),
     ("gpus", TYPES),
     ("worker", TYPES),
-    ("containers", &["kernel", "rear-proto", "durable", "driver", "pod-streams", "gpus"]),
-    ("kubernetes", &["kernel", "rear-proto", "places", "durable", "driver", "memory-cluster"]),
+    ("containers", &["kernel", "rear-proto", "durable", "archive", "driver", "pod-streams", "gpus"]),
+    ("kubernetes", &["kernel", "rear-proto", "places", "durable", "archive", "driver", "memory-cluster"]),
     ("memory-cluster", &["kernel"]),
     ("runtime", &["kernel", "rear-proto", "driver", "wasm", "gpus", "containers", "kubernetes"]),
     ("ledger", &["rear-proto"]),
+    ("archive", &[]),
     ("durable", &["kernel"]),
     ("blob-store", &["kernel", "durable"]),
     (
@@ -130,6 +131,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "worker",
             "memory-cluster",
             "ledger",
+            "archive",
             "daemon",
         ],
     ),
@@ -150,7 +152,20 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("dev-features", &["transport", "daemon"]),
     ("compatibility", &["kernel", "rear-proto", "runtime", "transport", "agent", "simulations"]),
-    ("fuzz", &["kernel", "rear-proto", "orchestrator", "manifests", "compose", "ledger", "blob-store", "transport"]),
+    (
+        "fuzz",
+        &[
+            "kernel",
+            "rear-proto",
+            "orchestrator",
+            "manifests",
+            "compose",
+            "ledger",
+            "blob-store",
+            "archive",
+            "transport",
+        ],
+    ),
 ];
 
 /// The parts of the daemon, each with the other parts that it uses directly. Besides these, they may use the same crates as `daemon`.

@@ -164,7 +164,8 @@ impl Workload {
         let (mut feed, fed) = duplex(PIECE);
         let runtime = tokio::runtime::Handle::current();
         let mut checking = tokio::task::spawn_blocking(move || {
-            let entries = uploads::rewrite(Blocking(fed, runtime), &mut file, &to, room)?;
+            let entries = uploads::rewrite(Blocking(fed, runtime), &mut file, &to, room)
+                .map_err(|refused| refused.to_string())?;
             file.rewind().map_err(|error| not_stored(&error))?;
             Ok::<_, String>((entries > 0).then_some(file))
         });

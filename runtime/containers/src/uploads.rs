@@ -3,21 +3,47 @@
 //! The engine unpacks as root: it would create devices, set any owner and attribute, and expand compressed data without a limit. So it
 //! gets a new archive with only folders, files and symbolic links, which belong to the container's user.
 
-use std::cell::Cell;
 use std::io::{self, BufReader, BufWriter, Read, Write};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
+use archive::{Kind, Unreadable};
 use kernel::Quantity;
-use tar::{Archive, Builder, EntryType, Header};
+use tar::{Builder, EntryType, Header};
 
-/// The most bytes of the headers of one entry, which the reader keeps in memory.
-const MAX_HEADERS: u64 = 64 << 10;
+/// The latest time that fits a plain tar header. Engines refuse some times outside of that range.
+const MAX_TIME: i64 = (1 << 33) - 1;
 /// The space that an entry takes besides its content: a block of usual file systems.
 const ENTRY_BYTES: u64 = 4096;
 /// Bytes that are read and written at once.
 const BUFFER: usize = 256 << 10;
 /// Folders that only the container's own processes see.
 const OF_SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
+
+/// Why an upload is refused, for the customer.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Refused {
+    #[error("{0:?} leads out of the folder")]
+    Outside(PathBuf),
+    #[error("{0:?} is read-only")]
+    ReadOnly(PathBuf),
+    #[error("{0:?} is not a file, folder or symbolic link")]
+    Special(PathBuf),
+    #[error("the files exceed the workload's free storage of {}", Quantity::bytes(*.0))]
+    TooLarge(u64),
+    #[error(transparent)]
+    Unreadable(#[from] Unreadable),
+    #[error("the provider cannot store the files")]
+    NoSpace,
+}
+
+impl From<io::Error> for Refused {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::StorageFull => Self::NoSpace,
+            _ => Self::Unreadable(error.downcast().unwrap_or(Unreadable::Invalid)),
+        }
+    }
+}
 
 /// The user and the group of new files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
@@ -67,55 +93,30 @@ impl Destination {
     }
 
     /// Returns the name of an entry for the engine; `None` for the folder itself.
-    fn name_of(&self, entry: &Path) -> Result<Option<PathBuf>, String> {
-        let parts = entry.components().filter(|part| *part != Component::CurDir);
-        if !parts.clone().all(|part| matches!(part, Component::Normal(_))) {
-            return Err(format!("{entry:?} leads out of the folder"));
-        }
-        let path: PathBuf = self.folder.components().chain(parts).collect();
+    fn name_of(&self, entry: &Path) -> Result<Option<PathBuf>, Refused> {
+        let path: PathBuf = self.folder.iter().chain(entry).collect();
         if !self.mount_of(&path).is_some_and(|(_, is_writable)| *is_writable) {
-            return Err(format!("{path:?} is read-only"));
+            return Err(Refused::ReadOnly(path));
         }
         Ok(path.strip_prefix(self.mount()).ok().filter(|_| path != self.folder).map(Path::to_owned))
     }
 }
 
-/// Reads at most the bytes that are permitted at the moment.
-struct Rationed<'a, R>(R, &'a Cell<u64>);
-
-impl<R: Read> Read for Rationed<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = (&mut self.0).take(self.1.get()).read(buffer)?;
-        // Unlike the end of the bytes, the end of an archive has a mark.
-        if count == 0 && !buffer.is_empty() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        self.1.set(self.1.get() - count as u64);
-        Ok(count)
-    }
-}
-
 /// Writes the archive for the engine, and returns the number of its entries, which take at most `room` bytes.
-///
-/// # Errors
-/// A sentence for the customer.
-pub(super) fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room: u64) -> Result<u64, String> {
-    let broken = |error: io::Error| match error.kind() {
-        io::ErrorKind::StorageFull => "the provider cannot store the files".to_owned(),
-        _ => "the archive is invalid or incomplete".to_owned(),
-    };
-    let ration = Cell::new(MAX_HEADERS);
-    let mut archive = Archive::new(Rationed(BufReader::with_capacity(BUFFER, from), &ration));
+pub(super) fn rewrite(from: impl Read, to: impl Write, destination: &Destination, room: u64) -> Result<u64, Refused> {
     let mut rewritten = Builder::new(BufWriter::with_capacity(BUFFER, to));
-    let (mut entries, mut used, mut previous) = (0, 0_u64, PathBuf::new());
-    for entry in archive.entries().map_err(broken)? {
-        let mut entry = entry.map_err(broken)?;
-        let (path, kind) = (entry.path().map_err(broken)?.into_owned(), entry.header().entry_type());
-        if !matches!(kind, EntryType::Regular | EntryType::Directory | EntryType::Symlink) {
-            return Err(format!("{path:?} is no file, folder or symbolic link"));
-        }
-        let size = if kind.is_file() { entry.size() } else { 0 };
-        let link = entry.link_name().map_err(broken)?.unwrap_or_default().into_owned();
+    let mut entries = 0;
+    let mut used = 0_u64;
+    let mut previous = PathBuf::new();
+    archive::read(BufReader::with_capacity(BUFFER, from), |entry| {
+        let archive::Entry { path, size, .. } = entry;
+        let (kind, link) = match entry.kind {
+            Kind::File => (EntryType::Regular, PathBuf::new()),
+            Kind::Folder => (EntryType::Directory, PathBuf::new()),
+            Kind::Symlink(target) => (EntryType::Symlink, target),
+            Kind::HardLink(_) | Kind::Special => return Err(Refused::Special(path)),
+            Kind::Outside => return Err(Refused::Outside(path)),
+        };
         let names = (path.as_os_str().len() + link.as_os_str().len()) as u64;
         // The engine creates missing folders, too.
         let shared = path.components().zip(previous.components()).take_while(|(new, old)| new == old).count();
@@ -123,28 +124,26 @@ pub(super) fn rewrite(from: impl Read, to: impl Write, destination: &Destination
         previous.clone_from(&path);
         used = used.saturating_add(size).saturating_add(blocks * ENTRY_BYTES + names);
         if used > room {
-            return Err(format!("the files exceed the workload's free storage of {}", Quantity::bytes(room)));
+            return Err(Refused::TooLarge(room));
         }
         let mut header = Header::new_gnu();
         header.set_entry_type(kind);
         header.set_size(size);
-        header.set_mode(entry.header().mode().map_err(broken)? & 0o777);
-        header.set_mtime(entry.header().mtime().unwrap_or_default());
+        header.set_mode(entry.mode.ok_or(Unreadable::Invalid)?);
+        header.set_mtime(entry.modified.unwrap_or(0).clamp(0, MAX_TIME).cast_unsigned());
         header.set_uid(destination.owner.0.into());
         header.set_gid(destination.owner.1.into());
         if let Some(name) = destination.name_of(&path)? {
-            ration.set(size);
-            let appended = if kind.is_symlink() {
-                rewritten.append_link(&mut header, name, link)
+            if kind.is_symlink() {
+                rewritten.append_link(&mut header, name, link)?;
             } else {
-                rewritten.append_data(&mut header, name, (&mut entry).take(size))
-            };
-            appended.map_err(broken)?;
+                rewritten.append_data(&mut header, name, entry.content)?;
+            }
             entries += 1;
         }
-        ration.set(MAX_HEADERS);
-    }
-    rewritten.into_inner().and_then(|mut to| to.flush()).map_err(broken)?;
+        Ok(())
+    })?;
+    rewritten.into_inner()?.flush()?;
     Ok(entries)
 }
 
@@ -160,6 +159,7 @@ mod tests {
             header.set_entry_type(*kind);
             header.set_size(*size as u64);
             header.set_mode(0o4755);
+            header.set_mtime((-1_i64).cast_unsigned());
             header.set_cksum();
             archive.append(&header, vec![b'x'; *size].as_slice()).unwrap();
         }
@@ -169,7 +169,7 @@ mod tests {
     fn rewritten(folder: &str, bytes: &[u8]) -> Result<Vec<u8>, String> {
         let mounts = [("/data".into(), true), ("/srv/models".into(), false)];
         let (mut new, to) = (Vec::new(), Destination::new(folder.into(), true, mounts.into_iter(), Owner(7, 8)));
-        rewrite(bytes, &mut new, &to, 1 << 20).map(|_| new)
+        rewrite(bytes, &mut new, &to, 1 << 20).map(|_| new).map_err(|refused| refused.to_string())
     }
 
     #[test]
@@ -177,12 +177,13 @@ mod tests {
         let bytes = archive(&[("./", EntryType::Directory, 0), ("./a", EntryType::Regular, 100_000)]);
         for (folder, name) in [("/data/in", "in/a"), ("/srv", "srv/a")] {
             let bytes = rewritten(folder, &bytes).unwrap();
-            let mut archive = Archive::new(bytes.as_slice());
+            let mut archive = tar::Archive::new(bytes.as_slice());
             let headers: Vec<_> = archive.entries().unwrap().map(|it| it.unwrap().header().clone()).collect();
             let [file] = &headers[..] else { panic!("{headers:?}") };
             assert_eq!(file.path().unwrap(), Path::new(name));
             let (user, mode, size) = (file.uid().unwrap(), file.mode().unwrap(), file.size().unwrap());
             assert_eq!((user, mode, size), (7, 0o755, 100_000));
+            assert_eq!(file.mtime().unwrap(), 0, "engines refuse a time before 1970");
         }
     }
 
@@ -192,10 +193,10 @@ mod tests {
             (("../a", EntryType::Regular, 1), "leads out"),
             (("/a", EntryType::Regular, 1), "leads out"),
             (("models/a", EntryType::Regular, 1), "read-only"),
-            (("disk", EntryType::Block, 0), "is no file"),
-            (("a", EntryType::Link, 0), "is no file"),
+            (("disk", EntryType::Block, 0), "is not a file"),
+            (("a", EntryType::Link, 0), "is not a file"),
             (("a", EntryType::Regular, 1 << 20), "free storage of 1Mi"),
-            (("a", EntryType::GNULongName, 1 << 17), "invalid"),
+            (("a", EntryType::GNULongName, 1 << 17), "too long"),
         ] {
             let refusal = rewritten("/srv", &archive(&[entry])).unwrap_err();
             assert!(refusal.contains(reason), "{entry:?}: {refusal}");

@@ -8,7 +8,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -126,13 +126,13 @@ pub fn receive_files(mut from: impl Read, folder: &Path) -> io::Result<()> {
         }
         let mut name = String::new();
         (&mut from).take(length.into()).read_to_string(&mut name)?;
-        let name = Path::new(&name);
-        if !name.components().all(|part| matches!(part, Component::Normal(_))) {
+        let Some(name) = archive::inside(Path::new(&name)) else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "a path leads out of the folder"));
-        }
+        };
         let mut size = [0; 8];
         from.read_exact(&mut size)?;
-        let (size, path) = (u64::from_be_bytes(size), folder.join(name));
+        let size = u64::from_be_bytes(size);
+        let path = folder.join(name);
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
         // An interrupted run may have left a part.
         let written = io::copy(&mut (&mut from).take(size), &mut File::create(path)?)?;

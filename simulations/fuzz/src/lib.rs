@@ -8,10 +8,12 @@
 //! |---|---|
 //! | `messages.rs` | frames, messages, bundles and tokens of other nodes |
 //! | `library.rs` | messages between libraries, and the manifests of images and files |
+//! | `archives.rs` | tar archives, with their seeds |
 //! | `stored.rs` | ledgers |
 //! | `texts.rs` | selectors, quantities, prices, intents, manifests and compose files of users |
-//! | `seeds.rs` | valid inputs for all of them |
+//! | `seeds.rs` | valid inputs for the others |
 
+mod archives;
 mod library;
 mod messages;
 mod seeds;
@@ -34,6 +36,7 @@ pub const CHECKS: &[Check] = &[
     Check { name: "messages", run: messages::messages, seeds: seeds::messages },
     Check { name: "library", run: library::messages, seeds: seeds::library },
     Check { name: "images", run: library::manifests, seeds: seeds::images },
+    Check { name: "archives", run: archives::entries, seeds: archives::seeds },
     Check { name: "tokens", run: messages::tokens, seeds: seeds::tokens },
     Check { name: "ledger", run: stored::ledger, seeds: seeds::ledger },
     Check { name: "selectors", run: texts::selectors, seeds: seeds::selectors },

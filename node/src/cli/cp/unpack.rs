@@ -1,63 +1,36 @@
 //! Unpacks the archive of a provider, which may be hostile: it chooses neither the name of the copy nor any place outside of it.
 
 use std::{
-    cell::Cell,
-    fs::{self, Permissions},
+    fs::{self, DirBuilder, Permissions},
     io::{self, BufReader, Read},
-    os::unix::fs::{PermissionsExt as _, symlink},
-    path::{Component, Path, PathBuf},
+    os::unix::fs::{DirBuilderExt as _, PermissionsExt as _, symlink},
+    path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
-use tar::{Archive, Entry, EntryType};
+use archive::{Entry, Kind};
 
-/// The most bytes of the headers of one entry, which the reader keeps in memory.
-const MAX_HEADERS: u64 = 1 << 20;
 /// Bytes that are written at once.
 const BUFFER: usize = 256 << 10;
 
 const LEADS_OUT: &str = "it leads out of the copy";
 
-/// Reads at most the bytes that are permitted at the moment, and fails at their end: a whole archive ends earlier, with a mark.
-struct Rationed<'a, R>(R, &'a Cell<u64>);
-
-impl<R: Read> Read for Rationed<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = (&mut self.0).take(self.1.get()).read(buffer)?;
-        if count == 0 && !buffer.is_empty() {
-            return Err(io::Error::other("the archive is incomplete"));
-        }
-        self.1.set(self.1.get() - count as u64);
-        Ok(count)
-    }
-}
-
 /// Writes the file or the folder of an archive to `root`, and reports each entry that it leaves out, with the reason.
-pub(super) fn unpack(archive: impl Read, root: &Path, mut leave_out: impl FnMut(&Path, &str)) -> anyhow::Result<()> {
+pub(super) fn unpack(bytes: impl Read, root: &Path, mut leave_out: impl FnMut(&Path, &str)) -> anyhow::Result<()> {
     // The user's own link may be followed.
     let root = fs::canonicalize(root).unwrap_or_else(|_| root.to_owned());
-    let ration = Cell::new(MAX_HEADERS);
-    let mut archive = Archive::new(Rationed(archive, &ration));
-    let invalid = |error: io::Error| {
-        anyhow::anyhow!("cannot read the provider's archive: {}", crate::terminal::escape_controls(&error.to_string()))
-    };
-    for entry in archive.entries().map_err(invalid)? {
-        let mut entry = entry.map_err(invalid)?;
-        let name = entry.path().map_err(invalid)?.into_owned();
-        ration.set(entry.size());
-        let written = below_root(&name).map_or(Ok(Some(LEADS_OUT)), |inner| write(&mut entry, &root, &inner));
-        if let Some(reason) = written.with_context(|| format!("cannot copy {name:?} to {}", root.display()))? {
-            leave_out(&name, reason);
+    archive::read(bytes, |mut entry| {
+        let written = write(&mut entry, &root);
+        if let Some(reason) = written.with_context(|| format!("cannot copy {:?} to {}", entry.path, root.display()))? {
+            leave_out(&entry.path, reason);
         }
-        ration.set(MAX_HEADERS);
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
-/// Returns a name of the archive without its first part, which stands for the root; `None` if it may lead out.
-fn below_root(name: &Path) -> Option<PathBuf> {
-    let is_plain = name.components().all(|part| matches!(part, Component::Normal(_)));
-    is_plain.then(|| name.components().skip(1).collect())
+/// Returns a name of the archive without its first part, which stands for the root.
+fn below_root(name: &Path) -> PathBuf {
+    name.components().skip(1).collect()
 }
 
 /// Returns the path of an entry; `None` if there is a link on the way to it.
@@ -67,48 +40,53 @@ fn path_of(root: &Path, inner: &Path) -> Option<PathBuf> {
     (!has_link).then(|| root.components().chain(inner.components()).collect())
 }
 
-/// Returns whether the target of a link is in the copy. After a name, which may be another link, `..` could lead anywhere.
-fn stays_inside(inner: &Path, target: &Path) -> bool {
-    let parts = target.components().filter(|part| *part != Component::CurDir);
-    let ups = parts.clone().take_while(|part| *part == Component::ParentDir).count();
-    ups < inner.components().count() && parts.skip(ups).all(|part| matches!(part, Component::Normal(_)))
-}
-
 /// Writes one entry; returns the reason if it is left out.
-fn write(entry: &mut Entry<'_, impl Read>, root: &Path, inner: &Path) -> io::Result<Option<&'static str>> {
+fn write(entry: &mut Entry<'_>, root: &Path) -> io::Result<Option<&'static str>> {
+    if entry.kind == Kind::Outside {
+        return Ok(Some(LEADS_OUT));
+    }
+    let inner = &below_root(&entry.path);
     let Some(path) = path_of(root, inner) else { return Ok(Some("it is below a link")) };
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let (kind, target) = (entry.header().entry_type(), entry.link_name()?.unwrap_or_default().into_owned());
+    let mode = entry.mode.unwrap_or(0o600);
     let old = fs::symlink_metadata(&path).ok();
-    if !kind.is_dir() && old.as_ref().is_some_and(|old| !old.is_file() && !old.is_symlink()) {
+    if entry.kind != Kind::Folder && old.as_ref().is_some_and(|old| !old.is_file() && !old.is_symlink()) {
         return Err(io::Error::other("a folder or a special file has its name"));
     }
     let make_way = || if old.is_some() { fs::remove_file(&path) } else { fs::create_dir_all(parent) };
-    match kind {
-        EntryType::Directory => fs::create_dir_all(&path)?,
-        EntryType::Regular => {
+    match &entry.kind {
+        Kind::Folder => {
             fs::create_dir_all(parent)?;
-            let mode = Permissions::from_mode(entry.header().mode()? & 0o777);
+            // Its owner must be able to add the contents. An existing folder keeps its permissions.
+            DirBuilder::new().recursive(true).mode(mode | 0o700).create(&path)?;
+        }
+        Kind::File => {
+            fs::create_dir_all(parent)?;
+            let mode = Permissions::from_mode(mode);
             // An older file stays until the new one is whole.
             let mut file = tempfile::Builder::new().prefix(".tombolo-").permissions(mode).tempfile_in(parent)?;
-            io::copy(&mut BufReader::with_capacity(BUFFER, entry), &mut file)?;
+            io::copy(&mut BufReader::with_capacity(BUFFER, &mut entry.content), &mut file)?;
             file.persist(&path)?;
         }
-        EntryType::Symlink if stays_inside(inner, &target) => make_way().and_then(|()| symlink(target, &path))?,
-        EntryType::Symlink => return Ok(Some(LEADS_OUT)),
-        EntryType::Link => {
-            let first = below_root(&target).and_then(|inner| path_of(root, &inner));
+        Kind::Symlink(target) if archive::link_target(inner, target).is_some() => {
+            make_way().and_then(|()| symlink(target, &path))?
+        }
+        Kind::Symlink(_) | Kind::Outside => return Ok(Some(LEADS_OUT)),
+        Kind::HardLink(target) => {
+            let first = path_of(root, &below_root(target));
             let is_file = |first: &PathBuf| *first != path && fs::symlink_metadata(first).is_ok_and(|it| it.is_file());
             let Some(first) = first.filter(is_file) else { return Ok(Some(LEADS_OUT)) };
             make_way().and_then(|()| fs::hard_link(first, &path))?;
         }
-        _ => return Ok(Some("it is a special file")),
+        Kind::Special => return Ok(Some("it is a special file")),
     }
     Ok(None)
 }
 
 #[cfg(test)]
 mod tests {
+    use tar::EntryType;
+
     use super::*;
 
     /// Returns an archive of names with their kinds, and the targets of links.
@@ -121,7 +99,7 @@ mod tests {
             let content = if kind.is_file() { "new" } else { "" };
             header.set_entry_type(*kind);
             header.set_size(content.len() as u64);
-            header.set_mode(0o6755);
+            header.set_mode(0o6700);
             header.set_cksum();
             archive.append(&header, content.as_bytes()).unwrap();
         }
@@ -155,6 +133,7 @@ mod tests {
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
         assert_eq!(fs::read_to_string(root.join("b/up/same")).unwrap(), "new");
         assert_eq!(fs::metadata(root.join("same")).unwrap().permissions().mode() & 0o7100, 0o100);
+        assert_eq!(fs::metadata(&root).unwrap().permissions().mode() & 0o777, 0o700);
     }
 
     #[test]

@@ -26,10 +26,10 @@ pub(super) struct Attributes {
 }
 
 impl Attributes {
-    pub(super) fn of(header: &tar::Header) -> Self {
+    pub(super) fn of(entry: &archive::Entry<'_>) -> Self {
         // Workers of version 0.3 send no times for folders and links.
-        let modified = header.mtime().ok().filter(|time| *time > 0 || header.entry_type().is_file());
-        Self { mode: header.mode().ok().map(|mode| mode & 0o777), modified: modified.and_then(|it| it.try_into().ok()) }
+        let modified = entry.modified.filter(|time| *time > 0 || entry.kind == archive::Kind::File);
+        Self { mode: entry.mode, modified }
     }
 
     /// Sets them, without following a link.

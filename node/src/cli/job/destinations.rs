@@ -65,11 +65,7 @@ impl Destination {
 
     /// Returns whether it may be a link to `target`. That must be in the same named folder, with a name that could come back itself.
     pub(super) fn may_link_to(&self, target: &Path) -> bool {
-        // After a name, which may be another link, `..` could lead anywhere.
-        let parts = || target.components().filter(|part| *part != Component::CurDir);
-        let ups = parts().take_while(|part| *part == Component::ParentDir).count();
-        let Some(above) = self.name.ancestors().nth(ups + 1) else { return false };
-        let resolved: PathBuf = above.components().chain(parts().skip(ups)).collect();
+        let Some(resolved) = archive::link_target(&self.name, target) else { return false };
         match self.scope {
             Scope::File => false,
             Scope::Folder => is_safe(&resolved),

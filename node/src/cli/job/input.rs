@@ -125,9 +125,9 @@ impl Source {
         );
         let name = match target {
             None if is_folder => PathBuf::new(),
-            None => downward(source).unwrap_or_else(|| file_name.into()),
+            None => archive::inside(source).unwrap_or_else(|| file_name.into()),
             Some(target) => {
-                let name = downward(path(target)).filter(|_| !target.is_empty()).with_context(|| {
+                let name = archive::inside(path(target)).filter(|_| !target.is_empty()).with_context(|| {
                     format!("{} needs a path in the working folder after the colon, such as 'data'", written.display())
                 })?;
                 let is_parent = !is_folder && (target.ends_with(b"/") || name.as_os_str().is_empty());
@@ -219,12 +219,6 @@ impl Walk {
 fn clash(one: &File, other: &File) -> anyhow::Error {
     let (name, one, other) = (one.name.display(), one.path.display(), other.path.display());
     anyhow::anyhow!("{one} and {other} both need the path {name} in the working folder: move one with --in SOURCE:PATH")
-}
-
-/// Returns a path without `.`; `None` if it is absolute or contains `..`.
-fn downward(path: &Path) -> Option<PathBuf> {
-    let parts = path.components().filter(|part| *part != Component::CurDir);
-    parts.map(|part| matches!(part, Component::Normal(_)).then_some(part)).collect()
 }
 
 fn rules(root: &Path) -> anyhow::Result<Gitignore> {

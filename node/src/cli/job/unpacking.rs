@@ -1,7 +1,6 @@
 //! Reads the archive of a result: prints its output, and has its files written.
 
 use std::{
-    cell::Cell,
     io::{self, Read, Write as _},
     path::Path,
     sync::{
@@ -10,9 +9,9 @@ use std::{
     },
 };
 
+use archive::{Entry, Kind};
 use daemon::api::schema::TaskResult;
 use kernel::Digest;
-use tar::EntryType;
 use worker::archive::{FILES, Hashing, MAX_FILES, STREAMS};
 
 use super::{
@@ -21,8 +20,6 @@ use super::{
     results::{Content, Writer},
 };
 
-/// The most bytes between the contents of two entries. The reader of archives keeps long names in memory.
-const MAX_HEADERS: u64 = 64 << 10;
 /// The most bytes of all names in an archive, which stay in memory until its end. Each counts as at least `MIN_NAME`.
 const MAX_NAMES: usize = 4 * MIN_NAME * MAX_FILES;
 const MIN_NAME: usize = 256;
@@ -46,68 +43,51 @@ pub(super) struct Unpacker {
     pub(super) unfetched: (usize, u64),
 }
 
-struct Limited<'a> {
+/// Computes the digest of what is read, until the user interrupts it.
+struct Download<'a> {
     bytes: &'a mut dyn Read,
     hashing: Hashing<io::Sink>,
-    left: &'a Cell<u64>,
     is_interrupted: &'a AtomicBool,
 }
 
-impl Read for Limited<'_> {
+impl Read for Download<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(io::Error::other("interrupted"));
         }
         let count = self.bytes.read(buffer)?;
-        let left = self.left.get().checked_sub(count as u64);
-        self.left.set(left.ok_or_else(|| io::Error::other("the archive has a name that is too long"))?);
         self.hashing.write_all(&buffer[..count]).map(|()| count)
     }
 }
-
-type Entry<'a, 'b> = tar::Entry<'a, Limited<'b>>;
 
 /// Passes each entry of an archive to `take`, and returns the archive's digest.
 fn read_entries(
     bytes: &mut dyn Read,
     is_interrupted: &AtomicBool,
-    mut take: impl FnMut(&Path, &mut Entry<'_, '_>) -> anyhow::Result<()>,
+    mut take: impl FnMut(Entry<'_>) -> anyhow::Result<()>,
 ) -> anyhow::Result<Digest> {
-    let (left, mut names) = (Cell::new(MAX_HEADERS), 0);
-    let mut archive =
-        tar::Archive::new(Limited { bytes, hashing: Hashing::new(io::sink()), left: &left, is_interrupted });
-    for entry in archive.entries()? {
-        let mut entry = entry?;
-        let path = entry.path()?.into_owned();
-        names += path.as_os_str().len().max(MIN_NAME);
+    let mut download = Download { bytes, hashing: Hashing::new(io::sink()), is_interrupted };
+    let mut names = 0;
+    archive::read(&mut download, |entry| {
+        names += entry.path.as_os_str().len().max(MIN_NAME);
         anyhow::ensure!(names <= MAX_NAMES, "the archive has too many files");
-        left.set(entry.size().saturating_add(MAX_HEADERS));
-        take(&path, &mut entry)?;
-    }
-    let mut rest = archive.into_inner();
-    left.set(u64::MAX);
-    io::copy(&mut rest, &mut io::sink())?;
-    Ok(rest.hashing.finish()?.digest)
+        take(entry)
+    })?;
+    io::copy(&mut download, &mut io::sink())?;
+    Ok(download.hashing.finish()?.digest)
 }
 
 /// Passes a file of the working folder to the writer, or notes that it is left out.
-fn stage(
-    writer: &mut Writer,
-    task: u32,
-    has_failed: bool,
-    path: &Path,
-    entry: &mut Entry<'_, '_>,
-) -> anyhow::Result<()> {
-    let (kind, attributes) = (entry.header().entry_type(), Attributes::of(entry.header()));
-    writer.remarks.written.extend(writer.destinations.matching(path, kind.is_dir()).filter(|_| !has_failed));
-    let to = writer.destinations.of_file(task, has_failed, path, kind.is_dir());
-    let content = match (kind, &to) {
-        (EntryType::Regular, _) => Some(Content::File(entry)),
-        (EntryType::Directory, _) => Some(Content::Folder),
-        (EntryType::Symlink, Some(to)) => {
-            entry.link_name()?.filter(|it| to.may_link_to(it)).map(|it| Content::Link(it.into_owned()))
-        }
-        _ => None,
+fn stage(writer: &mut Writer, task: u32, has_failed: bool, path: &Path, entry: Entry<'_>) -> anyhow::Result<()> {
+    let attributes = Attributes::of(&entry);
+    let is_folder = entry.kind == Kind::Folder;
+    writer.remarks.written.extend(writer.destinations.matching(path, is_folder).filter(|_| !has_failed));
+    let to = writer.destinations.of_file(task, has_failed, path, is_folder);
+    let content = match entry.kind {
+        Kind::File => Some(Content::File(entry.content)),
+        Kind::Folder => Some(Content::Folder),
+        Kind::Symlink(target) if to.as_ref().is_some_and(|to| to.may_link_to(&target)) => Some(Content::Link(target)),
+        Kind::Symlink(_) | Kind::HardLink(_) | Kind::Special | Kind::Outside => None,
     };
     let Some((to, content)) = to.zip(content) else {
         writer.remarks.leave_out(path);
@@ -123,8 +103,8 @@ pub(super) fn stage_checkpoint(
     folder: &Path,
     mut bytes: impl Read,
 ) -> anyhow::Result<()> {
-    read_entries(&mut bytes, &AtomicBool::new(false), |path, entry| {
-        stage(writer, task, false, &folder.join(path), entry)
+    read_entries(&mut bytes, &AtomicBool::new(false), |entry| {
+        stage(writer, task, false, &folder.join(&entry.path), entry)
     })
     .map(drop)
 }
@@ -138,16 +118,18 @@ impl Unpacker {
         mut bytes: impl Read,
         mut before_output: impl FnMut(),
     ) -> anyhow::Result<()> {
-        let (task, has_failed) = (result.task, result.failure.is_some());
-        let digest = read_entries(&mut bytes, &self.is_interrupted, |path, entry| {
-            let (writer, kind) = (self.writer.as_mut().filter(|_| uses.files), entry.header().entry_type());
-            if let Some(stream) = STREAMS.iter().position(|name| path == Path::new(name) && kind.is_file()) {
+        let task = result.task;
+        let has_failed = result.failure.is_some();
+        let digest = read_entries(&mut bytes, &self.is_interrupted, |entry| {
+            let writer = self.writer.as_mut().filter(|_| uses.files);
+            let path = &entry.path.clone();
+            if let Some(stream) = STREAMS.iter().position(|name| path == Path::new(name) && entry.kind == Kind::File) {
                 let bytes: &mut dyn Read = if uses.streams[stream] {
                     before_output();
                     self.printer.begin(result.run);
-                    &mut self.printer.along(stream, entry)
+                    &mut self.printer.along(stream, entry.content)
                 } else {
-                    entry
+                    entry.content
                 };
                 if let Some(writer) = writer
                     && let Some(to) = writer.destinations.of_output(task, has_failed, path)
@@ -157,8 +139,8 @@ impl Unpacker {
                 io::copy(bytes, &mut io::sink())?;
             } else if let (Some(writer), Ok(path)) = (writer, path.strip_prefix(FILES)) {
                 stage(writer, task, has_failed, path, entry)?;
-            } else if uses.files && !kind.is_dir() {
-                self.unfetched = (self.unfetched.0 + 1, self.unfetched.1.saturating_add(entry.size()));
+            } else if uses.files && entry.kind != Kind::Folder {
+                self.unfetched = (self.unfetched.0 + 1, self.unfetched.1.saturating_add(entry.size));
             }
             Ok(())
         })?;

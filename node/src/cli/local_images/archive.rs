@@ -9,6 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, bail, ensure};
+use archive::{Kind, Unreadable};
 use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use kernel::Digest;
 use rear_proto::library::Blob;
@@ -94,29 +95,34 @@ pub(super) fn read(mut input: impl Read, store: &impl Store) -> anyhow::Result<I
 
 impl Contents {
     fn read(input: impl Read, store: &impl Store) -> anyhow::Result<Self> {
-        let (mut contents, mut metadata) = (Self::default(), 0);
-        for entry in tar::Archive::new(input).entries()? {
-            // The reader's own message would quote binary data.
-            let mut entry = entry.ok().context(NOT_AN_IMAGE)?;
-            let path = relative(&String::from_utf8_lossy(&entry.path_bytes())).to_owned();
+        let mut contents = Self::default();
+        let mut metadata = 0;
+        let result = archive::read(input, |mut entry| {
+            let path = entry.path.to_string_lossy().into_owned();
             metadata += path.len();
-            if let Some(target) = entry.link_name_bytes() {
-                metadata += target.len();
-                contents.links.insert(path, relative(&String::from_utf8_lossy(&target)).to_owned());
-            } else if entry.header().entry_type().is_file() {
-                let start = head(&mut entry, MAX_DOCUMENT).context(NOT_AN_IMAGE)?;
+            if let Kind::Symlink(target) | Kind::HardLink(target) = &entry.kind {
+                metadata += target.as_os_str().len();
+                contents.links.insert(path, relative(&target.to_string_lossy()).to_owned());
+            } else if entry.kind == Kind::File {
+                let start = head(&mut entry.content, MAX_DOCUMENT).context(NOT_AN_IMAGE)?;
                 if serde_json::from_slice::<serde::de::IgnoredAny>(&start).is_ok() {
                     check_digest(&path, Digest::of(&start))?;
                     metadata += start.len();
                     contents.documents.insert(path, start);
                 } else if digest_in(&path).is_some() || path.ends_with("/layer.tar") {
-                    let layer = store_layer(&path, &start, entry, store)?;
+                    let layer = store_layer(&path, &start, entry.content, store)?;
                     contents.layers.insert(path, layer);
                 }
             }
             ensure!(metadata <= MAX_METADATA, NOT_AN_IMAGE);
+            Ok(())
+        });
+        match result.map_err(anyhow::Error::downcast) {
+            // Engines don't require the end marker either, and the manifest reveals missing files.
+            Ok(()) | Err(Ok(Unreadable::Unterminated)) => Ok(contents),
+            Err(Ok(_)) => bail!(NOT_AN_IMAGE),
+            Err(Err(error)) => Err(error),
         }
-        Ok(contents)
     }
 
     fn document<T: DeserializeOwned>(&self, path: &str) -> Option<T> {

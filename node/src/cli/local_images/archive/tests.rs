@@ -88,6 +88,7 @@ fn all_formats_give_the_same_manifest() {
     let (store, platforms) = (Memory::default(), [("linux", "amd64"), ("unknown", "unknown")]);
     let manifest = store.import(&docker("files", 1)).unwrap();
     assert_eq!(manifest["layers"][1]["digest"], format!("sha256:{}", Digest::of(&gzip(b"files"))));
+    assert_eq!(store.import(docker("files", 1).strip_suffix(&[0; 1024]).unwrap()).unwrap(), manifest);
     for archive in [gzip(&docker("files", 1)), layout(b"files", &platforms), layout(&gzip(b"files"), &platforms)] {
         assert_eq!(store.import(&archive).unwrap(), manifest);
     }
