@@ -16,11 +16,11 @@ mod overrun;
 mod stopped;
 
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, Weak};
+use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use driver::clock::now;
-use driver::logs::lock;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use self::accounts::Accounts;
@@ -63,27 +63,27 @@ impl Disk {
     }
 
     pub(crate) fn facts(&self) -> EngineFacts {
-        lock(&self.facts).clone()
+        self.facts.lock().clone()
     }
 
     /// Replaces the facts: the engine may have moved to another disk.
     pub(crate) fn learn(&self, facts: EngineFacts) {
-        *lock(&self.facts) = facts;
+        *self.facts.lock() = facts;
         self.look();
     }
 
     /// Applies a floor from now on.
     pub(crate) fn keep_free(&self, floor: DiskFloor) {
-        *lock(&self.floor) = floor;
+        *self.floor.lock() = floor;
         self.look();
     }
 
     fn floor(&self) -> DiskFloor {
-        *lock(&self.floor)
+        *self.floor.lock()
     }
 
     pub(crate) fn accounts(&self) -> MutexGuard<'_, Accounts> {
-        lock(&self.accounts)
+        self.accounts.lock()
     }
 
     fn age(&self) -> Duration {

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bollard::Docker;
@@ -15,9 +15,9 @@ use bollard::query_parameters::{
     CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, KillContainerOptionsBuilder,
     RemoveContainerOptionsBuilder, StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
-use driver::logs::lock;
 use futures::StreamExt as _;
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
@@ -121,7 +121,7 @@ impl Engine {
 
     fn learn(&self, info: SystemInfo) {
         self.disk.learn(EngineFacts::read(&info));
-        *lock(&self.profile) = Arc::new(Profile::new(info));
+        *self.profile.lock() = Arc::new(Profile::new(info));
     }
 
     /// Runs once when the engine has responded, before any pod starts.
@@ -141,7 +141,7 @@ impl Engine {
     }
 
     pub(super) fn profile(&self) -> Arc<Profile> {
-        Arc::clone(&lock(&self.profile))
+        Arc::clone(&self.profile.lock())
     }
 
     /// Returns whether namespaces start without the engine's network.
@@ -150,11 +150,11 @@ impl Engine {
     }
 
     pub(super) fn last_failure(&self) -> Option<String> {
-        lock(&self.last_failure).clone()
+        self.last_failure.lock().clone()
     }
 
     pub(super) fn record_failure(&self, text: String) {
-        *lock(&self.last_failure) = Some(text);
+        *self.last_failure.lock() = Some(text);
     }
 
     fn recorded<T>(&self, result: Result<T, Error>) -> Result<T, Error> {

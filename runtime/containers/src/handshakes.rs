@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driver::Stream;
-use driver::logs::lock;
 use driver::network::{MorePorts, Names, Network};
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 use tokio::net::unix::OwnedWriteHalf;
@@ -54,7 +54,7 @@ impl Handshakes {
         let (mut packets, verdicts) = queue.into_split();
         let verdicts = Arc::new(tokio::sync::Mutex::new(verdicts));
         let (mut tasks, mut packet) = (JoinSet::new(), Packet::default());
-        lock(&self.pending).clear();
+        self.pending.lock().clear();
         while packets.read_exact(&mut packet.0).await.is_ok() {
             while tasks.try_join_next().is_some() {}
             let has_slot = tasks.len() < connections.available_permits();
@@ -70,10 +70,10 @@ impl Handshakes {
     ) {
         let connection @ (_, to) = packet.connection();
         let (claim, claimed) = oneshot::channel();
-        let is_first = lock(&self.pending).insert(connection);
+        let is_first = self.pending.lock().insert(connection);
         let verdict = if is_first {
             let verdict = self.connect(to, has_slot, claim).await;
-            lock(&self.pending).remove(&connection);
+            self.pending.lock().remove(&connection);
             verdict
         } else {
             drop(claim);
@@ -81,17 +81,17 @@ impl Handshakes {
         };
         let _ = verdicts.lock().await.write_all(&packet.response(verdict)).await;
         let _ = tokio::time::timeout(CLAIM_TIMEOUT, claimed).await;
-        lock(&self.opened).retain(|opened| !opened.claim.is_closed());
+        self.opened.lock().retain(|opened| !opened.claim.is_closed());
     }
 
     async fn connect(&self, to: SocketAddrV4, has_slot: bool, claim: oneshot::Sender<()>) -> Verdict {
         // The packet rules deal with other addresses, and a connection beyond the pod's limit waits at its listener.
-        let Some(name) = lock(&self.workloads).get(to.ip()).filter(|_| has_slot).cloned() else {
+        let Some(name) = self.workloads.lock().get(to.ip()).filter(|_| has_slot).cloned() else {
             return Verdict::Accept;
         };
         match self.network.open(&self.id, &name, to.port()).await {
             Ok(stream) => {
-                lock(&self.opened).push(Opened { name, port: to.port(), stream, claim });
+                self.opened.lock().push(Opened { name, port: to.port(), stream, claim });
                 Verdict::Accept
             }
             Err(error) => {
@@ -103,7 +103,7 @@ impl Handshakes {
 
     /// Takes the newest stream to a port, so that those of clients which have given up expire.
     fn claim(&self, name: &str, port: u16) -> Option<Box<dyn Stream>> {
-        let mut opened = lock(&self.opened);
+        let mut opened = self.opened.lock();
         let newest = opened.iter().rposition(|it| it.name == name && it.port == port)?;
         Some(opened.remove(newest).stream)
     }

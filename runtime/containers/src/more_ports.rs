@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use driver::datagrams::Senders;
 use driver::links::{Target, carry, serve};
-use driver::logs::lock;
 use driver::network::Network;
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -45,13 +45,13 @@ impl Carriers {
     /// Carries only the traffic to these UDP ports, and to these addresses with all ports.
     pub(super) fn retain(&mut self, udp: &BTreeSet<(Ipv4Addr, u16)>, all_ports: &BTreeSet<Ipv4Addr>) {
         self.udp.retain(|to, _| udp.contains(to));
-        lock(&self.names).retain(|address, _| all_ports.contains(address));
+        self.names.lock().retain(|address, _| all_ports.contains(address));
     }
 
     /// Carries the connections to any port of a name's address. One socket gets those of all names, and the kernel knows the
     /// destination of each.
     pub(super) async fn accept_all(&mut self, folder: &Path, address: Ipv4Addr, name: &str) -> io::Result<()> {
-        lock(&self.names).insert(address, name.to_owned());
+        self.names.lock().insert(address, name.to_owned());
         if self.all_ports.is_some() {
             return Ok(());
         }
@@ -61,7 +61,7 @@ impl Carriers {
             let (id, network, names) = (id.clone(), Arc::clone(&network), Arc::clone(&names));
             async move {
                 let to = rustix::net::sockopt::ip_original_dst(&stream)?;
-                let Some(name) = lock(&names).get(to.ip()).cloned() else { return stream.set_zero_linger() };
+                let Some(name) = names.lock().get(to.ip()).cloned() else { return stream.set_zero_linger() };
                 carry(stream, &id, &*network, &Target::Workload(name), to.port()).await
             }
         });

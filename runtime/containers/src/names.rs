@@ -11,8 +11,8 @@ use std::time::Duration;
 use std::{fs, io};
 
 use driver::dns::{MAX_QUERY, MissedHosts};
-use driver::links::{MAX_CONNECTIONS, Target, carry, reachable, serve};
-use driver::logs::{Logs, lock};
+use driver::links::{MAX_CONNECTIONS, PortLimit, Target, carry, reachable, serve};
+use driver::logs::Logs;
 use driver::network::{MorePorts, Name, NamedPort, Names, Network};
 use driver::patterns::is_pattern;
 use driver::pod::{POD_ADDRESS, PodSpec};
@@ -99,7 +99,9 @@ impl PodNames {
     /// If the program in the namespace fails.
     pub(super) async fn publish(&mut self) -> io::Result<()> {
         let names = Arc::clone(&self.names.borrow_and_update());
-        let all = reachable(&names, &self.spec.reach);
+        let logs = Arc::clone(&self.logs);
+        let all = reachable(&names, &self.spec.reach, &logs);
+        let mut udp_limit = PortLimit::new("UDP", MAX_UDP_PORTS, &logs);
         let (mut listed, mut all_ports, mut workloads) = (Listed::default(), BTreeSet::new(), BTreeMap::new());
         let (mut published, mut more) = (Published::default(), MorePublished::default());
         let mut more_ports = self.more_ports(&names).await?;
@@ -126,7 +128,7 @@ impl PodNames {
             }
             workloads.extend((!is_outside).then(|| (address, first.clone())));
             // These are open without a replica, too: the kernel would go on refusing a sender that it has refused once.
-            for port in udp.into_iter().take(MAX_UDP_PORTS - more.udp.len()) {
+            for port in udp.into_iter().filter(|port| udp_limit.admits(first, *port)) {
                 self.carriers.accept_udp(&self.folder, (address, port), first).await?;
                 more.udp.push((address, port));
             }
@@ -166,7 +168,7 @@ impl PodNames {
         own: Option<Ipv4Addr>,
     ) -> io::Result<()> {
         let is_current = self.deciding.as_ref().map_or(workloads.is_empty(), |(_, known)| *known == own);
-        *lock(&self.network.workloads) = workloads;
+        *self.network.workloads.lock() = workloads;
         if is_current {
             return Ok(());
         }
@@ -289,9 +291,9 @@ mod tests {
     use std::net::{TcpListener, UdpSocket};
     use std::os::fd::{AsFd, OwnedFd};
     use std::os::unix::net::UnixListener;
-    use std::sync::Mutex;
 
     use driver::Stream;
+    use parking_lot::Mutex;
     use rear_proto::pod::{Container, Pod};
     use tokio::sync::Notify;
 
@@ -320,7 +322,7 @@ mod tests {
         }
 
         fn more_ports(&self, _id: &str, _name: &str) -> MorePorts {
-            MorePorts { address: None, udp: lock(&self.udp).clone() }
+            MorePorts { address: None, udp: self.udp.lock().clone() }
         }
 
         async fn open_udp(&self, _id: &str, _name: &str, _port: u16) -> io::Result<Box<dyn Stream>> {
@@ -351,10 +353,10 @@ mod tests {
                 Command::Listen(..) => return Some(TcpListener::bind("127.0.0.1:0").unwrap().into()),
                 Command::ListenUdp(..) => {
                     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-                    *lock(&self.udp_socket) = socket.local_addr().ok();
+                    *self.udp_socket.lock() = socket.local_addr().ok();
                     return Some(socket.into());
                 }
-                Command::Retain(listed) => *lock(&self.retained) = listed,
+                Command::Retain(listed) => *self.retained.lock() = listed,
                 _ => {}
             }
             None
@@ -362,7 +364,7 @@ mod tests {
 
         /// Gives the pod one name, with TCP ports that are ready or not, and with UDP ports.
         fn list(&self, tcp: &[(u16, bool)], udp: impl IntoIterator<Item = u16>) {
-            *lock(&self.udp) = udp.into_iter().collect();
+            *self.udp.lock() = udp.into_iter().collect();
             let ports = tcp.iter().map(|&(port, is_ready)| NamedPort { port, is_ready }).collect();
             self.names.send_replace(Arc::new(Names(vec![Name { forms: vec!["db".into()], ports }])));
         }
@@ -374,12 +376,13 @@ mod tests {
         let (around, mut names) = Surroundings::start(folder.path()).await;
         around.list(&[(80, true), (81, true)], 1..=1000);
         names.publish().await.unwrap();
-        assert_eq!((names.accepting.len(), lock(&around.retained).udp.len()), (2, MAX_UDP_PORTS));
+        assert_eq!((names.accepting.len(), around.retained.lock().udp.len()), (2, MAX_UDP_PORTS));
+        assert!(names.logs.tail().iter().any(|note| note.text.contains("256 listed UDP ports, so db:257 and")));
         around.list(&[(81, false)], [7]);
         names.publish().await.unwrap();
         let address = names.addresses["db"];
         assert_eq!(names.accepting.keys().collect::<Vec<_>>(), [&(address, 81)]);
-        assert_eq!(*lock(&around.retained), Listed { tcp: [(address, 81)].into(), udp: [(address, 7)].into() });
+        assert_eq!(*around.retained.lock(), Listed { tcp: [(address, 81)].into(), udp: [(address, 7)].into() });
     }
 
     #[tokio::test]
@@ -388,7 +391,7 @@ mod tests {
         let (around, mut names) = Surroundings::start(folder.path()).await;
         around.list(&[], [53]);
         names.publish().await.unwrap();
-        let socket = lock(&around.udp_socket).unwrap();
+        let socket = around.udp_socket.lock().unwrap();
         UdpSocket::bind("127.0.0.1:0").unwrap().send_to(b"query", socket).unwrap();
         tokio::time::timeout(Duration::from_secs(60), around.has_sender.notified()).await.unwrap();
         assert_eq!(names.connections.available_permits(), MAX_CONNECTIONS);

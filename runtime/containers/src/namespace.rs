@@ -12,13 +12,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, chown};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, thread};
 
 use driver::dns::{self, MAX_QUERY};
-use driver::logs::lock;
 use driver::pod::POD_ADDRESS;
+use parking_lot::Mutex;
 use rustix::process::WaitOptions;
 
 use super::packet_queue;
@@ -124,7 +124,7 @@ impl Namespace {
             Command::Greet => Ok((0, None)),
             Command::Dial(port) => Ok((0, Some(self.dial(port)?.into()))),
             Command::DialUdp(port) => {
-                let own = *lock(&self.address);
+                let own = *self.address.lock();
                 let socket = UdpSocket::bind((own, 0))?;
                 socket.connect((own, port))?;
                 Ok((0, Some(socket.into())))
@@ -138,8 +138,8 @@ impl Namespace {
             Command::Publish(published) => self.publish(published, None).map(|()| (0, None)),
             Command::PublishMore(published, more) => self.publish(published, Some(more)).map(|()| (0, None)),
             Command::Retain(Listed { tcp, udp }) => {
-                lock(&self.listeners).retain(|to, _| *to == ALL_PORTS || tcp.contains(to));
-                lock(&self.udp_sockets).retain(|to, _| *to == MISSED_NAMES || udp.contains(to));
+                self.listeners.lock().retain(|to, _| *to == ALL_PORTS || tcp.contains(to));
+                self.udp_sockets.lock().retain(|to, _| *to == MISSED_NAMES || udp.contains(to));
                 Ok((0, None))
             }
             Command::Prepare(volumes) => volumes.into_iter().try_for_each(prepare).map(|()| (0, None)),
@@ -159,7 +159,7 @@ impl Namespace {
     /// Connects to a port of the pod. A program may listen on only one of the pod's addresses.
     fn dial(&self, port: u16) -> io::Result<TcpStream> {
         let connect = |address: Ipv4Addr| TcpStream::connect_timeout(&(address, port).into(), CONNECT_TIMEOUT);
-        let own = *lock(&self.address);
+        let own = *self.address.lock();
         connect(own).or_else(|error| if own == POD_ADDRESS { Err(error) } else { connect(POD_ADDRESS) })
     }
 
@@ -176,7 +176,7 @@ impl Namespace {
             Vec::from([NAME_SERVER, DOCKER_NAME_SERVER].map(|server| Redirect::one(Protocol::Udp, (server, 53), port)));
         let refusals = self.refusals(more.as_ref().and_then(|more| more.own));
         redirects.extend(refusals.into_iter().map(|rule| Redirect { mark: Some(REFUSED_MARK), ..rule }));
-        let listeners = lock(&self.listeners);
+        let listeners = self.listeners.lock();
         for to in open {
             if let Some(listener) = listeners.get(&to) {
                 redirects.push(Redirect::one(Protocol::Tcp, to, listener.local_addr()?.port()));
@@ -185,7 +185,7 @@ impl Namespace {
         // Without this, the other ports of names would lead to the pod itself.
         redirects.push(Redirect::all(Protocol::Tcp, NAME_SERVER, 16, self.closed_port));
         if let Some(MorePublished { own, udp }) = more {
-            let sockets = lock(&self.udp_sockets);
+            let sockets = self.udp_sockets.lock();
             for to in udp {
                 if let Some(socket) = sockets.get(&to) {
                     redirects.push(Redirect::one(Protocol::Udp, to, socket.local_addr()?.port()));
@@ -195,7 +195,7 @@ impl Namespace {
             redirects.push(Redirect::all(Protocol::Udp, NAME_SERVER, 16, closed));
             if let (Some(own), Some(listener)) = (own, listeners.get(&ALL_PORTS)) {
                 rules::add_address(own, SHARED_PREFIX)?;
-                *lock(&self.address) = own;
+                *self.address.lock() = own;
                 let except = Some([own, POD_ADDRESS]);
                 for (protocol, port) in [(Protocol::Tcp, listener.local_addr()?.port()), (Protocol::Udp, closed)] {
                     redirects.push(Redirect { except, ..Redirect::all(protocol, own, SHARED_PREFIX, port) });
@@ -203,7 +203,7 @@ impl Namespace {
             }
         }
         rules::replace(&redirects)?;
-        *lock(&self.names) = names.into_iter().collect();
+        *self.names.lock() = names.into_iter().collect();
         Ok(())
     }
 }
@@ -214,7 +214,7 @@ fn socket_for<S: AsFd>(
     to: (Ipv4Addr, u16),
     bind: fn((Ipv4Addr, u16)) -> io::Result<S>,
 ) -> io::Result<OwnedFd> {
-    match lock(sockets).entry(to) {
+    match sockets.lock().entry(to) {
         Entry::Occupied(known) => known.get().as_fd().try_clone_to_owned(),
         Entry::Vacant(new) => new.insert(bind((Ipv4Addr::LOCALHOST, 0))?).as_fd().try_clone_to_owned(),
     }
@@ -287,7 +287,7 @@ fn measure(mut folders: Vec<PathBuf>) -> u64 {
 /// Answers queries until the process is ended.
 fn serve_names(Namespace { name_server: socket, names, udp_sockets, .. }: &Namespace) {
     let miss = |name: &str| {
-        if let Some(Ok(daemon)) = lock(udp_sockets).get(&MISSED_NAMES).map(UdpSocket::local_addr) {
+        if let Some(Ok(daemon)) = udp_sockets.lock().get(&MISSED_NAMES).map(UdpSocket::local_addr) {
             let _ = socket.send_to(name.as_bytes(), daemon);
         }
     };
@@ -295,7 +295,7 @@ fn serve_names(Namespace { name_server: socket, names, udp_sockets, .. }: &Names
     loop {
         // An error is that of an earlier response.
         let Ok((length, from)) = socket.recv_from(&mut query) else { continue };
-        let address_of = |name: &str| lock(names).get(name).map(|address| (*address).into());
+        let address_of = |name: &str| names.lock().get(name).map(|address| (*address).into());
         if let Some(answer) = dns::answer(&query[..length], address_of, miss) {
             let _ = socket.send_to(&answer, from);
         }

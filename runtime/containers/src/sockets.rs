@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use driver::clock::now;
-use driver::turns::{Turn, Turns};
+use driver::fair::{FairPermit, FairSemaphore};
 use rear_proto::wire::codec;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
@@ -41,7 +41,7 @@ const START_PAUSE: Duration = Duration::from_millis(1);
 
 /// A dial blocks a thread of the whole node, for a second if the pod's server accepts no connections. With fewer for each pod, a
 /// busy server would idle while all of them wait.
-static DIALS: LazyLock<Turns> = LazyLock::new(|| Turns::new(1024, 64));
+static DIALS: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::new(1024, 64));
 
 /// The address and port in [`Command::Listen`] for all ports of the names that have them.
 pub(super) const ALL_PORTS: (Ipv4Addr, u16) = (Ipv4Addr::UNSPECIFIED, 0);
@@ -258,7 +258,7 @@ async fn passed(folder: &Path, command: Command) -> io::Result<OwnedFd> {
 }
 
 /// The thread keeps the turn, also when nobody waits for it any more.
-async fn passed_holding(folder: &Path, command: Command, turn: Option<Turn>) -> io::Result<OwnedFd> {
+async fn passed_holding(folder: &Path, command: Command, turn: Option<FairPermit>) -> io::Result<OwnedFd> {
     let folder = folder.to_owned();
     let requesting = move || {
         let _turn = turn;

@@ -10,7 +10,7 @@
 //! | `stops.rs` | stops that keep or delete data in one call |
 //! | `library.rs` | images and files from the libraries of customers |
 //! | `network.rs`, `links.rs`, `dns.rs` | the names that workloads can open, and connections to them |
-//! | `turns.rs` | fair shares of costly work |
+//! | `fair.rs` | fair shares of costly work |
 //! | `datagrams.rs` | UDP in streams |
 //! | `outside.rs`, `patterns.rs`, `tls.rs` | connections to hosts outside of this node |
 #![warn(missing_docs)]
@@ -19,6 +19,7 @@ pub mod clock;
 pub mod data;
 pub mod datagrams;
 pub mod dns;
+pub mod fair;
 pub mod library;
 pub mod lifecycle;
 pub mod links;
@@ -31,7 +32,6 @@ pub mod pod_data;
 pub mod spec;
 pub mod stops;
 pub mod tls;
-pub mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;

@@ -1,14 +1,14 @@
 //! The life cycle of a workload, alike for all drivers: its status, reports, stop requests and restarts.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kernel::Span;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::logs::lock;
 use crate::spec::Restart;
 use crate::{Cause, Event, Reason, StartError, Status};
 
@@ -113,7 +113,7 @@ impl<W> Default for Registry<W> {
 impl<W> Registry<W> {
     /// Returns a workload; `None` for an unknown id.
     pub fn get(&self, id: &str) -> Option<Arc<W>> {
-        lock(&self.0).workloads.get(id).cloned()
+        self.0.lock().workloads.get(id).cloned()
     }
 
     /// Adds a workload.
@@ -121,7 +121,7 @@ impl<W> Registry<W> {
     /// # Errors
     /// If its id is taken, or the driver shuts down.
     pub fn insert(&self, id: &str, workload: &Arc<W>) -> Result<(), StartError> {
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         if table.closed {
             return Err(StartError::ShuttingDown);
         }
@@ -134,19 +134,19 @@ impl<W> Registry<W> {
 
     /// Forgets a workload, whose id is free then.
     pub fn remove(&self, id: &str) {
-        lock(&self.0).workloads.remove(id);
+        self.0.lock().workloads.remove(id);
     }
 
     /// Returns the workloads that `wanted` accepts.
     pub fn select(&self, wanted: impl Fn(&str, &W) -> bool) -> Vec<Arc<W>> {
-        let table = lock(&self.0);
+        let table = self.0.lock();
         let found = table.workloads.iter().filter(|(id, workload)| wanted(id, workload));
         found.map(|(_, workload)| Arc::clone(workload)).collect()
     }
 
     /// Accepts no more workloads, and returns those that exist.
     pub fn close(&self) -> Vec<Arc<W>> {
-        lock(&self.0).closed = true;
+        self.0.lock().closed = true;
         self.select(|_, _| true)
     }
 

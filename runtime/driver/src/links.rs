@@ -13,6 +13,7 @@ use tokio_util::io::InspectReader;
 use tokio_util::sync::CancellationToken;
 
 use crate::Stream;
+use crate::logs::Logs;
 use crate::network::{Name, NamedPort, Names, Network};
 use crate::outside;
 use crate::patterns::{covering, is_pattern, read_host};
@@ -39,6 +40,33 @@ pub enum Target {
     Outside(String),
 }
 
+/// Counts the ports of a pod's names, and notes the first one beyond the limit in the pod's log.
+pub struct PortLimit<'a> {
+    protocol: &'static str,
+    limit: usize,
+    count: usize,
+    logs: &'a Logs,
+}
+
+impl<'a> PortLimit<'a> {
+    /// Starts with no ports.
+    pub fn new(protocol: &'static str, limit: usize, logs: &'a Logs) -> Self {
+        Self { protocol, limit, count: 0, logs }
+    }
+
+    /// Counts a port, and returns whether it is within the limit.
+    pub fn admits(&mut self, name: &str, port: u16) -> bool {
+        if self.count == self.limit {
+            self.logs.note_once(&format!(
+                "this pod can reach at most {} listed {} ports, so {name}:{port} and the ports after it are unreachable: list fewer ports",
+                self.limit, self.protocol
+            ));
+        }
+        self.count += 1;
+        self.count <= self.limit
+    }
+}
+
 /// Returns the name for an entry of `reach`; `None` for an address. The name of a pattern is the pattern itself.
 pub fn outside_name(entry: &str) -> Option<Name> {
     let (host, port) = match entry.rsplit_once(':') {
@@ -53,7 +81,7 @@ pub fn outside_name(entry: &str) -> Option<Name> {
 
 /// Returns the names that a pod can open, each with whether it is a host of `reach`. These hosts come last, and no other name has
 /// their forms: another domain could choose one. The last of the other names lose the ports beyond the pod's limit.
-pub fn reachable(names: &Names, reach: &[String]) -> Vec<(Name, bool)> {
+pub fn reachable(names: &Names, reach: &[String], logs: &Logs) -> Vec<(Name, bool)> {
     let mut hosts = Names::default();
     for name in reach.iter().filter_map(|entry| outside_name(entry)) {
         // Each port of a host is an entry of its own.
@@ -73,12 +101,11 @@ pub fn reachable(names: &Names, reach: &[String]) -> Vec<(Name, bool)> {
     for name in &mut others {
         name.forms.retain(is_free);
     }
-    let mut left = MAX_PORTS;
-    for Name { ports, .. } in hosts.0.iter_mut().chain(&mut others) {
+    let mut limit = PortLimit::new("TCP", MAX_PORTS, logs);
+    for Name { forms, ports } in hosts.0.iter_mut().chain(&mut others) {
         ports.sort_by_key(|port| port.port);
         ports.dedup_by_key(|port| port.port);
-        ports.truncate(left);
-        left -= ports.len();
+        ports.retain(|port| forms.first().is_some_and(|name| limit.admits(name, port.port)));
     }
     others.into_iter().map(|name| (name, false)).chain(hosts.0.into_iter().map(|name| (name, true))).collect()
 }
@@ -209,14 +236,18 @@ mod tests {
     #[test]
     fn no_name_takes_over_a_host_of_reach() {
         let names = Names(vec![name(&["example.org", "example.org.shop"], [443]), name(&["db", "db.shop"], [1])]);
-        let all = reachable(&names, &["Example.org:80".to_owned(), "db.shop:2".to_owned()]);
+        let all = reachable(&names, &["Example.org:80".to_owned(), "db.shop:2".to_owned()], &Logs::new(0, None));
         let hosts = [name(&["Example.org"], [80]), name(&["db.shop"], [2])].map(|host| (host, true));
         assert_eq!((&all[0], &all[1..]), (&(name(&["db"], [1]), false), &hosts[..]));
     }
 
     #[test]
     fn entry_has_the_ports_of_wider_ones() {
-        let all = reachable(&Names::default(), &["git.a.test:22", "*.a.test:8443", "*:443"].map(str::to_owned));
+        let all = reachable(
+            &Names::default(),
+            &["git.a.test:22", "*.a.test:8443", "*:443"].map(str::to_owned),
+            &Logs::new(0, None),
+        );
         let hosts = [name(&["git.a.test"], [22, 443, 8443]), name(&["*.a.test"], [443, 8443]), name(&["*"], [443])];
         assert_eq!(all, hosts.map(|host| (host, true)));
     }
@@ -224,7 +255,9 @@ mod tests {
     #[test]
     fn last_names_lose_the_ports_beyond_the_limit_and_hosts_keep_theirs() {
         let names = Names(vec![name(&["db"], [1]), name(&["a.alpha"], 1..=1000), name(&["b.alpha"], [1])]);
-        let all = reachable(&names, &["example.org".to_owned()]);
+        let logs = Logs::new(1024, None);
+        let [all, _] = [(); 2].map(|()| reachable(&names, &["example.org".to_owned()], &logs));
+        assert!(matches!(&logs.tail()[..], [note] if note.text.contains("512 listed TCP ports, so a.alpha:510 and")));
         assert_eq!(all.iter().map(|(name, _)| name.ports.len()).collect::<Vec<_>>(), [1, MAX_PORTS - 3, 0, 2]);
     }
 

@@ -1,8 +1,9 @@
 //! Output of a workload: stored as lines in a bounded ring, readable by sequence number, with live updates.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// Longest line; longer ones are split, so that one line never fills a message.
@@ -74,16 +75,17 @@ impl Logs {
     #[must_use]
     pub fn after(self, earlier: &[rear_proto::workload::LogLine]) -> Self {
         for line in earlier {
-            self.push(if line.stderr { LogStream::Stderr } else { LogStream::Stdout }, line.text.clone());
+            self.push(if line.stderr { LogStream::Stderr } else { LogStream::Stdout }, line.text.as_bytes());
         }
         self
     }
 
     /// Appends one line that is within the length limit.
-    fn push(&self, stream: LogStream, text: String) {
+    fn push(&self, stream: LogStream, bytes: &[u8]) {
+        let text = String::from_utf8_lossy(bytes).into_owned();
         let at_ms = self.clock.as_ref().map(|clock| clock());
         let next = {
-            let mut ring = lock(&self.ring);
+            let mut ring = self.ring.lock();
             let seq = ring.next;
             ring.next += 1;
             ring.bytes += cost(&text);
@@ -99,13 +101,19 @@ impl Logs {
 
     /// Appends a message of the driver.
     pub fn note(&self, text: &str) {
-        let mut writer = Writer { logs: self, stream: LogStream::Driver };
-        text.as_bytes().chunks(MAX_LINE).for_each(|piece| writer.line(piece));
+        text.as_bytes().chunks(MAX_LINE).for_each(|piece| self.push(LogStream::Driver, piece));
+    }
+
+    /// Appends a message about a lasting condition, unless the log still has it.
+    pub fn note_once(&self, text: &str) {
+        if !self.ring.lock().lines.iter().any(|line| line.text == text) {
+            self.note(text);
+        }
     }
 
     /// Returns the stored lines from a sequence number on, as many as fit one chunk.
     pub fn read(&self, from: u64) -> LogChunk {
-        let ring = lock(&self.ring);
+        let ring = self.ring.lock();
         let oldest = ring.lines.front().map_or(ring.next, |line| line.seq);
         let skip = usize::try_from(from.saturating_sub(oldest)).unwrap_or(usize::MAX);
         let mut bytes = 0;
@@ -120,7 +128,8 @@ impl Logs {
 
     /// Returns the last lines, as many as fit one chunk.
     pub fn tail(&self) -> Vec<LogLine> {
-        let (ring, mut bytes) = (lock(&self.ring), 0);
+        let ring = self.ring.lock();
+        let mut bytes = 0;
         let last_dropped = ring.lines.iter().rposition(|line| {
             bytes += cost(&line.text);
             bytes > MAX_CHUNK
@@ -136,17 +145,6 @@ impl Logs {
 
 fn cost(text: &str) -> usize {
     text.len() + LINE_OVERHEAD
-}
-
-struct Writer<'a> {
-    logs: &'a Logs,
-    stream: LogStream,
-}
-
-impl Writer<'_> {
-    fn line(&mut self, bytes: &[u8]) {
-        self.logs.push(self.stream, String::from_utf8_lossy(bytes).into_owned());
-    }
 }
 
 /// Splits the output of one instance to one stream into lines, so that lines of different instances don't mix. Dropping
@@ -189,7 +187,7 @@ impl Lines {
 
     fn flush(&mut self) {
         let text = self.partial.strip_suffix(b"\r").unwrap_or(&self.partial);
-        Writer { logs: &self.logs, stream: self.stream }.line(text);
+        self.logs.push(self.stream, text);
         self.partial.clear();
     }
 }
@@ -200,12 +198,6 @@ impl Drop for Lines {
             self.flush();
         }
     }
-}
-
-/// Locks a mutex even if another thread panicked while holding it: all data behind these locks is consistent between
-/// any two statements.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -9,11 +9,11 @@ use std::sync::LazyLock;
 
 use tokio::net::TcpStream;
 
-use crate::turns::Turns;
+use crate::fair::FairSemaphore;
 
 /// Each lookup blocks a thread, and a workload can choose names whose servers never answer. The process needs its other threads,
 /// and other workloads their lookups.
-static LOOKUPS: LazyLock<Turns> = LazyLock::new(|| Turns::new(512, 8));
+static LOOKUPS: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::new(512, 8));
 
 /// Why a host can't be reached.
 #[derive(Debug, thiserror::Error)]

@@ -19,6 +19,8 @@ const MAX_GREETING: usize = 32 * 1024;
 const MAX_PIECES: usize = 128;
 /// Longest wait for them. Clients of protocols in which the server begins would wait for ever.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most HTTP headers up to the one with the host: more than servers accept.
+const MAX_HEADERS: usize = 128;
 /// The first byte of a handshake of TLS.
 const HANDSHAKE: u8 = 22;
 
@@ -91,17 +93,14 @@ fn tls_host(mut greeting: &[u8]) -> io::Result<Option<String>> {
 
 /// Returns the host in the head of a request; `None` if that is incomplete.
 fn http_host(greeting: &[u8]) -> io::Result<Option<String>> {
-    let text = String::from_utf8_lossy(greeting);
-    for line in text.split_inclusive('\n').filter(|line| line.ends_with('\n')).map(str::trim_end) {
-        match line.split_once(':') {
-            Some((name, value)) if name.eq_ignore_ascii_case("host") => {
-                return Ok(value.trim().split(':').next().map(str::to_owned));
-            }
-            None if line.is_empty() => return Err(unnamed()),
-            Some(_) | None => {}
-        }
+    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
+    let status = httparse::Request::new(&mut headers).parse(greeting);
+    // Whatever follows the host is for the server to judge.
+    match headers.iter().find(|header| header.name.eq_ignore_ascii_case("host")) {
+        Some(host) => Ok(String::from_utf8_lossy(host.value).split(':').next().map(str::to_owned)),
+        None if status == Ok(httparse::Status::Partial) => Ok(None),
+        None => Err(unnamed()),
     }
-    Ok(None)
 }
 
 fn unnamed() -> io::Error {
@@ -143,6 +142,7 @@ mod tests {
         assert_eq!(host(&client_hello("cdn.models.test"), "*.models.test").await.unwrap(), "cdn.models.test");
         let request = b"GET /a:b HTTP/1.1\r\nAccept: */*\r\nhost: Models.test:80\r\n\r\n";
         assert_eq!(host(request, "*").await.unwrap(), "models.test");
+        assert_eq!(host(b"GET / HTTP/1.1\nHost: models.test \nnot a header\n", "*").await.unwrap(), "models.test");
     }
 
     #[tokio::test]

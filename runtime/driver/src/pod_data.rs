@@ -1,13 +1,12 @@
 //! What a driver knows about the data of one pod: its options, the volumes that must exist, and the latest report.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::data::{DataOptions, DataReport, PodOptions};
 use crate::lifecycle::{Ended, Lifecycle};
-use crate::logs::lock;
 use crate::spec::Restart;
 use crate::{Cause, Reason};
 
@@ -47,12 +46,12 @@ impl PodData {
 
     /// Returns all persistent volumes that the pod has had.
     pub fn known(&self) -> BTreeSet<String> {
-        lock(&self.known).clone()
+        self.known.lock().clone()
     }
 
     /// Returns the latest report.
     pub fn report(&self) -> Option<DataReport> {
-        lock(&self.report).clone()
+        self.report.lock().clone()
     }
 
     /// Checks that no expected volume is missing, among those that the pod declares and those of its images.
@@ -60,14 +59,14 @@ impl PodData {
     /// # Errors
     /// The reason why the pod must not start. The report then names the missing volumes too, so that later starts expect them.
     pub fn check(&self, declared: &[String], of_images: &[String], existing: &BTreeSet<String>) -> Result<(), Ended> {
-        let mut known = lock(&self.known);
+        let mut known = self.known.lock();
         if known.is_empty() && self.options().expects_data {
             known.extend(if declared.is_empty() { of_images } else { declared }.iter().cloned());
         }
         if declared.iter().chain(of_images).all(|name| existing.contains(name) || !known.contains(name)) {
             return Ok(());
         }
-        let mut report = lock(&self.report);
+        let mut report = self.report.lock();
         let report = report.get_or_insert_default();
         (report.is_missing, report.volumes) = (true, known.clone());
         Err(Ended::Failure(Reason::new(Cause::NotStarted, "a volume with its data is missing at the provider")))
@@ -75,9 +74,9 @@ impl PodData {
 
     /// Notes the persistent volumes of a pod that has all that it needs, and reports a change.
     pub async fn found(&self, volumes: BTreeSet<String>, lifecycle: &Lifecycle) {
-        lock(&self.known).extend(volumes.iter().cloned());
+        self.known.lock().extend(volumes.iter().cloned());
         let has_changed = {
-            let mut report = lock(&self.report);
+            let mut report = self.report.lock();
             let report = report.get_or_insert_default();
             let has_changed = report.is_missing || report.volumes != volumes;
             (report.is_missing, report.volumes) = (false, volumes);
@@ -90,7 +89,7 @@ impl PodData {
 
     /// Notes the size of the pod's volumes and containers.
     pub fn measured(&self, bytes: u64) {
-        lock(&self.report).get_or_insert_default().bytes = bytes;
+        self.report.lock().get_or_insert_default().bytes = bytes;
     }
 }
 

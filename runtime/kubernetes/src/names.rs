@@ -9,12 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driver::dns::{self, MAX_QUERY, MissedHosts};
 use driver::links::{MAX_CONNECTIONS, Target, reachable};
-use driver::logs::{Logs, lock};
+use driver::logs::Logs;
 use driver::network::{Name, Names, Network};
 use driver::patterns::is_pattern;
 use driver::pod::PodSpec;
@@ -25,6 +25,7 @@ use k8s_openapi::api::networking::v1::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::Error;
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::net::UdpSocket;
 use tokio::sync::{Semaphore, watch};
@@ -132,7 +133,7 @@ impl PodNames {
     pub(super) async fn publish(&mut self) -> Result<Resolution, Error> {
         let names = Arc::clone(&self.names.borrow_and_update());
         self.endpoint.mark_unchanged();
-        let all = reachable(&names, &self.spec.reach);
+        let all = reachable(&names, &self.spec.reach, &self.logs);
         let (mut hosts, mut addresses, mut permissions) = (Vec::new(), BTreeMap::new(), Vec::new());
         let (mut own_ports, mut used) = (Vec::new(), BTreeSet::new());
         for (name, is_outside) in &all {
@@ -155,7 +156,7 @@ impl PodNames {
             }
         }
         self.services.extract_if(.., |name, _| !used.contains(name)).for_each(|(_, unlisted)| unlisted.leave());
-        *lock(&self.addresses) = addresses;
+        *self.addresses.lock() = addresses;
         let name_server = self.publish_name_server().await?;
         permissions.push(permitted(&name_server, [(DNS_PORT, "UDP")]));
         self.publish_policy(own_ports, permissions).await?;
@@ -178,13 +179,13 @@ impl PodNames {
         if let Some(known) = self.services.get(&name) {
             return Ok(Arc::clone(&known.service));
         }
-        let find = |cluster: &Cluster| lock(&cluster.name_services).get(&self.key.0)?.get(&name).cloned();
+        let find = |cluster: &Cluster| cluster.name_services.lock().get(&self.key.0)?.get(&name).cloned();
         let service = match find(&self.cluster) {
             Some(service) => service,
             None => {
                 let new = Arc::new(NameService::new(&self.key.0, &name, self.take_slot().await?));
                 // Another pod may have been faster.
-                let mut all = lock(&self.cluster.name_services);
+                let mut all = self.cluster.name_services.lock();
                 Arc::clone(all.entry(self.key.0.clone()).or_default().entry(name.clone()).or_insert(new))
             }
         };
@@ -284,7 +285,7 @@ async fn answer_queries(
         let Ok((length, from)) = socket.recv_from(&mut query).await else { continue };
         if is_from(cluster.origin(from), &mut pod.clone()).await {
             let miss = |name: &str| missed.note(name).into_iter().for_each(|note| logs.note(&note));
-            let answer = dns::answer(&query[..length], |name| lock(&addresses).get(name).copied(), miss);
+            let answer = dns::answer(&query[..length], |name| addresses.lock().get(name).copied(), miss);
             if let Some(answer) = answer {
                 let _ = socket.send_to(&answer, from).await;
             }

@@ -12,12 +12,13 @@ mod ready;
 mod store;
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 
-use driver::logs::{Logs, lock};
+use driver::fair::{FairPermit, FairSemaphore};
+use driver::logs::Logs;
 use driver::spec::Digest;
-use driver::turns::{Turn, Turns};
+use parking_lot::Mutex;
 use wasmtime::Engine;
 use wasmtime::component::{Component, Linker};
 use wasmtime_wasi::p2::bindings::CommandPre;
@@ -72,9 +73,9 @@ pub(crate) struct Compiler {
     ready: Mutex<Ready>,
     outside: Option<Arc<Outside>>,
     /// For small and for large modules.
-    compiling: [Turns; 2],
+    compiling: [FairSemaphore; 2],
     /// For small and for large code.
-    loading: [Turns; 2],
+    loading: [FairSemaphore; 2],
 }
 
 /// The parts for compiling in another process.
@@ -120,7 +121,7 @@ impl Compiler {
         wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
         // At least two, so that one customer never has all; at most four, since each takes much memory.
         let slots = (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(2, 4);
-        let [compiling, loading] = [(); 2].map(|()| [Turns::new(slots, 1), Turns::new(slots, 1)]);
+        let [compiling, loading] = [(); 2].map(|()| [FairSemaphore::new(slots, 1), FairSemaphore::new(slots, 1)]);
         Ok(Arc::new(Self { engine, linker, cache, limits, ready: Mutex::default(), outside, compiling, loading }))
     }
 
@@ -131,7 +132,7 @@ impl Compiler {
     /// Returns the program of a module. Concurrent calls share one compilation. Dropping the future ends a process that it has
     /// started.
     pub(crate) async fn program(self: &Arc<Self>, request: Request<'_>) -> Result<Program, CompileError> {
-        let slot = lock(&self.ready).slot(request.digest);
+        let slot = self.ready.lock().slot(request.digest);
         let compiled = tokio::select! {
             biased;
             compiled = slot.compiled.wait() => Ok(compiled),
@@ -148,7 +149,7 @@ impl Compiler {
 
     /// Drops unused code that exceeds the limits of memory and disk.
     pub(crate) fn trim(&self) {
-        let mut ready = lock(&self.ready);
+        let mut ready = self.ready.lock();
         ready.trim(self.limits, |digest| self.cache.is_used(digest));
         let awaited = ready.awaited();
         drop(ready);
@@ -292,7 +293,7 @@ impl Request<'_> {
 
 /// Fills a slot on a thread that may block. The thread keeps the turn until it has finished, even if nobody waits any more.
 async fn fill_with(
-    turn: Turn,
+    turn: FairPermit,
     claim: Claim,
     work: impl FnOnce() -> Result<Option<Compiled>, CompileError> + Send + 'static,
 ) -> Result<(), CompileError> {

@@ -4,26 +4,25 @@
 //! number of requests.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
-use crate::logs::lock;
-
 /// Slots of which each owner gets only a few at a time.
-pub struct Turns {
+pub struct FairSemaphore {
     slots: Arc<Semaphore>,
     each: usize,
     owners: Mutex<BTreeMap<String, Arc<Semaphore>>>,
 }
 
 /// Occupies a slot until it is dropped.
-pub struct Turn {
+pub struct FairPermit {
     _slot: OwnedSemaphorePermit,
     _owner: OwnedSemaphorePermit,
 }
 
-impl Turns {
+impl FairSemaphore {
     /// Creates `slots` slots, of which one owner may have `each`.
     pub fn new(slots: usize, each: usize) -> Self {
         Self { slots: Arc::new(Semaphore::new(slots)), each, owners: Mutex::default() }
@@ -33,14 +32,14 @@ impl Turns {
     ///
     /// # Errors
     /// None in practice: nothing closes the slots.
-    pub async fn take(&self, owner: &str) -> Result<Turn, AcquireError> {
+    pub async fn take(&self, owner: &str) -> Result<FairPermit, AcquireError> {
         let queue = {
-            let mut owners = lock(&self.owners);
+            let mut owners = self.owners.lock();
             owners.retain(|_, queue| Arc::strong_count(queue) > 1);
             Arc::clone(owners.entry(owner.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(self.each))))
         };
         let _owner = queue.acquire_owned().await?;
-        Ok(Turn { _slot: Arc::clone(&self.slots).acquire_owned().await?, _owner })
+        Ok(FairPermit { _slot: Arc::clone(&self.slots).acquire_owned().await?, _owner })
     }
 }
 
@@ -54,7 +53,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_customer_has_one_slot_at_a_time() {
-        let turns = Turns::new(2, 1);
+        let turns = FairSemaphore::new(2, 1);
         let first = turns.take("ada").await;
         let mut second = pin!(turns.take("ada"));
         assert!(poll!(&mut second).is_pending());
@@ -65,7 +64,7 @@ mod tests {
 
     #[tokio::test]
     async fn another_customer_overtakes_a_long_queue() {
-        let turns = Turns::new(1, 1);
+        let turns = FairSemaphore::new(1, 1);
         let first = turns.take("ada").await;
         let (mut second, mut other) = (pin!(turns.take("ada")), pin!(turns.take("ben")));
         assert!(poll!(&mut second).is_pending() && poll!(&mut other).is_pending());
@@ -77,10 +76,10 @@ mod tests {
 
     #[tokio::test]
     async fn idle_customers_are_forgotten() {
-        let turns = Turns::new(1, 1);
+        let turns = FairSemaphore::new(1, 1);
         for customer in ["ada", "ben", "cy"] {
             drop(turns.take(customer).await);
         }
-        assert_eq!(lock(&turns.owners).len(), 1);
+        assert_eq!(turns.owners.lock().len(), 1);
     }
 }
