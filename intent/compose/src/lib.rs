@@ -16,7 +16,7 @@ mod build;
 mod choice;
 mod container;
 mod context;
-mod env_file;
+pub mod env_file;
 mod environment;
 mod field;
 mod gpus;

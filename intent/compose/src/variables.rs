@@ -8,7 +8,7 @@ use std::{
 
 use crate::{
     context::Context,
-    env_file::{self, Line, Written},
+    env_file::{self, Dialect, Line, Written},
     interpolation::{Lookup, interpolate},
 };
 
@@ -84,7 +84,8 @@ impl Variables {
     pub(crate) fn read(&self, path: &Path, is_raw: bool, read: &mut Self, cx: &Context<'_>) -> Result<bool, String> {
         let Some((path, text)) = cx.travelling_text(path)? else { return Ok(false) };
         let located = |line: usize, why: String| format!("{}, line {line}: {why}", cx.shown(&path));
-        for Line { number, name, value } in env_file::parse(&text, is_raw).map_err(|(line, why)| located(line, why))? {
+        let dialect = if is_raw { Dialect::Raw } else { Dialect::Compose };
+        for Line { number, name, value } in env_file::parse(&text, dialect).map_err(|(line, why)| located(line, why))? {
             let mut filled = match value {
                 Written::Literal(text) => Filled::from(&*text),
                 Written::Template(text) => self.fill_with(&text, read, cx).map_err(|why| located(number, why))?,

@@ -25,8 +25,11 @@ pub(crate) fn literal(text: &str) -> String {
     literal
 }
 
+/// Follows Compose rather than POSIX or `shell-words`: `#` starts no comment, and `\` escapes any letter in double quotes.
 fn split(text: &str) -> Result<Vec<String>, String> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     let mut letters = text.chars();
     while let Some(letter) = letters.next() {
         match (quote, letter) {

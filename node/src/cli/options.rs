@@ -2,8 +2,9 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, anyhow, bail};
 use clap::Args;
+use compose::env_file::{self, Dialect, Written};
 use daemon::text;
 use orchestrator::intent::Constraints;
 use rear_proto::{
@@ -32,8 +33,12 @@ impl Variables {
         let mut entries = Vec::new();
         for file in &self.env_file {
             let text = text::read(file, MAX_ENV_FILE).with_context(|| format!("cannot read {}", file.display()))?;
-            let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-            entries.extend(lines.map(without_quotes));
+            let lines = env_file::parse(&text, Dialect::Plain)
+                .map_err(|(line, why)| anyhow!("{}, line {line}: {why}", file.display()))?;
+            entries.extend(lines.into_iter().map(|line| match line.value {
+                Written::Literal(value) | Written::Template(value) => format!("{}={value}", line.name),
+                Written::Inherited => line.name,
+            }));
         }
         let variable = |entry: &String| match entry.split_once('=') {
             Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
@@ -41,15 +46,6 @@ impl Variables {
         };
         entries.iter().chain(&self.env).map(variable).collect()
     }
-}
-
-/// Returns a line of a file with variables as `NAME=VALUE`, also if it is written for a shell.
-fn without_quotes(line: &str) -> String {
-    let line = line.strip_prefix("export ").unwrap_or(line);
-    let Some((name, value)) = line.split_once('=') else { return line.to_owned() };
-    let value = value.trim();
-    let inner = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-    format!("{}={}", name.trim(), inner.unwrap_or(value))
 }
 
 /// Returns the constraints that the option `--where` means.
