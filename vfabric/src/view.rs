@@ -154,6 +154,11 @@ impl Manager {
         })
     }
 
+    /// Returns where the replica of a request is deployed.
+    pub fn placement_of(&self, request: RequestId) -> Option<Placement> {
+        self.replicas.get(&request).map(|replica| replica.on)
+    }
+
     /// Returns the request of this node's replica with this name in a place.
     pub fn request_at(&self, on: Placement, workload: &str) -> Option<RequestId> {
         self.replicas.named(on, workload)

@@ -5,7 +5,7 @@ use daemon_http::problem::Problem;
 use daemon_views::tables as view;
 use kernel::{IntentId, Span};
 use orchestrator::{Phase, view::LogPlace};
-use rear_proto::workload::LogLine;
+use rear_proto::{local::Placement, workload::LogLine};
 
 use super::{
     State,
@@ -16,6 +16,7 @@ use super::{
 /// The replica whose log is read.
 struct Which {
     replica: String,
+    placement: Option<String>,
     /// The stored lines, if the replica has ended.
     kept: Option<Vec<LogLine>>,
 }
@@ -46,20 +47,31 @@ pub(crate) async fn read(
         (Ok(other), _) => return Err(unexpected(&other)),
         // The intent was deleted during the request, which is the end of its log.
         (Err(_), None) if was_there && is_deleted => {
-            return Ok(axum::Json(Logs { lines: Vec::new(), next: from, ended: true, workload: None }));
+            return Ok(axum::Json(Logs {
+                lines: Vec::new(),
+                next: from,
+                ended: true,
+                workload: None,
+                placement: None,
+            }));
         }
         (Err(refusal), None) => return Err(Problem::from(refusal)),
     };
     let ended = kept.is_some_and(|kept| LogLine::read_from(kept, next).0.is_empty());
     let lines = lines.iter().map(view::log_line).collect();
-    Ok(axum::Json(Logs { lines, next, ended, workload: which.map(|which| which.replica) }))
+    let placement = which.as_ref().and_then(|which| which.placement.clone());
+    Ok(axum::Json(Logs { lines, next, ended, placement, workload: which.map(|which| which.replica) }))
 }
 
 fn which(managers: &Managers, intent: &IntentId, workload: Option<&str>) -> Option<Which> {
     let log = managers.orchestrator.log_of(intent, workload)?;
-    let kept = match log.place {
-        LogPlace::Live(_) => None,
-        LogPlace::Kept(lines) => Some(lines.to_vec()),
+    let (placement, kept) = match log.place {
+        LogPlace::Live(request) => (managers.vfabric.placement_of(request), None),
+        LogPlace::Kept(lines) => (None, Some(lines.to_vec())),
     };
-    Some(Which { replica: log.replica.to_owned(), kept })
+    let placement = placement.map(|placement| match placement {
+        Placement::Local(allocation) => allocation.to_string(),
+        Placement::Remote(contract) => contract.to_string(),
+    });
+    Some(Which { replica: log.replica.to_owned(), placement, kept })
 }

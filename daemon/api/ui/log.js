@@ -24,7 +24,7 @@ export function Log({ intent }) {
     setLines([]);
     const follow = async () => {
       let from = 0;
-      let replica = null;
+      let previous = {};
       let key = 0;
       const show = (added) => {
         const keyed = added.map((line) => ({ ...line, key: key++ }));
@@ -45,10 +45,11 @@ export function Log({ intent }) {
           continue;
         }
         setError(null);
-        const hasBegunAgain = log.next < from || Boolean(replica && log.workload && log.workload !== replica);
-        replica = log.workload;
-        if (hasBegunAgain) {
-          note("The workload has restarted or moved: its log follows from its start.");
+        const hasMoved = ["workload", "placement"].some((it) => previous[it] && log[it] && previous[it] !== log[it]);
+        previous = log;
+        if (from > 0 && (hasMoved || log.next < from)) {
+          if (hasMoved) note("The workload has restarted or moved: its log follows from its start.");
+          else note("The provider has started this log again, so some lines may repeat.");
           from = 0;
           continue;
         }

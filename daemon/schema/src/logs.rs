@@ -17,6 +17,9 @@ pub struct Logs {
     pub ended: bool,
     /// The replica that has printed the lines.
     pub workload: Option<String>,
+    /// Changes when the replica is placed again, which starts a new log; absent once it has ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<String>,
 }
 
 /// A line of a log.

@@ -1,12 +1,13 @@
 //! `tombolo logs`: prints the log of a replica, and follows it over restarts and moves.
 //!
-//! Lines have numbers from 0. A log has begun again if it ends before the next line that this command expects.
+//! Lines have numbers from 0. A new placement has a new log. A provider also rebuilds a log when its daemon restarts, which shows
+//! only in that the last printed line is missing or different.
 
 use std::{pin::pin, time::Duration};
 
 use clap::Args;
 use daemon::{
-    api::schema::{ApiError, Intent, Logs},
+    api::schema::{ApiError, Intent, LogLine, Logs},
     clock::Stopwatch,
 };
 use serde_json::Value;
@@ -68,7 +69,15 @@ pub(crate) async fn logs(global: &Global, args: &LogsArgs) -> anyhow::Result<()>
         if let Some(replica) = replica.filter(|_| !std::mem::replace(&mut has_noted, true)) {
             note(&format!("this is the log of '{replica}', one of {replicas} replicas; --workload NAME shows another"));
         }
-        match position.advance(&log) {
+        let reread = match position.last.as_ref().filter(|_| args.follow && !log.lines.is_empty()) {
+            Some(last) => source.line(last.seq).await,
+            None => None,
+        };
+        match position.advance(&log, reread) {
+            Progress::Rebuilt => {
+                note("the provider has started this log again, so some lines may repeat");
+                continue;
+            }
             Progress::BegunAgain => {
                 let replica = log.workload.cell();
                 note(&format!("the workload has restarted or moved: the log of '{replica}' follows from its start"));
@@ -137,6 +146,13 @@ impl Source<'_> {
         }
     }
 
+    /// Returns one line, if the provider still has it and responds.
+    async fn line(&mut self, seq: u64) -> Option<LogLine> {
+        let request = self.request(seq, Duration::ZERO).ok()?;
+        let log: Logs = read(&self.client.get(request).await.ok()?).ok()?;
+        log.lines.into_iter().find(|line| line.seq == seq)
+    }
+
     fn request(&self, from: u64, wait: Duration) -> Result<ApiPath, ApiError> {
         let path = path(&self.intent.id.to_string())?.push("logs").with_query("from", &from.to_string())?;
         let path = path.with_query("waitMs", &wait.as_millis().to_string())?;
@@ -162,6 +178,8 @@ impl Source<'_> {
 struct Position {
     next: u64,
     replica: Option<String>,
+    placement: Option<String>,
+    last: Option<LogLine>,
 }
 
 /// How a response continues the lines before it.
@@ -172,6 +190,8 @@ enum Progress {
     Missing(u64),
     /// It belongs to another log, which is to be read from its start.
     BegunAgain,
+    /// The same, but the workload may have kept running.
+    Rebuilt,
 }
 
 impl Position {
@@ -179,16 +199,19 @@ impl Position {
     fn tail(end: &Logs, lines: u64) -> Self {
         // A log without any line repeats the number of the request.
         let next = if end.next == u64::MAX { 0 } else { end.next.saturating_sub(lines) };
-        Self { next, replica: end.workload.clone() }
+        Self { next, replica: end.workload.clone(), placement: end.placement.clone(), last: None }
     }
 
-    fn advance(&mut self, log: &Logs) -> Progress {
-        let is_other = self.replica.as_ref().zip(log.workload.as_ref()).is_some_and(|(before, now)| before != now);
-        self.replica.clone_from(&log.workload);
-        if is_other || log.next < self.next {
-            self.next = 0;
-            return Progress::BegunAgain;
+    /// `reread` is the line that now has the number of the last printed one.
+    fn advance(&mut self, log: &Logs, reread: Option<LogLine>) -> Progress {
+        let has_moved = differ(&self.replica, &log.workload) || differ(&self.placement, &log.placement);
+        if self.next > 0 && (has_moved || log.next < self.next || differ(&self.last, &reread)) {
+            *self = Self::default();
+            return if has_moved { Progress::BegunAgain } else { Progress::Rebuilt };
         }
+        self.replica.clone_from(&log.workload);
+        self.placement.clone_from(&log.placement);
+        self.last = log.lines.last().cloned().or(self.last.take());
         let first = log.lines.first().map_or(log.next, |line| line.seq);
         match first.saturating_sub(std::mem::replace(&mut self.next, log.next)) {
             0 => Progress::Whole,
@@ -197,40 +220,56 @@ impl Position {
     }
 }
 
+/// Returns whether both values are known, and different.
+fn differ<T: PartialEq>(one: &Option<T>, other: &Option<T>) -> bool {
+    one.is_some() && other.is_some() && one != other
+}
+
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
-
-    use daemon::api::schema::LogLine;
 
     use super::*;
 
     fn log(replica: &str, numbers: Range<u64>) -> Logs {
         let line = |seq| LogLine { seq, stream: "stdout".into(), text: String::new() };
-        Logs { next: numbers.end, lines: numbers.map(line).collect(), ended: false, workload: Some(replica.to_owned()) }
+        Logs {
+            next: numbers.end,
+            lines: numbers.map(line).collect(),
+            ended: false,
+            workload: Some(replica.to_owned()),
+            placement: Some("1".into()),
+        }
     }
 
     #[test]
     fn dropped_lines_are_counted() {
         let mut position = Position::default();
-        let progress = [3..5, 5..5, 5..7, 17..18].map(|numbers| position.advance(&log("web", numbers)));
+        let progress = [3..5, 5..5, 5..7, 17..18].map(|numbers| position.advance(&log("web", numbers), None));
         assert_eq!(progress, [Progress::Missing(3), Progress::Whole, Progress::Whole, Progress::Missing(10)]);
     }
 
     #[test]
-    fn a_shorter_log_and_that_of_another_replica_are_read_from_their_start() {
-        for other in [log("web-0", 2..2), log("web-1", 5..9)] {
+    fn another_log_is_read_from_its_start_even_if_it_is_longer() {
+        let line = |text: &str| Some(LogLine { seq: 4, stream: "stdout".into(), text: text.into() });
+        for (other, reread, expected) in [
+            (log("web-0", 5..9), line(""), (Progress::Whole, 9)),
+            (log("web-0", 5..9), line("other"), (Progress::Rebuilt, 0)),
+            (log("web-0", 2..2), None, (Progress::Rebuilt, 0)),
+            (log("web-1", 5..9), line(""), (Progress::BegunAgain, 0)),
+            (Logs { placement: Some("2".into()), ..log("web-0", 5..9) }, line(""), (Progress::BegunAgain, 0)),
+        ] {
             let mut position = Position::default();
-            position.advance(&log("web-0", 0..5));
-            assert_eq!((position.advance(&other), position.next), (Progress::BegunAgain, 0));
+            position.advance(&log("web-0", 0..5), None);
+            assert_eq!((position.advance(&other, reread), position.next), expected);
         }
     }
 
     #[test]
     fn a_tail_misses_only_lines_that_belong_to_it() {
         let end = log("web", 100..100);
-        assert_eq!(Position::tail(&end, 10).advance(&log("web", 90..100)), Progress::Whole);
-        assert_eq!(Position::tail(&end, 30).advance(&log("web", 90..100)), Progress::Missing(20));
+        assert_eq!(Position::tail(&end, 10).advance(&log("web", 90..100), None), Progress::Whole);
+        assert_eq!(Position::tail(&end, 30).advance(&log("web", 90..100), None), Progress::Missing(20));
         assert_eq!(Position::tail(&log("web", u64::MAX..u64::MAX), 10).next, 0);
     }
 }
