@@ -45,7 +45,6 @@ mod response;
 mod restart;
 mod scale;
 mod setup;
-mod shell;
 mod sim;
 mod submit;
 mod subscription;

@@ -1,9 +1,8 @@
 //! The names of this domain's nodes, for tables and stories.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{PoisonError, RwLock},
-};
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::RwLock;
 
 use crate::terminal;
 
@@ -15,17 +14,17 @@ static NAMES: RwLock<BTreeMap<String, String>> = RwLock::new(BTreeMap::new());
 
 /// Sets the names by id.
 pub(crate) fn set(names: BTreeMap<String, String>) {
-    *NAMES.write().unwrap_or_else(PoisonError::into_inner) = distinct(names);
+    *NAMES.write() = distinct(names);
 }
 
 /// Returns the name of a node, if it has one.
 pub(crate) fn of(id: &str) -> Option<String> {
-    NAMES.read().unwrap_or_else(PoisonError::into_inner).get(id).cloned()
+    NAMES.read().get(id).cloned()
 }
 
 /// Replaces the ends of ids in a sentence of the daemon by names.
 pub(crate) fn in_text(text: &str) -> String {
-    with_names(text, &NAMES.read().unwrap_or_else(PoisonError::into_inner))
+    with_names(text, &NAMES.read())
 }
 
 fn with_names(text: &str, names: &BTreeMap<String, String>) -> String {

@@ -20,7 +20,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{Global, api_path::ApiPath, exit::NoDaemon, names, response, shell::quoted, terminal};
+use super::{Global, api_path::ApiPath, exit::NoDaemon, names, response, terminal};
 
 /// Size of the parts in which files are sent.
 const CHUNK: usize = 256 * 1024;
@@ -299,7 +299,8 @@ impl Client {
             return Ok(value);
         }
         if self.is_shared && status == StatusCode::FORBIDDEN {
-            let words: Vec<_> = std::env::args().skip(1).map(|word| quoted(&word)).collect();
+            // `shell-words` would leave a pattern such as `{a,b}` for the shell to expand.
+            let words: Vec<_> = std::env::args().skip(1).map(|word| worker::command::quoted(&word)).collect();
             anyhow::bail!("only the owner of the system's node may do this: `sudo tombolo {}`", words.join(" "));
         }
         Err(ApiError::read(status, &value).into())

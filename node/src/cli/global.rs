@@ -90,10 +90,7 @@ impl Global {
         let by_environment = std::env::var_os("TOMBOLO_DATA_DIR").map(PathBuf::from);
         match &self.data_dir {
             Some(dir) if Some(dir) != by_environment.as_ref() => {
-                let dir = dir.display().to_string();
-                let is_plain = dir.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
-                let dir = if is_plain { dir } else { format!("'{}'", dir.replace('\'', r"'\''")) };
-                format!("{command} --data-dir {dir}")
+                format!("{command} --data-dir {}", worker::command::quoted(&dir.to_string_lossy()))
             }
             Some(_) | None => command.to_owned(),
         }

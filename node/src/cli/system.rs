@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, ensure};
 use daemon::{api::schema::Check, data_dir::DataDir, system::DATA};
 
-use super::{Global, exit::AlreadyReported, shell::quoted, terminal};
+use super::{Global, exit::AlreadyReported, terminal};
 
 /// The user of the service, which the package creates.
 const USER: &str = "tombolo";
@@ -164,7 +164,8 @@ fn folder_check(home: &Path, folder: &Path) -> Check {
         format!("remove {}", setting.display())
     } else {
         let lines: Vec<_> = folder_setting(folder).lines().map(quoted).collect();
-        let [parent, file] = [setting.parent().unwrap_or(home), &setting].map(|path| quoted(&path.to_string_lossy()));
+        let [parent, file] = [setting.parent().unwrap_or(home), &setting]
+            .map(|path| shell_words::quote(&path.to_string_lossy()).into_owned());
         format!("`mkdir -p {parent}; printf '%s\\n' {} >{file}`", lines.join(" "))
     };
     let remedy = format!("{change}; then `systemctl --user daemon-reload`, and restart the service");

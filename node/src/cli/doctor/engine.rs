@@ -117,11 +117,17 @@ fn get(engine: &Path, path: &str, timeout: Duration) -> io::Result<(u16, Value)>
     let mut stream = UnixStream::connect(engine)?;
     stream.set_read_timeout(Some(timeout))?;
     stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes())?;
-    let mut response = String::new();
-    stream.read_to_string(&mut response)?;
-    let (head, body) = response.split_once("\r\n\r\n").ok_or(io::ErrorKind::InvalidData)?;
-    let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or(io::ErrorKind::InvalidData)?;
-    Ok((status, serde_json::from_str(body)?))
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response)?;
+    // Engines send about ten.
+    let mut headers = [httparse::EMPTY_HEADER; 64];
+    let mut head = httparse::Response::new(&mut headers);
+    match (head.parse(&response), head.code) {
+        (Ok(httparse::Status::Complete(length)), Some(status)) => {
+            Ok((status, serde_json::from_slice(&response[length..])?))
+        }
+        _ => Err(io::ErrorKind::InvalidData.into()),
+    }
 }
 
 #[cfg(test)]
