@@ -15,6 +15,7 @@ mod drain;
 mod empty;
 mod exec;
 mod explain;
+mod facts;
 mod federation;
 mod global;
 mod gpus;
@@ -23,6 +24,7 @@ mod habits;
 mod help;
 mod intents;
 mod job;
+mod job_state;
 mod join;
 mod lend;
 mod library;
@@ -418,7 +420,7 @@ fn command_name(arguments: &[OsString]) -> Option<String> {
 async fn dispatch(cli: Cli) -> anyhow::Result<()> {
     let Cli { global, command } = cli;
     match command {
-        Command::Demo(args) => crate::demo::run(&global, &args).await,
+        Command::Demo(args) => crate::demo::run(&args, global.json(), global.is_verbose()).await,
         Command::Lend(args) => lend::lend(&global, args).await,
         Command::Join(args) => join::join(&global, args).await,
         Command::Init(args) => node::init(&global, args).await,

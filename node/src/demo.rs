@@ -31,7 +31,6 @@ use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
-    cli::Global,
     exit::{AlreadyReported, WrongUsage},
     sandbox::{Node, Output, Sandbox},
     terminal,
@@ -92,7 +91,7 @@ struct Phases {
 ///
 /// # Errors
 /// If a story does not exist, its page was not fetched, or resources were not released.
-pub(crate) async fn run(global: &Global, args: &DemoArgs) -> anyhow::Result<()> {
+pub(crate) async fn run(args: &DemoArgs, is_json: bool, is_verbose: bool) -> anyhow::Result<()> {
     let DemoArgs { stories, keep, open, runtime } = args;
     let with_containers = runtime.as_deref() == Some(DOCKER);
     if let Some(other) = runtime.as_deref().filter(|runtime| ![DOCKER, "wasm"].contains(runtime)) {
@@ -108,7 +107,7 @@ pub(crate) async fn run(global: &Global, args: &DemoArgs) -> anyhow::Result<()> 
     };
     let dashboard = Dashboard { is_wanted: *open, is_open: AtomicBool::new(false) };
     let program = std::env::current_exe().context("cannot determine the path of this program")?;
-    let printer = Printer::new(global);
+    let printer = Printer::new(is_json, is_verbose);
     printer.legend()?;
     let mut outcomes = Vec::new();
     for story in stories {
@@ -129,7 +128,7 @@ pub(crate) async fn run(global: &Global, args: &DemoArgs) -> anyhow::Result<()> 
             printer.kept(&sandbox.keep())?;
         }
     }
-    if global.json() {
+    if is_json {
         terminal::print_line(&json!({ "stories": outcomes }).to_string())?;
     }
     if outcomes.iter().all(|outcome| outcome.ok) { printer.next_steps() } else { Err(AlreadyReported.into()) }

@@ -3,7 +3,12 @@
 use daemon::{Daemon, api::schema::Flavour};
 use kernel::Reach;
 
-use super::{Global, cells::Cell as _, join::capacity, setup::fact, terminal};
+use super::{
+    Global,
+    cells::Cell as _,
+    facts::{capacity, fact},
+    terminal,
+};
 
 /// Prints the node's name, domain, address and offers, and the next command.
 pub(super) async fn print(global: &Global, daemon: &Daemon) -> anyhow::Result<()> {

@@ -109,7 +109,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
         .iter()
         .try_for_each(|it| terminal::print_line(&format!("position: {}", super::cells::position(it))))?;
     if intent.tasks.is_some() {
-        terminal::print_line(&format!("tasks: {}", super::job::state(&intent)))?;
+        terminal::print_line(&format!("tasks: {}", super::job_state::state(&intent)))?;
     }
     // Earlier daemons don't have the calls for use, GPUs and events.
     let usage: Option<Usage> = client.read(path(id)?.push("usage")).await.ok();

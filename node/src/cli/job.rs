@@ -44,8 +44,8 @@ use std::{ops::RangeInclusive, str::FromStr};
 use clap::Subcommand;
 use daemon::api::schema::Intent;
 
+pub(super) use self::packing::upload_for_document;
 use self::{follow::Follow, interrupts::Interrupt};
-pub(super) use self::{packing::upload_for_document, progress::state};
 use super::{
     Global, TableArgs, cells::Cell as _, client::Client, complete, exit::OwnError, intents, response::read, tables,
     terminal,

@@ -1,6 +1,6 @@
 //! `tombolo join`: accepts an invitation to borrow a machine, or to become a member of a domain.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use clap::Args;
@@ -9,9 +9,7 @@ use daemon::{
     config::RUNTIME,
     init::Domain,
 };
-use kernel::Resources;
 use rear_proto::{
-    Money,
     membership::{Role, Token},
     partner::PartnerToken,
 };
@@ -20,12 +18,13 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     Global,
-    cells::{Cell as _, size},
+    cells::Cell as _,
     client::Client,
     exit::WrongUsage,
+    facts::{capacity, fact, prices},
     lend::partner_name,
     response,
-    setup::{NewNode, ReadyNode, fact},
+    setup::{NewNode, ReadyNode},
     terminal,
 };
 
@@ -141,30 +140,4 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
         terminal::print_line(&fact("offers", &capacity(&offer.characteristics.base.0, &[offer])))?;
     }
     Ok(terminal::print_line(&fact("next", &global.command("tombolo discover")))?)
-}
-
-/// Describes the amounts that people choose by, with the models of the offers' GPUs.
-pub(super) fn capacity(amounts: &Resources, offers: &[&Flavour]) -> String {
-    let models: BTreeSet<_> = offers.iter().filter_map(|offer| offer.characteristics.gpu_model.as_deref()).collect();
-    let gpus = match models.into_iter().collect::<Vec<_>>().join(", ") {
-        _ if amounts.gpu.is_zero() => String::new(),
-        models if models.is_empty() => format!(", gpu {}", amounts.gpu),
-        models => format!(", gpu {} ({})", amounts.gpu, models.cell()),
-    };
-    format!("cpu {}, memory {}{gpus}", amounts.cpu, size(amounts.memory.to_units()))
-}
-
-/// Describes the prices of offers, each with the capacity that it is for.
-pub(super) fn prices(offers: &[&Flavour]) -> String {
-    if offers.iter().all(|offer| offer.price.rate.amount == Money(0)) {
-        return "free of charge".to_owned();
-    }
-    let price = |offer: &&Flavour| {
-        format!(
-            "at its share of {} for {}",
-            offer.price.rate.cell(),
-            capacity(&offer.characteristics.base.0, &[*offer])
-        )
-    };
-    offers.iter().map(price).collect::<Vec<_>>().join("\n")
 }

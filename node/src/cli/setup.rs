@@ -20,7 +20,9 @@ use super::{
     background::{self, Started},
     cells::Cell as _,
     client::Client,
-    domain, node, system, terminal,
+    domain,
+    facts::fact,
+    node, system, terminal,
 };
 
 /// Time between two questions about a trial, which only outlasts the start of a daemon on a slow machine.
@@ -238,11 +240,6 @@ impl Settings {
         }
         self.change("role to supernode", |text| with_setting(text, "", "role", Role::Supernode.name()))
     }
-}
-
-/// Returns the lines of a fact behind its label.
-pub(super) fn fact(label: &str, text: &str) -> String {
-    format!("{}{label:9}{:#}{}", terminal::HEADING, terminal::HEADING, text.replace('\n', "\n         "))
 }
 
 /// Prints a fact on standard error: standard output is for the result.

@@ -8,7 +8,6 @@ use daemon::api::schema::Step;
 use super::{Outcome, Phases};
 use crate::{
     cells::Cell as _,
-    cli::Global,
     terminal::{self, BAD, DIM, GOOD, HEADING, print_line},
 };
 
@@ -71,8 +70,8 @@ impl NodeNames {
 }
 
 impl Printer {
-    pub(super) const fn new(global: &Global) -> Self {
-        match (global.json(), global.is_verbose()) {
+    pub(super) const fn new(is_json: bool, is_verbose: bool) -> Self {
+        match (is_json, is_verbose) {
             (true, _) => Self::Silent,
             (false, false) => Self::Brief,
             (false, true) => Self::Verbose,

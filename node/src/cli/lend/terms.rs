@@ -9,7 +9,7 @@ use rear_proto::library;
 
 use crate::cli::{
     cells::{self, Cell},
-    join::{capacity, prices},
+    facts::{capacity, prices},
 };
 
 /// Returns the facts of a loan, each with its label. `config` and `isolation` are the machine's, if known, and `command`

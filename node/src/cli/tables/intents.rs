@@ -6,7 +6,7 @@ use kernel::Time;
 use super::{NOTHING, Table};
 use crate::{
     cells::{Cell, addresses, duration, places_of_kept, problem, short_id, silence, state, waiting},
-    cli::{empty::EmptyTable, job, port_address},
+    cli::{empty::EmptyTable, job_state, port_address},
     terminal::Narrowing::{Cut, Hide},
 };
 
@@ -40,7 +40,7 @@ pub(crate) const JOBS: Table<Intent> = Table {
         ("TASKS", |it| it.tasks.as_ref().map(|tasks| tasks.count).cell()),
         ("AGE", age),
         ("ID", |it| short_id(&it.id)),
-        ("STATE", job::state),
+        ("STATE", job_state::state),
     ],
     narrowings: &[Cut("STATE", 12)],
     order: in_order,
@@ -65,7 +65,7 @@ fn ready(intent: &Intent) -> String {
 /// Returns the trouble of an intent, else its tasks, its kept data or its addresses.
 fn details(intent: &Intent) -> String {
     let silent = || intent.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
-    let tasks = || intent.tasks.is_some().then(|| job::state(intent));
+    let tasks = || intent.tasks.is_some().then(|| job_state::state(intent));
     let kept = || (!intent.kept.is_empty()).then(|| places_of_kept(intent).join("; "));
     let urls = || addresses(intent).iter().map(|it| port_address::shown(&it.name, &it.url)).collect::<Vec<_>>().cell();
     waiting(intent).or_else(|| problem(intent)).or_else(tasks).or_else(silent).or_else(kept).unwrap_or_else(urls)

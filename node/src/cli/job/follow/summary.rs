@@ -7,6 +7,7 @@ use crate::cli::{
     cells::{Cell as _, count, size},
     exit::JobFailed,
     job::{progress, stored},
+    job_state,
 };
 
 impl Follower<'_> {
@@ -27,7 +28,7 @@ impl Follower<'_> {
             // The usual summary would suggest a retry.
             self.progress.note(&self.job, &format!("{} succeeded, {} failed", tasks.succeeded, tasks.failed));
         } else if !has_exited || !self.plan.prints {
-            self.progress.note(&self.job, &progress::state(&self.job));
+            self.progress.note(&self.job, &job_state::state(&self.job));
         }
         match progress::exit_code(&tasks) {
             code @ 1.. if self.plan.waits => Err(JobFailed(code).into()),

@@ -1,0 +1,77 @@
+//! Describes the state of a job in one sentence, for tables and for its progress line.
+
+use std::collections::BTreeSet;
+
+use daemon::api::schema::{Intent, Tasks};
+use kernel::Span;
+
+use super::{
+    cells::{Cell, problem, short_node_id, silence, waiting},
+    names,
+};
+
+/// The most failed tasks that the summary names.
+const NAMED_FAILURES: usize = 5;
+
+/// Returns the state of a job as one sentence.
+pub(super) fn state(job: &Intent) -> String {
+    let Some(tasks) = &job.tasks else { return String::new() };
+    if tasks.ended {
+        return outcome(job, tasks);
+    }
+    let mut parts = Vec::new();
+    parts.extend((tasks.count > 1).then(|| format!("{} of {} done", tasks.succeeded + tasks.failed, tasks.count)));
+    let providers: BTreeSet<_> = tasks.running.iter().map(|running| short_node_id(&running.node)).collect();
+    let number = if tasks.count > 1 { format!("{} ", tasks.running.len()) } else { String::new() };
+    parts
+        .extend((!providers.is_empty()).then(|| format!("{number}running on {}", Vec::from_iter(providers).join(" "))));
+    parts.extend((tasks.failed > 0).then(|| format!("{} failed", tasks.failed)));
+    let remaining = tasks.remaining_ms.map(Span).filter(|left| *left >= Span::secs(1) && tasks.count > 1);
+    parts.extend(remaining.map(|left| format!("about {} left", left.rounded())));
+    parts.extend(obstacle(job, tasks));
+    parts.join(", ")
+}
+
+/// Returns what the job, or one of its slots, is waiting for.
+pub(super) fn obstacle(job: &Intent, tasks: &Tasks) -> Option<String> {
+    let silent = job.workloads.iter().find_map(|workload| workload.silent.as_ref()).map(silence);
+    let has_begun = job.phase == "Running" && tasks.count > 1;
+    let starting = || {
+        job.workloads
+            .iter()
+            .find_map(|it| it.node)
+            .filter(|_| !has_begun)
+            .map(|node| format!("starting on {}", short_node_id(&node)))
+    };
+    let trouble = || job.problem.as_ref().and_then(|_| problem(job));
+    silent.or_else(|| waiting(job)).or_else(trouble).or_else(|| tasks.running.is_empty().then(starting)?)
+}
+
+fn outcome(job: &Intent, tasks: &Tasks) -> String {
+    let (left, name) = (tasks.count.saturating_sub(tasks.succeeded + tasks.failed), job.name.cell());
+    let mut text = format!("{} succeeded", tasks.succeeded);
+    if let Some(first) = tasks.failures.first() {
+        let alike = tasks.failures.iter().filter(|other| other.failure == first.failure).take(NAMED_FAILURES);
+        let mut numbers: Vec<_> = alike.map(|it| it.task.to_string()).collect();
+        numbers.extend((tasks.failed as usize > numbers.len()).then(|| "…".to_owned()));
+        if tasks.count == 1 {
+            return first.failure.reason.cell();
+        }
+        text += &format!(", {} failed ({}: {})", tasks.failed, numbers.join(", "), first.failure.reason.cell());
+    }
+    if left > 0 {
+        let own = job
+            .workloads
+            .iter()
+            .filter(|workload| workload.status == "Failed")
+            .find_map(|workload| workload.reason.as_ref());
+        let reason =
+            names::in_text(&own.or(job.reason.as_ref()).map_or_else(|| "it is deleted".to_owned(), Cell::cell));
+        text = if tasks.count == 1 { reason } else { format!("{text}, {left} left: {reason}") };
+    }
+    match (tasks.succeeded == tasks.count, tasks.count) {
+        (true, 1) => "succeeded".to_owned(),
+        (false, 2..) => format!("{text}; `tombolo job retry {name}` runs them again"),
+        _ => text,
+    }
+}
