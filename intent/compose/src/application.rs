@@ -4,7 +4,8 @@ use intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOAD
 use kernel::Digest;
 
 use crate::{
-    Project, field::Field, groups, images, kinds, names, order, ports, service::Service, settings, volumes, workload,
+    Project, aliases, field::Field, gpus, groups, images, kinds, order, ports, service::Service, settings, volumes,
+    workload,
 };
 use rear_proto::workload::Restart;
 
@@ -34,7 +35,7 @@ pub(crate) fn read(
     volumes::resolve(&mut services);
     services.iter().for_each(|service| images::note_stale_mounts(service, &builds));
     top.cx.sent.borrow_mut().builds = builds;
-    ports::choose_local(&mut services, project.may_listen);
+    ports::choose_local(services.iter_mut().map(|service| (service.name, &mut service.ports)), project.may_listen);
     let groups = groups::form(&services);
     let (mut workloads, mut bundles) = (Vec::new(), Vec::new());
     for group in &groups {
@@ -52,7 +53,7 @@ pub(crate) fn read(
             component.workload.kind = kinds::stated(group, &services);
         }
     }
-    names::apply(&groups, &services, &mut workloads);
+    aliases::apply(&groups, &services, &mut workloads);
     let first = workloads.first().map(|component: &Component| component.workload.name.clone());
     let mut intent = Intent {
         name: name.or(first)?,
@@ -72,7 +73,8 @@ pub(crate) fn read(
         run: None,
         uses: Vec::new(),
     };
-    settings::apply(top, &services, &mut intent);
+    settings::apply(top, services.iter().map(|service| &service.field), &mut intent);
+    gpus::restrict(top, services.iter().map(|service| service.gpus), &mut intent.place);
     // Only a complete intent can be checked.
     if !top.cx.report.has_errors()
         && let Err(InvalidIntent { path, why }) = intent.check()

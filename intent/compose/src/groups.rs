@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{mounts::Store, ports, service::Service, volumes};
+use crate::{mounts::Store, service::Service, volumes};
 
 /// The services of one pod.
 pub(crate) struct Group<'a> {
@@ -68,7 +68,7 @@ fn check(group: &Group<'_>) {
         if service.replicas != group.first.replicas {
             service.field.refuse(format!("{names} run as one workload: give them the same number of replicas"));
         }
-        for port in ports::listening(service) {
+        for port in listening(service) {
             if let Some(other) = listeners.insert(port, service.name).filter(|other| *other != service.name) {
                 service.field.refuse(format!(
                     "{other} listens on port {port}, too, and the two services share a network because they \
@@ -77,4 +77,12 @@ fn check(group: &Group<'_>) {
             }
         }
     }
+}
+
+/// Returns the TCP ports on which a service is known to listen.
+fn listening(service: &Service<'_>) -> Vec<u16> {
+    let published = service.ports.iter().filter(|port| port.protocol.is_tcp()).map(|port| port.target);
+    let exposed =
+        service.field.texts("expose").into_iter().filter_map(|text| text.trim_end_matches("/tcp").parse().ok());
+    published.chain(exposed).collect()
 }

@@ -9,7 +9,20 @@
 //! an application would not work without a key, the conversion fails, and names all such keys at once.
 //!
 //! This crate has no file system: it asks a [`Machine`] for files and variables.
+//!
+//! | files | subject |
+//! |---|---|
+//! | `choice.rs`, `load.rs`, `merge.rs`, `tree.rs` | from files to one tree |
+//! | `variables.rs`, `env_file.rs`, `interpolation.rs` | variables |
+//! | `field.rs`, `amounts.rs`, `words.rs`, `names.rs` | single values |
+//! | `service.rs`, `container.rs`, `environment.rs`, `ports.rs`, `resources.rs`, `gpus.rs` | one service |
+//! | `keys.rs`, `settings.rs` | unsupported keys; `x-tombolo` |
+//! | `images.rs`, `build.rs` | images |
+//! | `mounts.rs`, `secrets.rs`, `travel.rs`, `volumes.rs` | files and data |
+//! | `application.rs`, `groups.rs`, `workload.rs`, `order.rs`, `kinds.rs`, `aliases.rs` | from services to workloads |
+//! | `context.rs`, `machine.rs` | the state of a conversion; the user's machine |
 
+mod aliases;
 mod amounts;
 mod application;
 mod build;

@@ -1,10 +1,4 @@
-//! Valid names for workloads and volumes, and the further names that lead to a workload.
-
-use std::collections::BTreeMap;
-
-use intent::{Component, Image, MAX_ALIASES, is_alias};
-
-use crate::{field::Field, groups::Group, service::Service};
+//! Valid names for workloads and volumes.
 
 /// Leaves room for a number within the 63 bytes of a label.
 const MAX_STEM: usize = 58;
@@ -21,54 +15,4 @@ pub(crate) fn unused(text: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let stem = Some(label(text)).filter(|stem| !stem.is_empty()).unwrap_or_else(|| "volume".to_owned());
     let numbered = (2..).map(|number: usize| format!("{stem}-{number}"));
     [stem.clone()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
-}
-
-/// Opens all ports of the workloads to each other, under all names that Compose gives them.
-pub(crate) fn apply(groups: &[Group<'_>], services: &[Service<'_>], workloads: &mut [Component]) {
-    // A single container has nobody to reach, so any provider will do. Its host name leads to itself.
-    if let ([service], [Component { workload, replicas: 0 | 1, .. }]) = (services, &mut *workloads) {
-        if let Image::Pod(pod) = &mut workload.image {
-            pod.hostname.get_or_insert_with(|| service.container.name.clone());
-        }
-        return;
-    }
-    let mut owners = BTreeMap::from([("localhost".to_owned(), None)]);
-    for (number, component) in workloads.iter_mut().enumerate() {
-        component.workload.all_ports = true;
-        let replicas = (1..=component.replicas).map(|replica| component.replica_name(replica));
-        owners.extend(replicas.chain([component.workload.name.clone()]).map(|name| (name, Some(number))));
-    }
-    let members =
-        || groups.iter().enumerate().flat_map(|(at, group)| group.members.iter().map(move |(_, it)| (at, *it)));
-    // The names of services win over all others.
-    let own = members().map(|(at, service)| (at, service.name, service.field.clone()));
-    let further =
-        members().flat_map(|(at, it)| further(it, services).into_iter().map(move |(name, field)| (at, name, field)));
-    for (at, name, field) in own.chain(further) {
-        let (name, aliases) = (name.to_lowercase(), &mut workloads[at].aliases);
-        match owners.get(&name) {
-            Some(owner) if owner.is_none_or(|owner| owner == at) => {}
-            Some(_) => field.note(format!("the name '{name}' already refers to another service")),
-            None if !is_alias(&name) => field.note(format!("left out: '{name}' is not a valid host name")),
-            None if aliases.len() == MAX_ALIASES => {
-                field.note(format!("left out: a workload can have at most {MAX_ALIASES} aliases"));
-            }
-            None => {
-                aliases.push(name.clone());
-                owners.insert(name, Some(at));
-            }
-        }
-    }
-}
-
-fn further<'a>(service: &Service<'a>, services: &[Service<'a>]) -> Vec<(&'a str, Field<'a>)> {
-    let own = ["container_name", "hostname"].into_iter().filter_map(|key| service.field.get(key));
-    let aliases = service.field.map("networks").into_iter().flat_map(|(_, network)| network.list("aliases"));
-    let mut names: Vec<_> = own.chain(aliases).filter_map(|field| Some((field.text()?, field))).collect();
-    for link in services.iter().flat_map(|other| other.field.list("links")) {
-        let alias = link.text().and_then(|text| text.strip_prefix(service.name)?.strip_prefix(':'));
-        names.extend(alias.map(|alias| (alias, link)));
-    }
-    names.retain(|(name, _)| !name.is_empty());
-    names
 }

@@ -5,15 +5,12 @@ use std::collections::BTreeSet;
 use intent::{Component, Condition};
 use rear_proto::workload::Restart;
 
-use crate::{container, field::Field, groups::Group, service::Service};
-
-/// A service that starts before another one.
-pub(crate) struct Need<'a> {
-    field: Field<'a>,
-    pub(crate) service: usize,
-    /// `None` if its start is enough.
-    pub(crate) condition: Option<Condition>,
-}
+use crate::{
+    container,
+    field::Field,
+    groups::Group,
+    service::{Need, Service},
+};
 
 /// The place of a container in its pod.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ops::RangeInclusive};
 use intent::Protocol;
 use rear_proto::limits::MAX_PORTS;
 
-use crate::{field::Field, service::Service};
+use crate::field::Field;
 
 /// A port of a service that the user's machine leads to.
 pub(crate) struct Published<'a> {
@@ -91,21 +91,16 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
     Some(first.parse().ok()?..=last.parse().ok()?).filter(|range| !range.is_empty() && *range.start() > 0)
 }
 
-/// Returns the TCP ports on which a service is known to listen.
-pub(crate) fn listening(service: &Service<'_>) -> Vec<u16> {
-    let published = service.ports.iter().filter(|port| port.protocol.is_tcp()).map(|port| port.target);
-    let exposed =
-        service.field.texts("expose").into_iter().filter_map(|text| text.trim_end_matches("/tcp").parse().ok());
-    published.chain(exposed).collect()
-}
-
 /// Gives up the local numbers that the node cannot open; it then takes free ones.
-pub(crate) fn choose_local(services: &mut [Service<'_>], may_listen: fn(u16) -> bool) {
+pub(crate) fn choose_local<'a, 'b: 'a>(
+    services: impl Iterator<Item = (&'b str, &'a mut Vec<Published<'b>>)>,
+    may_listen: fn(u16) -> bool,
+) {
     let mut taken = BTreeMap::new();
-    for Service { name, ports, .. } in services {
+    for (name, ports) in services {
         for port in ports {
             let Some(local) = port.local else { continue };
-            let why = match taken.insert((port.protocol, local), *name) {
+            let why = match taken.insert((port.protocol, local), name) {
                 Some(other) => format!("local port {local} is already forwarded to {other}"),
                 None if may_listen(local) => continue,
                 None => format!("this user may not listen on port {local}"),

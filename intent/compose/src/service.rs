@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use intent::{DataRules, MAX_REPLICAS};
+use intent::{Condition, DataRules, MAX_REPLICAS};
 use kernel::Resources;
 use rear_proto::{pod::Container, workload::Restart};
 
@@ -11,7 +11,6 @@ use crate::{
     field::Field,
     gpus, keys,
     mounts::{self, Mounted},
-    order::Need,
     ports::{self, Published},
     resources, secrets, settings,
     variables::Filled,
@@ -34,6 +33,14 @@ pub(crate) struct Service<'a> {
     pub(crate) data: DataRules,
     /// The services that start before it.
     pub(crate) needs: Vec<Need<'a>>,
+}
+
+/// A service that starts before another one.
+pub(crate) struct Need<'a> {
+    pub(crate) field: Field<'a>,
+    pub(crate) service: usize,
+    /// `None` if its start is enough.
+    pub(crate) condition: Option<Condition>,
 }
 
 impl<'a> Service<'a> {

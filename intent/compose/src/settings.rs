@@ -5,7 +5,7 @@ use kernel::Quantity;
 use manifests::shared::is_reach_entry;
 use rear_proto::data::Lifetimes;
 
-use crate::{amounts, field::Field, gpus, service::Service};
+use crate::{amounts, field::Field};
 
 const KEY: &str = "x-tombolo";
 
@@ -53,7 +53,7 @@ pub(crate) fn data<'a>(service: &Field<'a>, top: &Field<'a>) -> DataRules {
 }
 
 /// Sets the price and the place of the application.
-pub(crate) fn apply(top: &Field<'_>, services: &[Service<'_>], intent: &mut Intent) {
+pub(crate) fn apply<'a, 'b: 'a>(top: &Field<'_>, services: impl Iterator<Item = &'a Field<'b>>, intent: &mut Intent) {
     if let Some(settings) = top.get(KEY) {
         settings.check_variables();
         settings.check_keys("reach size disk ephemeral price where");
@@ -66,7 +66,7 @@ pub(crate) fn apply(top: &Field<'_>, services: &[Service<'_>], intent: &mut Inte
     if let Some(place) = setting(&[top], "where") {
         intent.place = place.ok(parse::place(&place.item.to_node()).map_err(reason)).unwrap_or_default();
     }
-    for Service { field, .. } in services {
+    for field in services {
         let Some((platform, written)) = field.get("platform").zip(field.word("platform")) else { continue };
         let architecture = match written.split('/').collect::<Vec<_>>()[..] {
             ["linux"] => continue,
@@ -83,5 +83,4 @@ pub(crate) fn apply(top: &Field<'_>, services: &[Service<'_>], intent: &mut Inte
             platform.refuse(format!("another service needs {known}: all services must use the same architecture"));
         }
     }
-    gpus::restrict(top, services.iter().map(|service| service.gpus), &mut intent.place);
 }

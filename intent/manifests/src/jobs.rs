@@ -2,11 +2,8 @@
 //!
 //! Such a Job that cannot have tasks runs all its pods at once, as replicas, up to their limit.
 
-use intent::{MAX_REPLICAS, MAX_RETRIES, MAX_SLOTS, Tasks};
-use k8s_openapi::api::{
-    batch::v1::JobSpec,
-    core::v1::{DownwardAPIVolumeFile, ObjectFieldSelector, Volume},
-};
+use intent::{MAX_REPLICAS, MAX_SLOTS};
+use k8s_openapi::api::core::v1::{DownwardAPIVolumeFile, Volume};
 use kernel::Span;
 use rear_proto::{
     tasks::{MAX_TASKS, NUMBER_PLACEHOLDER},
@@ -14,56 +11,16 @@ use rear_proto::{
 };
 
 use crate::{
-    report::At,
+    batch::Batch,
+    variables::is_index,
     volumes::all_mounts,
     workloads::{Template, equal},
 };
 
-/// How often Kubernetes starts a failed job again, if the job doesn't say it.
-pub(crate) const RETRIES: u32 = 6;
 /// The longest name of a workload with tasks that an intent accepts.
 const MAX_JOB_NAME: usize = 50;
-/// The annotation and the label with the index of a pod.
-const INDEX_KEY: &str = "batch.kubernetes.io/job-completion-index";
-
-/// The tasks that a Job asks for.
-#[derive(Debug)]
-pub(crate) struct Batch {
-    /// The Job's specification.
-    at: At,
-    tasks: Tasks,
-    parallelism: u32,
-    /// The retries of each task.
-    retries: u32,
-}
 
 impl Batch {
-    /// Returns the tasks of a Job; `None` if all its pods can run at once.
-    pub(crate) fn of(spec: &JobSpec, at: At) -> Option<Self> {
-        let number = |number: Option<i32>| number.map(|number| u32::try_from(number).unwrap_or(0));
-        let (count, parallelism) = (number(spec.completions)?, number(spec.parallelism).unwrap_or(1));
-        if count <= parallelism.clamp(1, MAX_REPLICAS.into()) {
-            return None;
-        }
-        let each = number(spec.backoff_limit_per_index);
-        let backoff_limit = number(spec.backoff_limit).or_else(|| each.is_none().then_some(RETRIES));
-        let tasks = Tasks {
-            count,
-            // Without a limit, the other indexes run on after any number of failures.
-            max_failures: each.map(|_| number(spec.max_failed_indexes).unwrap_or(count)),
-            backoff_limit,
-            deadline: spec.active_deadline_seconds.and_then(|seconds| u64::try_from(seconds).ok()).map(Span::secs),
-            indexed: spec.completion_mode.as_deref() == Some("Indexed"),
-            worker: None,
-        };
-        Some(Self { at, tasks, parallelism, retries: each.or(backoff_limit).unwrap_or(0).min(MAX_RETRIES) })
-    }
-
-    /// Returns whether it has too many pods to run them as replicas.
-    pub(crate) fn needs_tasks(&self) -> bool {
-        self.tasks.count > MAX_REPLICAS.into()
-    }
-
     /// Makes the pods of a template tasks.
     fn apply(self, template: &mut Template) {
         let Self { at, tasks, parallelism, retries } = self;
@@ -156,9 +113,4 @@ fn facts(volume: &Volume) -> impl Iterator<Item = &DownwardAPIVolumeFile> {
     let sources = volume.projected.iter().flat_map(|projected| projected.sources.iter().flatten());
     let projected = sources.filter_map(|source| source.downward_api.as_ref()?.items.as_ref());
     volume.downward_api.iter().filter_map(|source| source.items.as_ref()).chain(projected).flatten()
-}
-
-/// Returns whether a field is the index of a pod in its Job.
-pub(crate) fn is_index(field: &ObjectFieldSelector) -> bool {
-    ["annotations", "labels"].iter().any(|map| field.field_path == format!("metadata.{map}['{INDEX_KEY}']"))
 }

@@ -6,7 +6,18 @@
 //! conversion fails, and names all such fields at once.
 //!
 //! This crate reads no files and has no clock: texts and random bytes are its input.
+//!
+//! | files | subject |
+//! |---|---|
+//! | `tree.rs`, `decode.rs`, `objects.rs`, `kinds.rs` | from texts to objects |
+//! | `workloads.rs`, `batch.rs`, `jobs.rs` | controllers, and the tasks of Jobs |
+//! | `pod.rs`, `scope.rs`, `containers.rs`, `probes.rs`, `security.rs`, `variables.rs` | one pod |
+//! | `resources.rs`, `gpus.rs`, `placement.rs` | what it needs, and where it runs |
+//! | `volumes.rs`, `claims.rs`, `files.rs`, `values.rs` | volumes, ConfigMaps and Secrets |
+//! | `services.rs`, `ports.rs`, `reach.rs` | the network |
+//! | `report.rs` | notes and errors |
 
+mod batch;
 mod claims;
 mod containers;
 mod decode;

@@ -13,7 +13,7 @@ use rear_proto::{
     pod::{Value, Variable},
 };
 
-use crate::{jobs::is_index, kinds::Kind, report::At, resources::quantity, scope::Scope};
+use crate::{kinds::Kind, report::At, resources::quantity, scope::Scope};
 
 /// The most variables of a container.
 const MAX_VARIABLES: usize = 4 * MAX_ARGUMENTS;
@@ -174,4 +174,12 @@ pub(crate) fn amount(field: &ResourceFieldSelector, container: &str, at: &At, sc
     };
     let divisor = if divisor.is_zero() { Quantity::units(1) } else { divisor };
     Some(Value::Text(amount.nanos().div_ceil(divisor.nanos()).to_string()))
+}
+
+/// The annotation and the label with the index of a pod.
+const INDEX_KEY: &str = "batch.kubernetes.io/job-completion-index";
+
+/// Returns whether a field is the index of a pod in its Job.
+pub(crate) fn is_index(field: &ObjectFieldSelector) -> bool {
+    ["annotations", "labels"].iter().any(|map| field.field_path == format!("metadata.{map}['{INDEX_KEY}']"))
 }

@@ -16,8 +16,8 @@ use rear_proto::workload::Restart;
 use serde::de::DeserializeOwned;
 
 use crate::{
+    batch::{Batch, RETRIES},
     decode::decode,
-    jobs::{Batch, RETRIES},
     kinds::Kind,
     objects::Object,
     report::At,
