@@ -100,7 +100,7 @@ fn read(root: &Path, id: &str) -> Option<ContainerUsage> {
         let cached = number(&group.join("memory.stat"), "total_inactive_file ");
         (number(&processors.join("cpuacct.usage"), "")?, number(&group.join("memory.usage_in_bytes"), ""), cached)
     };
-    super::usage::counted(cpu_time, memory, cached)
+    counted(cpu_time, memory, cached)
 }
 
 /// Returns the group whose name contains an id. Its place depends on the engine's settings, and a confined service can't read it in `/proc`.
@@ -122,6 +122,19 @@ fn find(root: &Path, id: &str) -> Option<PathBuf> {
 /// Returns the number in the first line of a file that has this start.
 fn number(file: &Path, start: &str) -> Option<u64> {
     fs::read_to_string(file).ok()?.lines().find_map(|line| line.strip_prefix(start))?.parse().ok()
+}
+
+/// Returns the usage by a container's counters; one that has ended has none.
+pub(super) fn counted(cpu_time: u64, memory: Option<u64>, cached: Option<u64>) -> Option<ContainerUsage> {
+    // Kubelets leave out the same part: files that the system can read again.
+    let memory = memory.unwrap_or_default().saturating_sub(cached.unwrap_or_default());
+    (cpu_time > 0).then(|| ContainerUsage {
+        name: String::new(),
+        cpu_time: Some(cpu_time),
+        cpu_rate: 0,
+        gpus: Vec::new(),
+        memory,
+    })
 }
 
 #[cfg(test)]

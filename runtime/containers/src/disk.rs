@@ -16,7 +16,6 @@ mod overrun;
 mod stopped;
 
 use std::path::Path;
-use std::sync::Weak;
 use std::time::{Duration, Instant};
 
 use driver::clock::now;
@@ -28,12 +27,9 @@ pub(crate) use self::accounts::{Excess, contract_of};
 pub use self::facts::{DiskSpace, EngineFacts, describe_engine};
 pub use self::floor::DiskFloor;
 use self::floor::Level;
-use crate::engine::Engine;
 
 /// Time between two looks at the free space, which cost one system call.
 pub(crate) const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest time for the removal of unused images before pods give way.
-const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The disk of an engine. One that this process can't see always has room.
 pub(crate) struct Disk {
@@ -122,7 +118,7 @@ impl Disk {
     }
 
     /// Reads the free space, and returns whether there is no shortage.
-    fn look(&self) -> bool {
+    pub(crate) fn look(&self) -> bool {
         let (before, space) = (*self.readings.borrow(), self.facts().space());
         let level = space.map_or(Level::Room, |space| self.floor().next(before.level, space));
         let free = space.map_or(before.free, |space| space.free);
@@ -133,16 +129,5 @@ impl Disk {
             tracing::info!(free, has_room, "the disk of the container engine has crossed its floor");
         }
         has_room
-    }
-}
-
-/// Looks at the engine's disk until the driver is gone, and removes unused images during a shortage.
-pub(crate) async fn watch(engine: Weak<Engine>) {
-    loop {
-        tokio::time::sleep(LOOK_INTERVAL).await;
-        let Some(engine) = engine.upgrade() else { return };
-        if !engine.disk.look() {
-            let _ = tokio::time::timeout(REMOVAL_TIMEOUT, engine.images.make_room(1)).await;
-        }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bollard::Docker;
 use bollard::errors::Error;
 use bollard::exec::{CreateExecOptions, StartExecResults};
-use bollard::models::{ContainerCreateBody, ContainerInspectResponse, SystemInfo, VolumeCreateRequest};
+use bollard::models::{ContainerCreateBody, ContainerInspectResponse, SystemInfo};
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, InspectContainerOptionsBuilder, KillContainerOptionsBuilder,
     RemoveContainerOptionsBuilder, StopContainerOptionsBuilder, WaitContainerOptionsBuilder,
@@ -25,10 +25,9 @@ use super::disk::{Disk, EngineFacts};
 use super::errors::{NO_DEVICES, is_missing, message, unless_missing};
 use super::finding;
 use super::images::Images;
-use super::labels::{GPUS, KEPT, OWNER, SPEC, WORKLOAD};
+use super::labels::{GPUS, OWNER, SPEC, WORKLOAD};
 use super::profile::Profile;
 use super::responses::read;
-use super::volumes::PlannedVolume;
 
 /// The start of the names of all containers, volumes and folders of pods.
 pub(super) const NAME_PREFIX: &str = "tombolo-";
@@ -157,7 +156,7 @@ impl Engine {
         *self.last_failure.lock() = Some(text);
     }
 
-    fn recorded<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
+    pub(super) fn recorded<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
         result.inspect_err(|error| self.record_failure(message(error)))
     }
 
@@ -308,29 +307,6 @@ impl Engine {
         }
         let options = RemoveContainerOptionsBuilder::default().force(true).v(true).build();
         unless_missing(self.docker.remove_container(name, Some(options)).await)
-    }
-
-    /// Returns the name of a pod's volume.
-    pub(super) fn volume(&self, id: &str, volume: &PlannedVolume) -> String {
-        format!("{}-{}", self.name(id), &hex::encode(Sha256::digest(&volume.key))[..12])
-    }
-
-    /// Creates a volume of a pod, unless it exists.
-    pub(super) async fn create_volume(&self, id: &str, volume: &PlannedVolume, is_kept: bool) -> Result<(), Error> {
-        let mut labels = self.labels(id, "");
-        labels.extend(is_kept.then(|| (KEPT.to_owned(), String::new())));
-        let options = volume
-            .options(&self.profile().info)
-            .into_iter()
-            .map(|(option, value)| (option.to_owned(), value))
-            .collect();
-        let request = VolumeCreateRequest {
-            name: Some(self.volume(id, volume)),
-            driver_opts: Some(options),
-            labels: Some(labels),
-            ..VolumeCreateRequest::default()
-        };
-        self.recorded(self.docker.create_volume(request).await).map(drop)
     }
 
     /// Returns the folder of this machine in which the engine stores a volume.

@@ -1,13 +1,14 @@
 //! Follows the engine as it appears, changes and disappears, and decides when it needs a trial.
 
 use std::os::unix::fs::MetadataExt as _;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::Containers;
+use super::disk::LOOK_INTERVAL;
 use super::engine::{Admission, Engine};
 use super::trial::{Isolation, PING_INTERVAL, Trial, TrialFailure, reach, until_hung};
 
@@ -15,6 +16,8 @@ use super::trial::{Isolation, PING_INTERVAL, Trial, TrialFailure, reach, until_h
 const PINGS_PER_COMPARISON: u32 = 20;
 /// First and longest pause before a failed trial is repeated with an unchanged engine.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(120));
+/// Longest time for the removal of unused images before pods give way.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of the latest trial; `None` until the first one has ended.
 pub type Verdict = Option<Result<Isolation, TrialFailure>>;
@@ -117,5 +120,16 @@ impl EngineWatch {
 
     fn socket_identity(&self) -> Option<(u64, i64)> {
         self.engine.socket()?.metadata().ok().map(|file| (file.ino(), file.ctime()))
+    }
+}
+
+/// Looks at the engine's disk until the driver is gone, and removes unused images during a shortage.
+pub(crate) async fn watch_disk(engine: Weak<Engine>) {
+    loop {
+        sleep(LOOK_INTERVAL).await;
+        let Some(engine) = engine.upgrade() else { return };
+        if !engine.disk.look() {
+            let _ = tokio::time::timeout(REMOVAL_TIMEOUT, engine.images.make_room(1)).await;
+        }
     }
 }

@@ -20,7 +20,7 @@
 //! | `pulled.rs` | how long images stay after their last workload |
 //! | `library_images.rs`, `copying.rs` | loads images from the libraries of customers; the progress of copies from there |
 //! | `settings.rs`, `volumes.rs`, `variables.rs` | the settings that isolate a container; its volumes and variables |
-//! | `processors.rs` | its limit on processor time, during its start and afterwards |
+//! | `processors.rs`, `throttling.rs` | its limit on processor time; lowers that after its start |
 //! | `gpu_watch.rs`, `devices.rs` | the GPUs that the engine can give; those of each pod |
 //! | `names.rs` | the names in a pod's namespace, and the connections to them |
 //! | `handshakes.rs`, `packet_queue.rs` | lets such a connection succeed only if its target accepts it |
@@ -85,6 +85,7 @@ mod setup;
 mod sockets;
 mod supervisor;
 mod task;
+mod throttling;
 mod trial;
 mod uploads;
 mod usage;
@@ -241,7 +242,7 @@ impl Containers {
 
     fn assemble(config: ContainersConfig, engine: Engine, program: Arc<Program>, events: mpsc::Sender<Event>) -> Self {
         let engine = Arc::new(engine);
-        tokio::spawn(disk::watch(Arc::downgrade(&engine)));
+        tokio::spawn(engine_watch::watch_disk(Arc::downgrade(&engine)));
         Self {
             config,
             engine,

@@ -3,15 +3,9 @@
 //! runc prepares a container within that limit, and needs about 50 ms of processor time: half a second for a tenth of a processor. So a
 //! small container starts with one processor, and gets its own limit as soon as it runs.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use bollard::errors::Error;
-use bollard::models::{ContainerUpdateBody, SystemInfo};
+use bollard::models::SystemInfo;
 use driver::spec::Limits;
 
-use super::engine::Engine;
-use super::errors::is_missing;
 use super::finding::is_docker_with_runc;
 
 /// Least processor time that Linux can limit a container to, in thousandths of a processor.
@@ -19,9 +13,6 @@ const LEAST: u64 = 10;
 /// With this much, runc is done within the first period of the limit.
 const ENOUGH_TO_START: u64 = 500;
 const ONE_PROCESSOR: u64 = 1000;
-/// Attempts to lower the limit before a container is stopped, and the pause in between. The engine refuses while a container is ending.
-const ATTEMPTS: u64 = 20;
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The limits on processor time that an engine can set.
 #[derive(Debug, Clone, Copy)]
@@ -56,38 +47,6 @@ impl Processors {
 /// Returns a limit in the engine's unit.
 pub(super) fn billionths(thousandths: u64) -> i64 {
     i64::try_from(thousandths.saturating_mul(1_000_000)).unwrap_or(i64::MAX)
-}
-
-impl Engine {
-    /// Gives a started container its own limit, in the background. Stops the container if the engine keeps refusing that.
-    pub(super) fn end_start(self: &Arc<Self>, name: &str, limits: Limits, runtime: Option<&str>) {
-        let processors = self.profile().processors;
-        let (engine, name, limit) = (Arc::clone(self), name.to_owned(), processors.limit(limits));
-        if limit == processors.limit_at_start(limits, runtime) {
-            return;
-        }
-        tokio::spawn(async move {
-            for attempt in 1_u64.. {
-                let error = match engine.lower_limit(&name, billionths(limit)).await {
-                    Err(error) if !is_missing(&error) => error,
-                    _ => return,
-                };
-                if attempt >= ATTEMPTS && engine.runs(&name).await && engine.stop(&name, Duration::ZERO).await.is_ok() {
-                    return tracing::warn!(name, %error, "stopped a container whose processor time cannot be limited");
-                }
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-        });
-    }
-
-    async fn lower_limit(&self, name: &str, limit: i64) -> Result<(), Error> {
-        let present = self.inspect(name).await?.host_config.and_then(|host| host.nano_cpus);
-        if present.is_none_or(|present| present <= limit) {
-            return Ok(());
-        }
-        let change = ContainerUpdateBody { nano_cpus: Some(limit), ..ContainerUpdateBody::default() };
-        self.docker.update_container(name, change).await
-    }
 }
 
 #[cfg(test)]

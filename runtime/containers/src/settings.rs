@@ -24,7 +24,7 @@ use super::names::NAME_FILES;
 use super::namespace::{NAME_SERVER, VOLUMES};
 use super::processors::billionths;
 use super::program::{self, Program, WORKER_ARGS};
-use super::volumes::{PlannedMount, Source};
+use super::volumes::{PlannedMount, Source, user};
 
 /// The image of the containers that hold a namespace: an empty file system. No registry can have this name, so that no
 /// workload's image can take its place.
@@ -276,15 +276,6 @@ pub(super) fn volume_at(name: &str, target: String) -> Mount {
         volume_options: Some(MountVolumeOptions { no_copy: Some(true), ..MountVolumeOptions::default() }),
         ..Mount::default()
     }
-}
-
-/// Returns the user that a container has instead of its image's, as `USER[:GROUP]`.
-pub(super) fn user(container: &Container) -> Option<String> {
-    let ids = container.user.map(|user| match container.group {
-        Some(group) => format!("{user}:{group}"),
-        None => user.to_string(),
-    });
-    ids.or_else(|| container.user_name.clone())
 }
 
 fn mounts_of(program: &Program) -> impl Iterator<Item = Mount> {

@@ -49,18 +49,5 @@ fn of(stats: ContainerStatsResponse) -> Option<ContainerUsage> {
     let parts = memory.stats.unwrap_or_default();
     // The second name is that of cgroups v1.
     let cached = ["inactive_file", "total_inactive_file"].iter().find_map(|name| parts.get(*name)).copied();
-    counted(stats.cpu_stats?.cpu_usage?.total_usage?, memory.usage, cached)
-}
-
-/// Returns the usage by a container's counters; one that has ended has none.
-pub(super) fn counted(cpu_time: u64, memory: Option<u64>, cached: Option<u64>) -> Option<ContainerUsage> {
-    // Kubelets leave out the same part: files that the system can read again.
-    let memory = memory.unwrap_or_default().saturating_sub(cached.unwrap_or_default());
-    (cpu_time > 0).then(|| ContainerUsage {
-        name: String::new(),
-        cpu_time: Some(cpu_time),
-        cpu_rate: 0,
-        gpus: Vec::new(),
-        memory,
-    })
+    cgroups::counted(stats.cpu_stats?.cpu_usage?.total_usage?, memory.usage, cached)
 }

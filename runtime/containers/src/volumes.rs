@@ -5,16 +5,19 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use bollard::models::SystemInfo;
+use bollard::errors::Error;
+use bollard::models::{SystemInfo, VolumeCreateRequest};
 use driver::library::Folders;
 use driver::pod::{PodSpec, content, memory_of};
 use kernel::Quantity;
 use rear_proto::pod::{Container, File, Pod, SeedSource, Volume, VolumeSource};
 use rustix::param::page_size;
+use sha2::{Digest as _, Sha256};
 
+use super::engine::Engine;
 use super::images::Image;
+use super::labels::KEPT;
 use super::seeds::PlannedSeed;
-use super::settings;
 use super::sockets::Preparation;
 
 /// Size limit of the memory for all files of ConfigMaps and Secrets.
@@ -190,7 +193,7 @@ impl Volumes {
             // It keeps the owner and the permissions of the image's folder.
             Some(SeedSource::Image) => (None, None),
             Some(SeedSource::Files(files)) => {
-                let user = settings::user(container).unwrap_or_else(|| image.user.clone());
+                let user = user(container).unwrap_or_else(|| image.user.clone());
                 let files = self.read(spec, files)?;
                 (preparation, Some(PlannedSeed { volume: number, user, image: image.id.clone(), files }))
             }
@@ -229,4 +232,38 @@ fn remapped_root(engine: &SystemInfo) -> Option<(u32, u32)> {
     engine.security_options.as_ref()?.iter().find(|option| *option == "name=userns")?;
     let (user, group) = engine.docker_root_dir.as_ref()?.rsplit('/').next()?.split_once('.')?;
     Some((user.parse().ok()?, group.parse().ok()?))
+}
+
+impl Engine {
+    /// Returns the name of a pod's volume.
+    pub(super) fn volume(&self, id: &str, volume: &PlannedVolume) -> String {
+        format!("{}-{}", self.name(id), &hex::encode(Sha256::digest(&volume.key))[..12])
+    }
+
+    /// Creates a volume of a pod, unless it exists.
+    pub(super) async fn create_volume(&self, id: &str, volume: &PlannedVolume, is_kept: bool) -> Result<(), Error> {
+        let mut labels = self.labels(id, "");
+        labels.extend(is_kept.then(|| (KEPT.to_owned(), String::new())));
+        let options = volume
+            .options(&self.profile().info)
+            .into_iter()
+            .map(|(option, value)| (option.to_owned(), value))
+            .collect();
+        let request = VolumeCreateRequest {
+            name: Some(self.volume(id, volume)),
+            driver_opts: Some(options),
+            labels: Some(labels),
+            ..VolumeCreateRequest::default()
+        };
+        self.recorded(self.docker.create_volume(request).await).map(drop)
+    }
+}
+
+/// Returns the user that a container has instead of its image's, as `USER[:GROUP]`.
+pub(super) fn user(container: &Container) -> Option<String> {
+    let ids = container.user.map(|user| match container.group {
+        Some(group) => format!("{user}:{group}"),
+        None => user.to_string(),
+    });
+    ids.or_else(|| container.user_name.clone())
 }
