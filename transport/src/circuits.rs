@@ -1,11 +1,7 @@
 //! libp2p's relay, which only introduces two members: over a circuit through their supernode, DCUtR tells each the other's public
 //! address, and both dial it at the same moment. A circuit carries no stream of Tombolo (`streams.rs`).
 
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use kernel::{NodeId, Reach};
 use libp2p::{
@@ -14,6 +10,7 @@ use libp2p::{
     relay::{self, RateLimiter},
     swarm::{FromSwarm, NetworkBehaviour as _, behaviour::ExternalAddrConfirmed},
 };
+use parking_lot::Mutex;
 
 use crate::{config::Limits, filtered::Filtered, id, listen, quic};
 
@@ -45,19 +42,15 @@ impl Members {
     pub(crate) fn set(&self, node: &NodeId, is_member: bool) {
         let peer = id::peer(node);
         if is_member {
-            self.all().insert(peer)
+            self.0.lock().insert(peer)
         } else {
-            self.all().remove(&peer)
+            self.0.lock().remove(&peer)
         };
     }
 
     fn gate(&self) -> Vec<Box<dyn RateLimiter>> {
         let members = self.clone();
-        vec![Box::new(move |peer, _: &Multiaddr, _| members.all().contains(&peer))]
-    }
-
-    fn all(&self) -> MutexGuard<'_, BTreeSet<PeerId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        vec![Box::new(move |peer, _: &Multiaddr, _| members.0.lock().contains(&peer))]
     }
 }
 

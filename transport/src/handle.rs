@@ -4,12 +4,13 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use futures::future::BoxFuture;
 use kernel::{NodeId, Span};
 use libp2p::Multiaddr;
+use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, mpsc, oneshot},
     time::timeout,
@@ -82,6 +83,9 @@ pub(crate) struct Shared {
     pub(crate) stopped: CancellationToken,
 }
 
+// Unwind safety is part of the public API, and parking_lot's locks don't provide it.
+impl std::panic::RefUnwindSafe for Shared {}
+
 /// Settings that handles change without waiting, until the driver applies them. A new value replaces an unapplied old
 /// one, so no queue is needed that could be full.
 #[derive(Default)]
@@ -105,13 +109,13 @@ pub(crate) struct Settings {
 
 impl PendingSettings {
     fn update(&self, change: impl FnOnce(&mut Settings)) {
-        change(&mut self.settings.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.settings.lock());
         self.changed.notify_one();
     }
 
     /// Takes the unapplied settings.
     pub(crate) fn take(&self) -> Settings {
-        std::mem::take(&mut *self.settings.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.settings.lock())
     }
 
     /// Waits for a change.

@@ -7,7 +7,7 @@ use std::{
     io,
     net::IpAddr,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     task::{Context, Poll},
 };
 
@@ -19,6 +19,7 @@ use libp2p::{
     },
     multiaddr::Protocol,
 };
+use parking_lot::Mutex;
 use tokio::net::lookup_host;
 
 use crate::network::Network;
@@ -36,10 +37,6 @@ impl Named {
     pub(crate) fn new(network: Network) -> Self {
         Self(Arc::new(Mutex::new(network)))
     }
-
-    fn network(&self) -> MutexGuard<'_, Network> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Transport for Named {
@@ -49,22 +46,22 @@ impl Transport for Named {
     type Dial = <Network as Transport>::Dial;
 
     fn listen_on(&mut self, id: ListenerId, address: Multiaddr) -> Result<(), TransportError<Self::Error>> {
-        self.network().listen_on(id, address)
+        self.0.lock().listen_on(id, address)
     }
 
     fn remove_listener(&mut self, id: ListenerId) -> bool {
-        self.network().remove_listener(id)
+        self.0.lock().remove_listener(id)
     }
 
     fn dial(&mut self, address: Multiaddr, options: DialOpts) -> Result<Self::Dial, TransportError<Self::Error>> {
         if first_name(&address).is_none() {
-            return self.network().dial(address, options);
+            return self.0.lock().dial(address, options);
         }
         let network = Arc::clone(&self.0);
         Ok(Box::pin(async move {
             let mut failure = io::Error::other("the name has no address of this kind");
             for numbered in resolve(address).await? {
-                let dialling = network.lock().unwrap_or_else(PoisonError::into_inner).dial(numbered, options);
+                let dialling = network.lock().dial(numbered, options);
                 failure = match dialling {
                     Ok(dialling) => match dialling.await {
                         Ok(connection) => return Ok(connection),
@@ -82,7 +79,7 @@ impl Transport for Named {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<TransportEvent<Self::ListenerUpgrade, Self::Error>> {
-        Pin::new(&mut *self.network()).poll(context)
+        Pin::new(&mut *self.0.lock()).poll(context)
     }
 }
 

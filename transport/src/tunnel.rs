@@ -26,12 +26,14 @@ use std::{
     fmt,
     future::poll_fn,
     io,
+    panic::{RefUnwindSafe, UnwindSafe},
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     task::{Context, Poll},
 };
 
 use kernel::NodeId;
+use parking_lot::Mutex;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     sync::OwnedSemaphorePermit,
@@ -62,6 +64,12 @@ pub struct Tunnel(Arc<Mutex<Pump>>);
 /// Chooses the group of a tunnel, also after the tunnel has been wrapped in other types.
 #[derive(Debug, Default)]
 pub struct Grouping(Weak<Mutex<Pump>>);
+
+// Unwind safety is part of the public API, and parking_lot's locks don't provide it.
+impl UnwindSafe for Tunnel {}
+impl RefUnwindSafe for Tunnel {}
+impl UnwindSafe for Grouping {}
+impl RefUnwindSafe for Grouping {}
 
 /// How a peer's data is slowed down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,7 +119,7 @@ impl Tunnel {
         };
         let pump = Arc::new(Mutex::new(Pump::new(Box::new(stream), permit, Inbound::new(limit), outbound)));
         let tunnel = Self(Arc::clone(&pump));
-        tokio::spawn(poll_fn(move |cx| lock(&pump).poll(cx)));
+        tokio::spawn(poll_fn(move |cx| pump.lock().poll(cx)));
         tunnel
     }
 
@@ -126,18 +134,14 @@ impl Grouping {
     /// write.
     pub fn join(self, group: [u8; 16]) {
         if let Some(pump) = self.0.upgrade() {
-            lock(&pump).join(group);
+            pump.lock().join(group);
         }
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Drop for Tunnel {
     fn drop(&mut self) {
-        lock(&self.0).abandon();
+        self.0.lock().abandon();
     }
 }
 
@@ -149,20 +153,20 @@ impl fmt::Debug for Tunnel {
 
 impl AsyncRead for Tunnel {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        lock(&self.0).poll_read(cx, buf)
+        self.0.lock().poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for Tunnel {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        lock(&self.0).poll_write(cx, buf)
+        self.0.lock().poll_write(cx, buf)
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        lock(&self.0).poll_flush(cx)
+        self.0.lock().poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        lock(&self.0).poll_shutdown(cx)
+        self.0.lock().poll_shutdown(cx)
     }
 }

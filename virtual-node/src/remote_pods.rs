@@ -1,13 +1,11 @@
 //! The pods that run at providers, for logs, commands and connections.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::core::v1::Pod;
 use kernel::ContractId;
 use kube::ResourceExt as _;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::pod_id::PodId;
@@ -28,37 +26,33 @@ pub(crate) struct RemotePods {
 }
 
 impl RemotePods {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, String), RemotePod>> {
-        self.all.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a channel that changes with each pod.
     pub(crate) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
 
     pub(crate) fn all(&self) -> Vec<RemotePod> {
-        self.lock().values().cloned().collect()
+        self.all.lock().values().cloned().collect()
     }
 
     pub(crate) fn find(&self, namespace: &str, name: &str) -> Option<RemotePod> {
-        self.lock().get(&(namespace.to_owned(), name.to_owned())).cloned()
+        self.all.lock().get(&(namespace.to_owned(), name.to_owned())).cloned()
     }
 
     /// Returns the pod with this workload under a contract.
     pub(crate) fn with_workload(&self, contract: ContractId, workload: &str) -> Option<RemotePod> {
-        self.lock().values().find(|pod| pod.contract == contract && pod.id.workload() == workload).cloned()
+        self.all.lock().values().find(|pod| pod.contract == contract && pod.id.workload() == workload).cloned()
     }
 
     pub(crate) fn insert(&self, pod: RemotePod) {
-        let before = self.lock().insert(key(&pod.pod), pod.clone());
+        let before = self.all.lock().insert(key(&pod.pod), pod.clone());
         if before.is_none_or(|before| before.pod.resource_version() != pod.pod.resource_version()) {
             self.changes.send_modify(|count| *count += 1);
         }
     }
 
     pub(crate) fn remove(&self, pod: &Pod) {
-        let mut all = self.lock();
+        let mut all = self.all.lock();
         if all.get(&key(pod)).is_some_and(|known| known.id == PodId::of(pod)) {
             all.remove(&key(pod));
             self.changes.send_modify(|count| *count += 1);
@@ -67,7 +61,7 @@ impl RemotePods {
 
     /// Removes the pods of a contract that has ended.
     pub(crate) fn remove_all(&self, contract: ContractId) {
-        self.lock().retain(|_, pod| pod.contract != contract);
+        self.all.lock().retain(|_, pod| pod.contract != contract);
         self.changes.send_modify(|count| *count += 1);
     }
 }

@@ -6,7 +6,6 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     convert::Infallible,
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
@@ -23,6 +22,7 @@ use axum::{
 use daemon_http::{body::UrlQuery, problem::Problem};
 use futures::stream;
 use kernel::IntentId;
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -78,7 +78,7 @@ impl ChangeLog {
 
     /// Returns the number of an intent's latest change.
     pub(crate) fn of(&self, intent: &IntentId) -> u64 {
-        let changes = self.changes();
+        let changes = self.inner.lock();
         changes.intents.get(intent).copied().unwrap_or_else(|| self.first.max(changes.forgotten))
     }
 
@@ -112,7 +112,7 @@ impl ChangeLog {
 
     fn record(&self, watch: Watch) {
         let number = *self.latest.borrow() + 1;
-        let mut changes = self.changes();
+        let mut changes = self.inner.lock();
         if let Watch::Intent(intent) = watch {
             if changes.intents.len() >= MAX_INTENTS {
                 let forgotten = changes.intents.pop_first().map_or(0, |(_, number)| number);
@@ -131,7 +131,7 @@ impl ChangeLog {
     /// Records that `missed` changes were lost: every intent counts as changed.
     fn skip(&self, missed: u64) {
         let number = *self.latest.borrow() + missed;
-        let mut changes = self.changes();
+        let mut changes = self.inner.lock();
         changes.intents.clear();
         changes.forgotten = number;
         self.latest.send_replace(number);
@@ -141,14 +141,10 @@ impl ChangeLog {
     fn since(&self, after: u64) -> Unseen {
         let is_known = self.knows(after);
         let after = if is_known { after } else { self.first };
-        let changes = self.changes();
+        let changes = self.inner.lock();
         let events: Vec<_> = changes.events.iter().filter(|(number, _)| *number > after).copied().collect();
         let is_whole = events.last().is_none_or(|(number, _)| number - after == events.len() as u64);
         Unseen { missed: !(is_known && is_whole), events }
-    }
-
-    fn changes(&self) -> std::sync::MutexGuard<'_, Changes> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -143,7 +143,7 @@ struct Inner {
     seen: events::ChangeLog,
     versions: watched::Versions,
     reader: reader::Reader,
-    history: std::sync::Mutex<history::History>,
+    history: parking_lot::Mutex<history::History>,
     /// Held while an application or a job finds its name.
     applying: tokio::sync::Mutex<()>,
     /// Held while `tombolo doctor` runs, so that callers start one process at a time.
@@ -167,7 +167,7 @@ impl State {
             seen,
             versions: watched::Versions::default(),
             reader,
-            history: std::sync::Mutex::default(),
+            history: parking_lot::Mutex::default(),
             applying: tokio::sync::Mutex::default(),
             checking: tokio::sync::Mutex::default(),
         }))

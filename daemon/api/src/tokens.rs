@@ -6,7 +6,7 @@ use std::{
     collections::VecDeque,
     io,
     path::{Path as FilePath, PathBuf},
-    sync::{Arc, Mutex, PoisonError, RwLock},
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,6 +18,7 @@ use daemon_http::{
     secrets::same,
 };
 use kernel::{Digest, Span, Time};
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
 use self::sessions::LoginCode;
@@ -91,7 +92,7 @@ impl Tokens {
             return Some(Caller { name: None, scope: Scope::Admin, hash });
         }
         // The hash of a random token reveals nothing by the time that a comparison takes.
-        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        let stored = self.stored.read();
         let token = stored.iter().find(|token| token.hash == hash && token.expires > now)?;
         Some(Caller { name: Some(token.name.clone()), scope: token.scope, hash })
     }
@@ -99,7 +100,7 @@ impl Tokens {
     /// Returns whether a token is still valid.
     pub(super) fn is_valid(&self, caller: &Caller) -> bool {
         let now = (self.clock)();
-        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        let stored = self.stored.read();
         caller.name.is_none() || stored.iter().any(|token| token.hash == caller.hash && token.expires > now)
     }
 
@@ -176,7 +177,7 @@ impl Tokens {
 
     /// Changes the tokens, first in the file.
     fn change(&self, change: impl FnOnce(&mut Vec<StoredToken>) -> Result<(), Problem>) -> Result<(), Problem> {
-        let mut stored = self.stored.write().unwrap_or_else(PoisonError::into_inner);
+        let mut stored = self.stored.write();
         let mut changed = stored.clone();
         change(&mut changed)?;
         write(&self.file, &changed)
@@ -205,7 +206,7 @@ fn write(file: &FilePath, tokens: &[StoredToken]) -> anyhow::Result<()> {
 }
 
 pub(super) async fn list(Extract(state): Extract<State>) -> Answer<Vec<Token>> {
-    let stored = state.0.tokens.stored.read().unwrap_or_else(PoisonError::into_inner).clone();
+    let stored = state.0.tokens.stored.read().clone();
     let now = (state.0.tokens.clock)();
     let shown = stored.into_iter().map(|StoredToken { name, scope, created, expires, .. }| Token {
         name,

@@ -1,10 +1,6 @@
 //! Measures the use of intents and of this node, and answers the calls for it.
 
-use std::{
-    collections::BTreeSet,
-    sync::{MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use agent::Managers;
 use axum::extract::State as Extract;
@@ -34,10 +30,6 @@ const AT_ONCE: usize = 16;
 /// Readings of this age serve all clients.
 const FRESH: Span = Span::secs(2);
 
-fn history(state: &State) -> MutexGuard<'_, History> {
-    state.0.history.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// Measures regularly, until the agent ends. Only running replicas cause questions to an engine or a provider.
 pub(super) async fn follow(state: State) -> Result<(), NodeStopping> {
     let mut last = IntentId([0; 16]);
@@ -48,8 +40,8 @@ pub(super) async fn follow(state: State) -> Result<(), NodeStopping> {
         };
         let (point, known, round) = state.0.agent.read(read).await?;
         let began = Stopwatch::start();
-        history(&state).add_node(point);
-        history(&state).keep_only(|id| known.contains(id));
+        state.0.history.lock().add_node(point);
+        state.0.history.lock().keep_only(|id| known.contains(id));
         let interval = Duration::from_millis(POINT_INTERVAL.0);
         // Slow providers must not delay the next point of this node.
         for (id, replicas) in round.into_iter().take_while(|_| began.elapsed() + TIMEOUT < interval) {
@@ -75,7 +67,7 @@ fn next_round(managers: &Managers, last: IntentId) -> Vec<(IntentId, Vec<Running
 
 /// Asks the providers of an intent, unless its readings are fresh.
 async fn measure(state: &State, id: IntentId, now: Time, replicas: &[Running]) {
-    let is_fresh = history(state).read_at(&id).is_some_and(|at| at <= now + FRESH && now.since(at) < FRESH);
+    let is_fresh = state.0.history.lock().read_at(&id).is_some_and(|at| at <= now + FRESH && now.since(at) < FRESH);
     let Some(here) = state.0.surroundings.as_ref().filter(|_| !is_fresh && !replicas.is_empty()) else { return };
     let ask = |Running { replica, on, .. }: Running| async move {
         let place = match on {
@@ -87,14 +79,14 @@ async fn measure(state: &State, id: IntentId, now: Time, replicas: &[Running]) {
     };
     let answers = stream::iter(replicas.to_vec()).map(ask).buffer_unordered(AT_ONCE);
     let answers: Vec<_> = answers.take_until(tokio::time::sleep(TIMEOUT)).collect().await;
-    history(state).add(id, now, answers.into_iter().flatten().collect());
+    state.0.history.lock().add(id, now, answers.into_iter().flatten().collect());
 }
 
 pub(super) async fn of_intent(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Usage> {
     let id = resolve::intent(&state, &id).await?;
     let (now, running) = state.0.agent.read(move |managers, now| (now, managers.orchestrator.running(&id))).await?;
     measure(&state, id, now, &running).await;
-    let history = history(&state);
+    let history = state.0.history.lock();
     let replicas = running.into_iter().map(|Running { replica, resources, .. }| {
         let reading = history.reading(&id, &replica);
         ReplicaUsage {
@@ -110,5 +102,5 @@ pub(super) async fn of_intent(Extract(state): Extract<State>, Path(id): Path<Str
 
 pub(super) async fn of_node(Extract(state): Extract<State>) -> Answer<Vec<NodePoint>> {
     let present = state.0.agent.read(capacity::node).await?;
-    Ok(axum::Json(history(&state).node().filter(|point| point.at < present.at).chain([present]).collect()))
+    Ok(axum::Json(state.0.history.lock().node().filter(|point| point.at < present.at).chain([present]).collect()))
 }

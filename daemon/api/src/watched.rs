@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash as _, Hasher as _},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -16,6 +16,7 @@ use axum::{
 };
 use daemon_http::problem::Problem;
 use daemon_views::page::Page;
+use parking_lot::Mutex;
 use schemars::JsonSchema;
 use serde_json::Value;
 use tokio::sync::mpsc;
@@ -58,7 +59,7 @@ impl Version {
         let mut hash = DefaultHasher::new();
         add(&serde_json::from_slice(json).unwrap_or_default(), &self.volatile, &mut hash);
         let hash = Some(hash.finish());
-        let (last, changes) = &mut *lock(&self.last);
+        let (last, changes) = &mut *self.last.lock();
         *changes += u64::from(std::mem::replace(last, hash) != hash);
         *changes
     }
@@ -66,7 +67,7 @@ impl Version {
 
 impl Versions {
     fn watch(&self, name: &'static str) -> Arc<Version> {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         let version = all.get(name).and_then(Weak::upgrade).unwrap_or_else(|| Arc::new(Version::new(name)));
         all.insert(name, Arc::downgrade(&version));
         version
@@ -74,12 +75,8 @@ impl Versions {
 
     fn watched_at(&self, path: &str) -> Option<Arc<Version>> {
         let (name, _) = TABLES.iter().find(|(_, known)| *known == path)?;
-        lock(&self.0).get(name)?.upgrade()
+        self.0.lock().get(name)?.upgrade()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Records the watched tables that clients read whole.

@@ -23,7 +23,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -33,6 +33,7 @@ use daemon_host::{clock::Clock, host::AgentHandle};
 use futures::future::BoxFuture;
 use kernel::{Digest, IntentId, NodeId, RequestId, Time};
 use orchestrator::messages::{Control, JobOrder, WorkerPlace};
+use parking_lot::Mutex;
 use rear_proto::{
     local::Placement,
     tasks::{Brief, TaskEnd},
@@ -85,10 +86,6 @@ struct Served {
     _task: tokio_util::sync::DropGuard,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Jobs {
     pub fn new(parts: Parts) -> Self {
         Self(Arc::new(Inner { parts, jobs: Mutex::default(), slots: Mutex::default() }))
@@ -100,9 +97,9 @@ impl Jobs {
             JobOrder::Serve { intent, request, worker, brief } => self.serve(intent, request, worker, brief),
             JobOrder::Give { request, connection, plan, interrupts } => {
                 let plan = Assignment { plan, interrupts };
-                lock(&self.0.slots).get(&request).map(|slot| slot.plans.send_replace(Some((connection, plan))));
+                self.0.slots.lock().get(&request).map(|slot| slot.plans.send_replace(Some((connection, plan))));
             }
-            JobOrder::Leave { request } => drop(lock(&self.0.slots).remove(&request)),
+            JobOrder::Leave { request } => drop(self.0.slots.lock().remove(&request)),
             JobOrder::Record { intent, end, node, lines, is_interrupted } => {
                 self.record(intent, end, node, &lines, is_interrupted)
             }
@@ -115,7 +112,7 @@ impl Jobs {
     }
 
     fn job(&self, intent: IntentId) -> Arc<Job> {
-        let mut jobs = lock(&self.0.jobs);
+        let mut jobs = self.0.jobs.lock();
         jobs.retain(|_, job| !job.is_unused());
         let Parts { agent, tasks, stop, floor, .. } = &self.0.parts;
         let start = || {
@@ -141,7 +138,7 @@ impl Jobs {
         let (plans, stop) = (watch::Sender::new(None), self.0.parts.stop.child_token());
         let slot = Slot::new(self.job(intent), request, node, worker.clone(), brief, plans.subscribe());
         self.0.parts.tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(slot.follow())));
-        lock(&self.0.slots).insert(request, Served { intent, workload, worker, plans, _task: stop.drop_guard() });
+        self.0.slots.lock().insert(request, Served { intent, workload, worker, plans, _task: stop.drop_guard() });
     }
 
     fn record(&self, intent: IntentId, end: TaskEnd, node: Option<NodeId>, lines: &[LogLine], is_interrupted: bool) {
@@ -246,7 +243,7 @@ impl Jobs {
         run: Option<u64>,
         from: [u64; 2],
     ) -> BoxFuture<'static, io::Result<Option<LiveOutput>>> {
-        let slots = lock(&self.0.slots);
+        let slots = self.0.slots.lock();
         let worker = slots
             .values()
             .find(|slot| slot.intent == intent && slot.workload == workload)

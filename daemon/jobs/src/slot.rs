@@ -1,17 +1,10 @@
 //! The connection to the worker of one slot: sends the plans, and fetches results and checkpoints. It is opened again after any failure.
 
-use std::{
-    collections::BTreeSet,
-    convert::Infallible,
-    io,
-    path::Path,
-    pin::pin,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeSet, convert::Infallible, io, path::Path, pin::pin, sync::Arc, time::Duration};
 
 use kernel::{Digest, NodeId, RequestId};
 use orchestrator::messages::{SlotNews, Transfer};
+use parking_lot::Mutex;
 use rear_proto::{
     tasks::{Attempt, Brief},
     workload::Cause,
@@ -32,7 +25,6 @@ use crate::{
     calls::{Worker, read, read_bytes},
     checksum,
     job::{Job, News},
-    lock,
     store::Entry,
 };
 
@@ -133,7 +125,7 @@ impl Slot {
             return Err(io::ErrorKind::InvalidData.into());
         };
         let connection = new_id();
-        *lock(&self.running) = progress.running;
+        *self.running.lock() = progress.running;
         self.report(SlotNews::Connected { connection, progress }, None).await;
         // At most the results in the worker's window, and a checkpoint for each, wait in these.
         let ((confirm, confirmed), (want, wanted)) = (mpsc::channel(2 * WINDOW), mpsc::channel(2 * WINDOW));
@@ -172,7 +164,7 @@ impl Slot {
             let wanted = match timeout(self.silence(), read(reader)).await?? {
                 Report::Alive => continue,
                 Report::Progress(progress) => {
-                    *lock(&self.running) = progress.running;
+                    *self.running.lock() = progress.running;
                     self.report(SlotNews::Progress(progress), None).await;
                     continue;
                 }
@@ -204,7 +196,7 @@ impl Slot {
         outcome.details.notes.iter_mut().for_each(|note| note.truncate(note.floor_char_boundary(MAX_NOTES.1)));
         let attempt = outcome.end.attempt;
         if let Some((id, archive)) = outcome.details.checkpoint.take().filter(|(_, archive)| self.fits(*archive)) {
-            lock(&self.running).take_if(|running| *running == attempt);
+            self.running.lock().take_if(|running| *running == attempt);
             let _saving = self.saving.lock().await;
             // If it is damaged, the task resumes from the previous checkpoint.
             self.download_checkpoint(attempt.task, id, archive).await;
@@ -226,14 +218,14 @@ impl Slot {
 
     async fn report_transfer(&self, transfer: Transfer) {
         if let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await {
-            *lock(&self.transfer) = transfer;
+            *self.transfer.lock() = transfer;
             self.job.report(News { request: self.request, news: SlotNews::Transfer(transfer), result: None, permit });
         }
     }
 
     /// Tells the agent that a reported wait is over.
     async fn end_wait(&self) {
-        if *lock(&self.transfer) != Transfer::Advances {
+        if *self.transfer.lock() != Transfer::Advances {
             self.report_transfer(Transfer::Advances).await;
         }
     }
@@ -251,7 +243,7 @@ impl Slot {
 
     async fn wait_for_room(&self, bytes: u64) {
         self.watch(self.job.wait_for_room(bytes), || Transfer::LacksSpace).await;
-        if *lock(&self.transfer) == Transfer::LacksSpace {
+        if *self.transfer.lock() == Transfer::LacksSpace {
             self.end_wait().await;
         }
     }
@@ -313,7 +305,7 @@ impl Slot {
                 }
                 Wanted::Checkpoint { task, id, archive } => {
                     let _saving = self.saving.lock().await;
-                    let runs = lock(&self.running).is_some_and(|running| running.task == task);
+                    let runs = self.running.lock().is_some_and(|running| running.task == task);
                     if runs && self.fits(archive) && self.download_checkpoint(task, id, archive).await {
                         self.report(SlotNews::Checkpoint(task), None).await;
                     }
@@ -334,7 +326,7 @@ impl Slot {
             let checkpoints = self.job.folder.checkpoints();
             // An attempt that returns to this worker needs its checkpoint again.
             restored.retain(|attempt| assignment.plan.tasks.contains(attempt));
-            restored.extend(lock(&self.running).filter(|running| checkpoints.contains(&running.task)));
+            restored.extend(self.running.lock().filter(|running| checkpoints.contains(&running.task)));
             for attempt in assignment.plan.tasks.iter().filter(|attempt| checkpoints.contains(&attempt.task)) {
                 if restored.insert(*attempt)
                     && let Err(error) = self.restore(attempt.task).await

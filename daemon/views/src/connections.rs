@@ -1,12 +1,10 @@
 //! The addresses over which other nodes are connected.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use daemon_schema::Connection;
 use kernel::NodeId;
+use parking_lot::Mutex;
 
 /// The first connection with each peer; cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -14,24 +12,20 @@ pub struct Connections(Arc<Mutex<BTreeMap<NodeId, Connection>>>);
 
 impl Connections {
     pub fn opened(&self, peer: NodeId, connection: Connection) {
-        self.all().insert(peer, connection);
+        self.0.lock().insert(peer, connection);
     }
 
     /// Marks the connection with a peer as a hole through routers.
     pub fn punched(&self, peer: &NodeId) {
-        self.all().entry(*peer).and_modify(|connection| connection.punched = true);
+        self.0.lock().entry(*peer).and_modify(|connection| connection.punched = true);
     }
 
     pub fn closed(&self, peer: &NodeId) {
-        self.all().remove(peer);
+        self.0.lock().remove(peer);
     }
 
     /// Returns the connection with a peer.
     pub fn with(&self, peer: &NodeId) -> Option<Connection> {
-        self.all().get(peer).cloned()
-    }
-
-    fn all(&self) -> MutexGuard<'_, BTreeMap<NodeId, Connection>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().get(peer).cloned()
     }
 }

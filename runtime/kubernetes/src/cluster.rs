@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 
 use driver::pod::Place;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -13,6 +13,7 @@ use k8s_openapi::{ClusterResourceScope, NamespaceResourceScope, Resource};
 use kernel::Resources;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, Error, ResourceExt as _};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};

@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use driver::logs::lock;
 use k8s_openapi::api::core::v1::{EndpointAddress, EndpointPort, EndpointSubset, Endpoints};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams};
@@ -81,7 +80,7 @@ impl Cluster {
 
     /// Removes the Endpoints of earlier versions, which lead to ports of the last run, once there are slices instead.
     pub(super) async fn remove_old_endpoints(self: Arc<Self>, namespace: String) {
-        if !self.writes_slices.load(Ordering::Relaxed) || !lock(&self.without_endpoints).insert(namespace.clone()) {
+        if !self.writes_slices.load(Ordering::Relaxed) || !self.without_endpoints.lock().insert(namespace.clone()) {
             return;
         }
         let old = ListParams::default().labels(&self.selector());

@@ -10,12 +10,11 @@ mod registry;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driver::library::{Library, not_copied};
 use driver::lifecycle::Ended;
-use driver::logs::lock;
 use driver::pod::PodSpec;
 use futures::future::BoxFuture;
 use k8s_openapi::api::apps::v1::{DaemonSet, DaemonSetSpec};
@@ -25,6 +24,7 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use parking_lot::Mutex;
 use rear_proto::library::Reference;
 use rear_proto::{Code, Refusal};
 use tokio::net::{TcpListener, TcpStream};
@@ -115,7 +115,7 @@ impl Images {
     }
 
     fn find(&self, name: &str) -> Option<Arc<Image>> {
-        lock(&self.served).get(name).cloned()
+        self.served.lock().get(name).cloned()
     }
 }
 
@@ -156,7 +156,7 @@ impl PodImages {
             let name = registry::secret_name(&spec.id, reference);
             let full = format!("127.0.0.1:{}/{name}@{}", images.port, image.digest());
             this.names.insert(reference.clone(), full);
-            lock(&images.served).insert(name, Arc::new(image));
+            images.served.lock().insert(name, Arc::new(image));
         }
         Ok(this)
     }
@@ -177,7 +177,7 @@ impl PodImages {
 impl Drop for PodImages {
     fn drop(&mut self) {
         let Some(images) = &self.images else { return };
-        let mut served = lock(&images.served);
+        let mut served = images.served.lock();
         for name in self.names.values().filter_map(|full| full.split(['/', '@']).nth(1)) {
             served.remove(name);
         }

@@ -65,14 +65,14 @@ mod watching;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use driver::data::{BackendError, ContainerFiles, DataOptions, DataReport, Deletion, Halted, Lifetimes, PodOptions};
 use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Lifecycle, Registry, Reports, stop_all};
-use driver::logs::{Clock, LogChunk, Logs, lock};
+use driver::logs::{Clock, LogChunk, Logs};
 use driver::network::Network;
 use driver::pod::PodSpec;
 use driver::pod_data::PodData;
@@ -82,6 +82,7 @@ use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kernel::{Quantity, Resources};
 use kube::api::DeleteParams;
+use parking_lot::Mutex;
 use rear_proto::pod::{Bundle, PodAnswer, PodCall, PodReport, Volume};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -286,13 +287,13 @@ impl Kubernetes {
     pub fn hold(&self, mut placeholders: Vec<Placeholder>) -> BoxFuture<'_, Result<(), ClusterError>> {
         Box::pin(async move {
             let live: BTreeSet<_> = placeholders.iter().map(|placeholder| placeholder.contract.clone()).collect();
-            let before = std::mem::replace(&mut *lock(&self.contracts), live.clone());
+            let before = std::mem::replace(&mut *self.contracts.lock(), live.clone());
             let workloads_of = |contract: &str| self.workloads.select(|id, _| contract_of(id) == contract);
             let mut failure = None;
             for ended in before.difference(&live).filter(|contract| workloads_of(contract).is_empty()) {
                 if let Err(error) = self.cluster.remove_contract(&self.cluster.namespace_of(ended)).await {
                     // The next call finds it again.
-                    lock(&self.contracts).insert(ended.clone());
+                    self.contracts.lock().insert(ended.clone());
                     failure = Some(error);
                 }
             }
@@ -473,7 +474,7 @@ impl Driver for Kubernetes {
             workloads.remove(&id);
             let (namespace, cluster) = (&workload.key.0, &workload.cluster);
             let is_last = workloads.select(|_, other| other.key.0 == *namespace).is_empty();
-            let has_ended = !lock(&contracts).contains(contract_of(&id));
+            let has_ended = !contracts.lock().contains(contract_of(&id));
             changes.send_modify(|count| *count += 1);
             if is_last
                 && has_ended
@@ -619,6 +620,6 @@ impl Driver for Kubernetes {
         self.tasks.close();
         self.tasks.wait().await;
         // They refer to the cluster.
-        lock(&self.cluster.name_services).clear();
+        self.cluster.name_services.lock().clear();
     }
 }

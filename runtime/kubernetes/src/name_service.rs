@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driver::links::{Target, carry, serve};
-use driver::logs::lock;
 use driver::network::{NamedPort, Network};
 use k8s_openapi::api::core::v1::{EndpointPort, Pod, Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Error;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
@@ -86,7 +86,7 @@ impl Membership {
     pub(super) fn leave(self) {
         let service = Arc::clone(&self.service);
         drop(self);
-        let clients = lock(&service.clients.0);
+        let clients = service.clients.0.lock();
         // Only a client locks the state.
         if clients.is_empty()
             && let Ok(mut state) = service.state.try_lock()
@@ -98,7 +98,7 @@ impl Membership {
 
 impl Drop for Membership {
     fn drop(&mut self) {
-        lock(&self.service.clients.0).remove(&self.id);
+        self.service.clients.0.lock().remove(&self.id);
     }
 }
 
@@ -106,7 +106,7 @@ impl Clients {
     /// Returns the pod that has opened a connection, by its address or that of its machine. All of them may open the name.
     async fn find(&self, from: IpAddr) -> Option<(String, Client)> {
         let find = || {
-            let all = lock(&self.0);
+            let all = self.0.lock();
             let has = |client: &Client, is_pod: bool| {
                 let pod = client.pod.borrow();
                 let status = pod.as_ref().and_then(|pod| pod.status.as_ref());
@@ -140,7 +140,7 @@ impl NameService {
 
     /// Lets a pod open the name.
     pub(super) fn join(self: &Arc<Self>, id: &str, client: Client) -> Membership {
-        lock(&self.clients.0).insert(id.to_owned(), client);
+        self.clients.0.lock().insert(id.to_owned(), client);
         Membership { service: Arc::clone(self), id: id.to_owned() }
     }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use driver::logs::lock;
 use driver::pod::{LEAST_DISK, Place, contract_disk_bytes};
 use k8s_openapi::api::core::v1::{
     Container, LimitRange, LimitRangeItem, LimitRangeSpec, Namespace, PodSpec, ResourceQuota, ResourceQuotaSpec,
@@ -160,8 +159,8 @@ impl Cluster {
 
     /// Removes a namespace with everything in it; the cluster does so in its own time.
     pub(super) async fn remove_namespace(&self, name: &str) -> Result<(), Error> {
-        lock(&self.without_endpoints).remove(name);
-        lock(&self.name_services).remove(name);
+        self.without_endpoints.lock().remove(name);
+        self.name_services.lock().remove(name);
         let all: Api<Namespace> = Api::all(self.client.clone());
         unless_missing(all.delete(name, &DeleteParams::background()).await.map(drop)).map(drop)
     }

@@ -21,11 +21,11 @@ mod program;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driver::dns::MAX_QUERY;
-use driver::logs::lock;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, UdpSocket};
 use tokio::sync::{oneshot, watch};
@@ -136,7 +136,7 @@ impl Relay {
 
     /// Returns the address of the pod that has opened a connection; `peer` is the address that this node sees.
     pub(super) fn origin(&self, peer: &SocketAddr) -> IpAddr {
-        lock(&self.origins).get(peer).copied().unwrap_or(peer.ip())
+        self.origins.lock().get(peer).copied().unwrap_or(peer.ip())
     }
 
     /// Passes a pod's connection or DNS query to the local port.
@@ -170,7 +170,7 @@ impl Relay {
 
     /// Records the address of the pod whose connection arrives from `end`. Dropping the guard removes the record.
     fn record_origin(&self, end: SocketAddr, from: IpAddr) -> impl Drop {
-        lock(&self.origins).insert(end, from);
+        self.origins.lock().insert(end, from);
         OriginRecord { origins: &self.origins, end }
     }
 }
@@ -183,7 +183,7 @@ struct OriginRecord<'a> {
 
 impl Drop for OriginRecord<'_> {
     fn drop(&mut self) {
-        lock(self.origins).remove(&self.end);
+        self.origins.lock().remove(&self.end);
     }
 }
 

@@ -1,14 +1,14 @@
 //! This node's pods in the cluster, as the API server reports them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use driver::logs::lock;
 use futures::TryStreamExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Client, ResourceExt as _};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// Namespace and name of a pod.
@@ -28,22 +28,22 @@ pub(super) struct Pods(Mutex<BTreeMap<Key, Seen>>);
 impl Pods {
     /// Returns the states of a pod, from now on; `None` while it doesn't exist, or isn't known yet.
     pub(super) fn follow(&self, key: &Key) -> watch::Receiver<Option<Arc<Pod>>> {
-        lock(&self.0).entry(key.clone()).or_default().subscribe()
+        self.0.lock().entry(key.clone()).or_default().subscribe()
     }
 
     /// Returns the most bytes that each pod of a namespace may write.
     pub(super) fn disk_limits(&self, namespace: &str) -> Vec<u64> {
         let of = |(_, seen): (&Key, &Seen)| seen.borrow().as_deref().and_then(disk_limit);
-        lock(&self.0).iter().filter(|(key, _)| key.0 == namespace).filter_map(of).collect()
+        self.0.lock().iter().filter(|(key, _)| key.0 == namespace).filter_map(of).collect()
     }
 
     /// Forgets a pod that nobody follows any more.
     pub(super) fn forget(&self, key: &Key) {
-        lock(&self.0).remove(key);
+        self.0.lock().remove(key);
     }
 
     pub(super) fn set(&self, key: &Key, pod: Option<Pod>) {
-        let mut seen = lock(&self.0);
+        let mut seen = self.0.lock();
         match pod {
             Some(pod) => drop(seen.entry(key.clone()).or_default().send_replace(Some(Arc::new(pod)))),
             None => {
@@ -56,7 +56,7 @@ impl Pods {
 
     /// Records a pod that this node has just created, unless the watch was faster: its state may be a later one.
     pub(super) fn add(&self, key: &Key, pod: Pod) {
-        lock(&self.0).entry(key.clone()).or_default().send_if_modified(|known| {
+        self.0.lock().entry(key.clone()).or_default().send_if_modified(|known| {
             let is_new = known.as_ref().is_none_or(|known| known.uid() != pod.uid());
             if is_new {
                 *known = Some(Arc::new(pod));
@@ -79,7 +79,7 @@ impl Pods {
                     listed.push(key);
                 }
                 Ok(Some(Event::InitDone)) => {
-                    let missing: Vec<_> = lock(&self.0).keys().filter(|key| !listed.contains(key)).cloned().collect();
+                    let missing: Vec<_> = self.0.lock().keys().filter(|key| !listed.contains(key)).cloned().collect();
                     missing.iter().for_each(|key| self.set(key, None));
                 }
                 Ok(Some(Event::Apply(pod))) => self.set(&key_of(&pod), Some(pod)),

@@ -4,15 +4,7 @@ mod logs;
 mod sessions;
 mod watches;
 
-use std::{
-    convert::Infallible,
-    error::Error,
-    future::pending,
-    io,
-    ops::Deref,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{convert::Infallible, error::Error, future::pending, io, ops::Deref, sync::Arc, time::Duration};
 
 use http_body_util::{BodyExt as _, Full, combinators::UnsyncBoxBody};
 use hyper::{
@@ -24,6 +16,7 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use kube::{Client, client};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -118,12 +111,12 @@ impl ApiServer {
 
     /// Plans the faults of all later calls.
     pub fn fail(&self, faults: impl FnMut(&str) -> Option<Fault> + Send + 'static) {
-        *self.faults.lock().unwrap() = Box::new(faults);
+        *self.faults.lock() = Box::new(faults);
     }
 
     /// Lets reviews of the client's own rights deny one, such as `patch nodes/status`.
     pub fn deny(&self, right: &str) {
-        self.denied.lock().unwrap().push(right.to_owned());
+        self.denied.lock().push(right.to_owned());
     }
 
     /// Returns all calls with their parameters, such as `GET /api/v1/pods?limit=1`, and later ones.
@@ -167,7 +160,7 @@ impl ApiServer {
         let (method, path) = (head.method.clone(), head.uri.path().to_owned());
         let kind = head.headers.get(CONTENT_TYPE).map(|it| it.to_str().unwrap().to_owned()).unwrap_or_default();
         self.calls.send_modify(|calls| calls.push(format!("{method} {}", head.uri)));
-        let fault = self.faults.lock().unwrap()(&format!("{method} {path}"));
+        let fault = self.faults.lock()(&format!("{method} {path}"));
         match fault {
             Some(Fault::Refused(status)) => return Ok(refusal(status.into())),
             Some(Fault::Explained(status, message)) => return Ok(refusal(Refusal(status, message.to_owned()))),
@@ -272,7 +265,7 @@ impl ApiServer {
         }
         let part = |name: &str| spec["resourceAttributes"][name].as_str().unwrap_or_default();
         let right = format!("{} {}/{}", part("verb"), part("resource"), part("subresource"));
-        let is_denied = self.denied.lock().unwrap().iter().any(|denied| denied == right.trim_end_matches('/'));
+        let is_denied = self.denied.lock().iter().any(|denied| denied == right.trim_end_matches('/'));
         json!({"allowed": !is_denied})
     }
 }

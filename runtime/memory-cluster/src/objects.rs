@@ -1,11 +1,9 @@
 //! The objects of an API server in memory, with the rules for their changes on which tests rely.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -53,10 +51,6 @@ impl Objects {
         Self { state: Mutex::default(), changes: watch::Sender::new(0), clock }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn now(&self) -> Timestamp {
         timestamp((self.clock)())
     }
@@ -68,16 +62,16 @@ impl Objects {
 
     /// Returns the number of changes so far, which is the version of a list.
     pub(crate) fn version(&self) -> usize {
-        self.lock().history.len()
+        self.state.lock().history.len()
     }
 
     pub(crate) fn change(&self, number: usize) -> Option<Change> {
-        self.lock().history.get(number).cloned()
+        self.state.lock().history.get(number).cloned()
     }
 
     /// Returns an object.
     pub fn find(&self, path: &str) -> Option<Value> {
-        self.lock().objects.get(path).cloned()
+        self.state.lock().objects.get(path).cloned()
     }
 
     /// Returns the objects of a collection, such as `/api/v1/pods`.
@@ -87,17 +81,17 @@ impl Objects {
 
     /// Returns the paths of the objects of a collection.
     pub fn paths(&self, collection: &str) -> Vec<String> {
-        self.lock().objects.keys().filter(|path| is_in(path, collection)).cloned().collect()
+        self.state.lock().objects.keys().filter(|path| is_in(path, collection)).cloned().collect()
     }
 
     /// Returns all objects with their paths.
     pub fn all(&self) -> BTreeMap<String, Value> {
-        self.lock().objects.clone()
+        self.state.lock().objects.clone()
     }
 
     /// Returns all versions of an object, the first one first.
     pub fn versions(&self, path: &str) -> Vec<Value> {
-        let state = self.lock();
+        let state = self.state.lock();
         state.history.iter().filter(|change| change.path == path).filter_map(|change| change.after.clone()).collect()
     }
 
@@ -151,7 +145,7 @@ impl Objects {
 
     /// Records the fields that a manager applies to an object. Returns those of its last time.
     pub(crate) fn record_applied(&self, object: &Value, manager: &str, fields: Value) -> Option<Value> {
-        self.lock().applied.insert((object["metadata"]["uid"].to_string(), manager.to_owned()), fields)
+        self.state.lock().applied.insert((object["metadata"]["uid"].to_string(), manager.to_owned()), fields)
     }
 
     /// Applies the fields of a manager to an object that exists, as server-side apply does with `force`. Lists are atomic.
@@ -190,7 +184,7 @@ impl Objects {
 
     /// Stores a version of an object, or removes it once nothing keeps it any more.
     fn store(&self, path: &str, mut object: Value) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let before = state.objects.get(path).cloned();
         if before.as_ref() == Some(&object) {
             return;

@@ -12,11 +12,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use driver::logs::lock;
 use driver::spec::Digest;
+use parking_lot::Mutex;
 
 use self::index::{Index, Module, Owner};
 
@@ -104,6 +104,9 @@ pub struct Cache {
     writing: Mutex<()>,
 }
 
+// Unwind safety is part of the public API, and parking_lot's locks don't provide it.
+impl std::panic::RefUnwindSafe for Cache {}
+
 /// Prevents the eviction of a module until dropped.
 pub struct InUse {
     cache: Arc<Cache>,
@@ -112,7 +115,7 @@ pub struct InUse {
 
 impl Drop for InUse {
     fn drop(&mut self) {
-        lock(&self.cache.index).release(self.digest);
+        self.cache.index.lock().release(self.digest);
     }
 }
 
@@ -158,10 +161,10 @@ impl Cache {
     /// Returns the module's bytes after checking them.
     pub fn get(&self, digest: Digest) -> Result<Vec<u8>, CacheError> {
         // Prevents the eviction during the read.
-        lock(&self.index).touch(digest).ok_or(CacheError::Unknown(digest))?.users += 1;
+        self.index.lock().touch(digest).ok_or(CacheError::Unknown(digest))?.users += 1;
         let path = self.path(digest);
         let read = fs::read(&path);
-        lock(&self.index).release(digest);
+        self.index.lock().release(digest);
         match read {
             Ok(bytes) if Digest::of(&bytes) == digest => Ok(bytes),
             Ok(_) => {
@@ -179,22 +182,22 @@ impl Cache {
 
     /// Returns whether the index lists the module, without checking the file.
     pub fn contains(&self, digest: Digest) -> bool {
-        lock(&self.index).modules.contains_key(&digest)
+        self.index.lock().modules.contains_key(&digest)
     }
 
     /// Marks the module as used until the returned guard is dropped; `None` if the cache doesn't have it.
     pub fn hold(self: &Arc<Self>, digest: Digest) -> Option<InUse> {
-        lock(&self.index).touch(digest)?.users += 1;
+        self.index.lock().touch(digest)?.users += 1;
         Some(InUse { cache: Arc::clone(self), digest })
     }
 
     /// Returns whether any guard holds the module.
     pub(crate) fn is_used(&self, digest: Digest) -> bool {
-        lock(&self.index).modules.get(&digest).is_some_and(|module| module.users > 0)
+        self.index.lock().modules.get(&digest).is_some_and(|module| module.users > 0)
     }
 
     pub(crate) fn size(&self, digest: Digest) -> Option<u64> {
-        lock(&self.index).modules.get(&digest).map(|module| module.size)
+        self.index.lock().modules.get(&digest).map(|module| module.size)
     }
 
     /// Returns the bytes of modules that one customer may use, so that others still find space.
@@ -204,7 +207,7 @@ impl Cache {
 
     /// Returns the total size of all modules, in bytes.
     pub fn total_bytes(&self) -> u64 {
-        lock(&self.index).total
+        self.index.lock().total
     }
 
     fn fits(&self, bytes: &[u8]) -> Result<(), CacheError> {
@@ -213,8 +216,8 @@ impl Cache {
     }
 
     fn store(&self, digest: Digest, bytes: &[u8], owner: Owner) -> Result<(), CacheError> {
-        let _writing = lock(&self.writing);
-        let known = lock(&self.index).touch(digest).map(|module| module.owner);
+        let _writing = self.writing.lock();
+        let known = self.index.lock().touch(digest).map(|module| module.owner);
         if known.is_none() {
             self.make_room(bytes.len() as u64, owner)?;
             self.write(digest, bytes)?;
@@ -232,7 +235,7 @@ impl Cache {
             let _ = fs::remove_file(&temporary);
             CacheError::Disk { path: temporary, source }
         })?;
-        let mut index = lock(&self.index);
+        let mut index = self.index.lock();
         let (size, last_use) = (bytes.len() as u64, index.uses);
         index.insert(digest, Module { size, last_use, users: 0, owner: Owner::Customer });
         Ok(())
@@ -244,7 +247,7 @@ impl Cache {
             let path = self.path(digest).with_extension(OWNER_MARKER);
             fs::File::create(&path).map_err(|source| CacheError::Disk { path, source })?;
         }
-        if let Some(module) = lock(&self.index).modules.get_mut(&digest) {
+        if let Some(module) = self.index.lock().modules.get_mut(&digest) {
             module.owner = owner;
         }
         Ok(())
@@ -254,7 +257,7 @@ impl Cache {
     fn make_room(&self, size: u64, owner: Owner) -> Result<(), CacheError> {
         loop {
             let (evicted, module) = {
-                let mut index = lock(&self.index);
+                let mut index = self.index.lock();
                 if index.total + size <= self.limits.total_bytes {
                     return Ok(());
                 }
@@ -264,7 +267,7 @@ impl Cache {
                 (evicted, module)
             };
             if let Err(error) = self.remove_files(evicted) {
-                lock(&self.index).insert(evicted, module);
+                self.index.lock().insert(evicted, module);
                 return Err(error);
             }
             tracing::debug!(digest = %evicted, "evicted a module");
@@ -273,12 +276,12 @@ impl Cache {
 
     /// Drops a module whose file is missing or damaged, with its marker: a customer may store the same module later.
     fn discard(&self, digest: Digest) -> Result<(), CacheError> {
-        let _writing = lock(&self.writing);
+        let _writing = self.writing.lock();
         // Another caller may have stored it again since this one read the file.
         if fs::read(self.path(digest)).is_ok_and(|bytes| Digest::of(&bytes) == digest) {
             return Ok(());
         }
-        lock(&self.index).remove(digest);
+        self.index.lock().remove(digest);
         self.remove_files(digest)
     }
 

@@ -7,11 +7,11 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use driver::{clock::now, logs::lock};
+use driver::clock::now;
+use parking_lot::Mutex;
 
 /// How much unused share a workload can save for running at full speed: short enough that bursts don't disturb others,
 /// long enough to serve a page without a pause.
@@ -39,7 +39,7 @@ impl Account {
 
     /// Charges `cost` to the account, even into debt.
     pub(crate) fn charge(&self, now: Instant, cost: Duration) {
-        let mut balance = lock(&self.balance);
+        let mut balance = self.balance.lock();
         self.fill(&mut balance, now);
         balance.nanos -= nanos(cost);
         balance.used += cost;
@@ -47,7 +47,7 @@ impl Account {
 
     /// Returns the time until the account is out of debt; `None` if it already is.
     pub(crate) fn wait(&self, now: Instant) -> Option<Duration> {
-        let mut balance = lock(&self.balance);
+        let mut balance = self.balance.lock();
         self.fill(&mut balance, now);
         if balance.nanos >= 0 {
             return None;
@@ -59,7 +59,7 @@ impl Account {
 
     /// Returns the processor time used since the start.
     pub(crate) fn used(&self) -> Duration {
-        lock(&self.balance).used
+        self.balance.lock().used
     }
 
     fn fill(&self, balance: &mut Balance, now: Instant) {

@@ -3,11 +3,11 @@
 //! All replicas of a component use one file and one copy of its code, so each counts once for a customer.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use driver::logs::lock;
 use driver::spec::{Digest, Spec};
+use parking_lot::Mutex;
 
 use crate::mib;
 
@@ -73,7 +73,7 @@ impl Shares {
     /// Counts a workload whose module has `module_bytes`.
     pub(crate) fn admit(self: &Arc<Self>, customer: &str, spec: &Spec, module_bytes: u64) -> Result<Part, OverShare> {
         let (digest, memory) = (spec.component, u128::from(spec.limits.memory_bytes));
-        let mut customers = lock(&self.customers);
+        let mut customers = self.customers.lock();
         let total = customers.get(customer).map_or(0, |share| share.others(digest, |used| used.module_bytes));
         // A module from before the limit was lowered may still run alone.
         if total > 0 && total + module_bytes > self.module_bytes {
@@ -95,7 +95,7 @@ impl Share {
 impl Part {
     /// Counts the workload's compiled code.
     pub(crate) fn admit_code(&self, bytes: u64) -> Result<(), OverShare> {
-        let mut customers = lock(&self.shares.customers);
+        let mut customers = self.shares.customers.lock();
         let Some(share) = customers.get_mut(&self.customer) else { return Ok(()) };
         let total = share.others(self.digest, |used| used.code_bytes).saturating_add(bytes);
         let limit = u64::try_from(share.memory).unwrap_or(u64::MAX).saturating_add(CODE_ALLOWANCE);
@@ -110,7 +110,7 @@ impl Part {
 
 impl Drop for Part {
     fn drop(&mut self) {
-        let mut customers = lock(&self.shares.customers);
+        let mut customers = self.shares.customers.lock();
         let Some(share) = customers.get_mut(&self.customer) else { return };
         share.memory -= self.memory;
         share.components.entry(self.digest).and_modify(|used| used.workloads -= 1);
@@ -148,7 +148,7 @@ mod tests {
         assert!(shares.admit("ben", &spec(2, 1), 60).is_ok());
         drop(replicas);
         assert!(shares.admit("ada", &spec(2, 1), 60).is_ok());
-        assert!(lock(&shares.customers).is_empty());
+        assert!(shares.customers.lock().is_empty());
     }
 
     #[test]

@@ -3,13 +3,14 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use driver::library::Folders;
-use driver::logs::{Lines, LogStream, Logs, lock};
+use driver::logs::{Lines, LogStream, Logs};
 use driver::spec::Spec;
+use parking_lot::Mutex;
 use wasmtime::{Engine, Store};
 use wasmtime_wasi::cli::{IsTerminal, StdoutStream};
 use wasmtime_wasi::p2::{OutputStream, Pollable, StreamResult};
@@ -145,7 +146,7 @@ impl Pollable for Output {
 
 impl OutputStream for Output {
     fn write(&mut self, bytes: Bytes) -> StreamResult<()> {
-        lock(&self.0).write(&bytes);
+        self.0.lock().write(&bytes);
         Ok(())
     }
 

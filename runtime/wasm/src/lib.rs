@@ -34,7 +34,7 @@ use driver::clock::now;
 use driver::data::{BackendError, ContainerFiles, Halted};
 use driver::library::{Library, NoLibrary};
 use driver::lifecycle::{Backoff, Registry, Reports, stop_all};
-use driver::logs::{Clock, LogChunk, Logs, lock};
+use driver::logs::{Clock, LogChunk, Logs};
 use driver::network::{Isolated, Network};
 use driver::spec::Spec;
 use driver::tls::TlsClient;
@@ -307,7 +307,7 @@ impl Driver for Wasm {
             return Err(ConnectError::UnknownPort { id: id.into(), port });
         }
         // Hold the lock while opening the stream, so that a service taken out for closing knows all its connections.
-        let service = lock(&workload.service);
+        let service = workload.service.lock();
         let service = service.as_ref().ok_or_else(|| ConnectError::NotServing(id.into()))?;
         let stream = service.connect().ok_or_else(|| ConnectError::Busy(id.into()))?;
         Ok(Box::new(stream))

@@ -6,15 +6,15 @@
 //!    └─ BackingOff                                  stop, from any state ─► Stopped
 //! ```
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use driver::clock::now;
 use driver::library::{self, Library};
 use driver::lifecycle::{Backoff, Ended, Lifecycle, Reports, Restarts, backing_off};
-use driver::logs::lock;
 use driver::spec::Restart;
 use driver::{Cause, Reason, Status};
+use parking_lot::Mutex;
 use wasmtime_wasi::I32Exit;
 use wasmtime_wasi::p2::bindings::CommandPre;
 
@@ -119,7 +119,7 @@ impl WorkloadTask {
         match program {
             Program::Service(program) => {
                 match Service::open(Arc::clone(&self.workload.setup), program, Arc::clone(&self.ticker)).await {
-                    Ok(service) => *lock(&self.workload.service) = Some(service),
+                    Ok(service) => *self.workload.service.lock() = Some(service),
                     Err(reason) => return Status::Failed { reason: Reason::new(Cause::NotStarted, reason) },
                 }
                 self.report(Status::Running).await;
@@ -203,7 +203,7 @@ impl WorkloadTask {
     /// Closes the service, if there is one: immediately, or after the grace period of a stop. The period may become
     /// shorter while this waits.
     async fn close_service(&self) {
-        let Some(service) = lock(&self.workload.service).take() else { return };
+        let Some(service) = self.workload.service.lock().take() else { return };
         let mut order = self.workload.lifecycle.stop_order();
         loop {
             let grace = order.borrow_and_update().unwrap_or_default();

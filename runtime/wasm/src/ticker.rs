@@ -1,10 +1,10 @@
 //! Advances the engine's epoch while guests run, so that each yields after a time slice.
 
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use driver::logs::lock;
+use parking_lot::{Condvar, Mutex};
 use wasmtime::Engine;
 
 /// Longest time that a guest keeps a worker thread: too short for people and keepalives to notice, but much longer than
@@ -40,7 +40,7 @@ impl Ticker {
     }
 
     pub(crate) fn ticking(&self) -> TickerGuard {
-        lock(&self.shared.state).guests += 1;
+        self.shared.state.lock().guests += 1;
         self.shared.changed.notify_one();
         TickerGuard(Arc::clone(&self.shared))
     }
@@ -48,13 +48,13 @@ impl Ticker {
 
 impl Drop for TickerGuard {
     fn drop(&mut self) {
-        lock(&self.0.state).guests -= 1;
+        self.0.state.lock().guests -= 1;
     }
 }
 
 impl Drop for Ticker {
     fn drop(&mut self) {
-        lock(&self.shared.state).over = true;
+        self.shared.state.lock().over = true;
         self.shared.changed.notify_one();
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
@@ -66,7 +66,8 @@ fn run(engine: &Engine, shared: &Shared) {
     loop {
         {
             let idle = |state: &mut State| state.guests == 0 && !state.over;
-            let state = shared.changed.wait_while(lock(&shared.state), idle).unwrap_or_else(PoisonError::into_inner);
+            let mut state = shared.state.lock();
+            shared.changed.wait_while(&mut state, idle);
             if state.over {
                 return;
             }

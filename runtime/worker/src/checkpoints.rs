@@ -118,10 +118,10 @@ fn list(folder: &Path) -> Listing {
 /// Packs each new state of the folder, once the customer has the one before.
 pub(crate) fn watch(shared: &Shared) {
     let (folder, mut history) = (shared.path("checkpoint"), History::default());
-    while !shared.lock().has_ended {
+    while !shared.state.lock().has_ended {
         thread::sleep(INTERVAL);
         let is_wanted = |it: &Running| it.is_saving && it.checkpoint.is_none();
-        let Some(running) = shared.lock().running.filter(is_wanted) else { continue };
+        let Some(running) = shared.state.lock().running.filter(is_wanted) else { continue };
         if history.run != running.run {
             history = History { run: running.run, ..History::default() };
         }
@@ -152,7 +152,7 @@ fn copy(
     logs: &BTreeSet<PathBuf>,
     open: &BTreeSet<PathBuf>,
 ) -> io::Result<(File, Packed)> {
-    let (folder, work) = (shared.path("checkpoint"), shared.lock().folder.clone());
+    let (folder, work) = (shared.path("checkpoint"), shared.state.lock().folder.clone());
     let mut items =
         items(shared, &history.seen, work.as_deref(), &work.as_ref().map(|it| it.written(false)).unwrap_or_default())?;
     let is_output = |item: &Item| !item.path.starts_with(&folder);
@@ -185,7 +185,7 @@ pub(crate) fn last(
     written: &Written,
 ) -> io::Result<Option<(u64, Packed)>> {
     let (folder, id) = (shared.path("checkpoint"), messages::new_id());
-    let (listing, (packed, logs)) = (list(&folder), shared.lock().saved.clone());
+    let (listing, (packed, logs)) = (list(&folder), shared.state.lock().saved.clone());
     for (name, stamp) in &listing {
         let path = folder.join(name);
         if cut.killed.contains(&path) && !logs.contains(&path)

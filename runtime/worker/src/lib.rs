@@ -122,7 +122,7 @@ pub fn run(command: Vec<String>) -> io::Result<()> {
         signals::listen(&shared)?;
     }
     work(&shared, listener)?;
-    if shared.lock().is_leaving { signals::exit() } else { Ok(()) }
+    if shared.state.lock().is_leaving { signals::exit() } else { Ok(()) }
 }
 
 /// Runs a worker that accepts its customer at `listener`.

@@ -30,7 +30,7 @@ pub(crate) fn deletions(
     written: &Written,
 ) -> io::Result<Option<Item>> {
     let deleted = folder.map(Folder::deleted).unwrap_or_default();
-    let mut state = shared.lock();
+    let mut state = shared.state.lock();
     let deletions = state.deletions.get_or_insert_with(|| Deletions::at_first_checkpoint(saved, &deleted));
     deletions.update(saved, &deleted, !written.files.is_empty());
     if deletions.is_empty() {
@@ -55,7 +55,7 @@ pub(crate) fn name_of(output: &Path, original: Option<&Stamp>) -> PathBuf {
 /// Unpacks the checkpoint that the customer has sent for a task, and returns a note for its result. Input files that a retry
 /// has changed win over those of the checkpoint.
 pub(crate) fn restore(shared: &Shared, task: u32, folder: Option<&Folder>) -> io::Result<Option<String>> {
-    shared.lock().deletions = None;
+    shared.state.lock().deletions = None;
     let Ok(archive) = File::open(shared.restored(task)) else { return Ok(None) };
     let saved = shared.path("checkpoint");
     let work = shared.path("work");
@@ -80,7 +80,7 @@ pub(crate) fn restore(shared: &Shared, task: u32, folder: Option<&Folder>) -> io
             "{note}, including those it had deleted or moved ({names}): check that it didn't process them twice"
         );
     }
-    shared.lock().deletions = Some(deletions);
+    shared.state.lock().deletions = Some(deletions);
     let put_back = |from: PathBuf, to: &Path| from.symlink_metadata().map_or(Ok(()), |_| folder::merge(&from, to));
     for (name, stamp) in folder.into_iter().flat_map(|it| &it.unpacked).filter(|(_, stamp)| stamp.modified.is_some()) {
         let _ = fs::remove_file(saved.join(name_of(name, None)));
@@ -90,6 +90,6 @@ pub(crate) fn restore(shared: &Shared, task: u32, folder: Option<&Folder>) -> io
     if saved.join(EDITS).exists() {
         folder::remove(&saved.join(EDITS))?;
     }
-    folder::list(&saved, Path::new(""), &|_| false, &mut shared.lock().saved.0);
+    folder::list(&saved, Path::new(""), &|_| false, &mut shared.state.lock().saved.0);
     Ok(Some(note))
 }

@@ -89,7 +89,7 @@ pub(crate) fn run(shared: &Shared) -> io::Result<()> {
 fn next(shared: &Shared) -> Option<(Running, Brief)> {
     let mut busy_at = clock::now();
     loop {
-        let mut state = shared.lock();
+        let mut state = shared.state.lock();
         if let Some(attempt) = state.next() {
             let running = Running { attempt, run: messages::new_id(), halt: None, is_saving: false, checkpoint: None };
             state.running = Some(running);
@@ -106,7 +106,7 @@ fn next(shared: &Shared) -> Option<(Running, Brief)> {
             return None;
         }
         let pause = heartbeat(state.lease()) / 2;
-        drop(shared.wait(state, pause));
+        shared.wait(&mut state, pause);
     }
 }
 
@@ -123,7 +123,7 @@ impl Runner<'_> {
         let end = TaskEnd { attempt, failure: ended.failure, duration: Span::from_std(clock::now() - began) };
         let folder = self.folder.as_ref().filter(|_| is_prepared);
         let written = folder.map(|folder| folder.collect(self.baseline.is_some())).unwrap_or_default();
-        let is_wanted = shared.lock().attempt().is_some();
+        let is_wanted = shared.state.lock().attempt().is_some();
         let outcome = is_wanted.then(|| {
             let (details, value) = (self.details(&ended, &written)?, task.value());
             let outcome = Outcome { run, end, started, value, archive: None, details };
@@ -207,7 +207,7 @@ impl Runner<'_> {
         ];
         invocation.variables.extend(variables.map(|(name, value)| (name.to_owned(), value)));
         let mark = |is_saving| {
-            let mut state = self.shared.lock();
+            let mut state = self.shared.state.lock();
             state.running.iter_mut().for_each(|it| it.is_saving = is_saving);
             state.folder = self.folder.clone().filter(|_| is_saving);
         };
@@ -219,7 +219,7 @@ impl Runner<'_> {
 
     /// Saves what is needed to salvage the result of the running task.
     fn record(&self, folder: Option<&Folder>) {
-        let Some(Running { attempt, run, .. }) = self.shared.lock().running else { return };
+        let Some(Running { attempt, run, .. }) = self.shared.state.lock().running else { return };
         let unfinished = Unfinished {
             attempt,
             run,
@@ -242,7 +242,7 @@ impl Runner<'_> {
             output: &shared.path("output"),
             time: self.brief.time.map(|time| if is_setup { time.max(SETUP_TIME) } else { time }.to_std()),
             // The next task needs the setup, too.
-            halt: &|| shared.lock().running?.halt.filter(|halt| !is_setup || *halt != Halt::Cancel),
+            halt: &|| shared.state.lock().running?.halt.filter(|halt| !is_setup || *halt != Halt::Cancel),
             keeps_children: is_setup,
             owns_daemons: !shared.settings.shares_folder,
         };
@@ -252,7 +252,7 @@ impl Runner<'_> {
 
     /// Returns the details of a result, and packs the checkpoint of a task that was stopped.
     fn details(&self, ended: &Ended, written: &Written) -> io::Result<Details> {
-        let is_fetched = self.shared.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
+        let is_fetched = self.shared.state.lock().customer_version > 0 && ended.failure != Some(Cause::DiskLimit);
         let last = ended
             .cut
             .as_ref()

@@ -68,7 +68,7 @@ fn serve(shared: &Shared, mut stream: TcpStream) -> io::Result<()> {
 /// Sends a result or a checkpoint, from an offset on.
 fn send(shared: &Shared, stream: &mut TcpStream, id: u64, mut from: u64) -> io::Result<()> {
     let checkpoint = {
-        let state = shared.lock();
+        let state = shared.state.lock();
         state.running.and_then(|running| running.checkpoint).filter(|it| it.0 == id).and(state.checkpoint.clone())
     };
     let Some(file) = checkpoint else { return shared.parcel(id).send(from, stream) };
@@ -105,7 +105,7 @@ fn receive(shared: &Shared, stream: &TcpStream, connection: u64) -> io::Result<(
     let mut stream = BufReader::new(stream);
     loop {
         let order = messages::read(&mut stream)?;
-        if shared.lock().connection != connection {
+        if shared.state.lock().connection != connection {
             return Ok(());
         }
         match order {
@@ -118,7 +118,7 @@ fn receive(shared: &Shared, stream: &TcpStream, connection: u64) -> io::Result<(
 
 fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Duration) -> io::Result<()> {
     let mut stream = BufWriter::new(stream);
-    let (mut progress, mut checkpoint) = (shared.lock().progress(), None);
+    let (mut progress, mut checkpoint) = (shared.state.lock().progress(), None);
     let mut reports = vec![Report::Progress(progress.clone())];
     loop {
         for report in reports.drain(..) {
@@ -135,7 +135,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
         stream.flush()?;
         let sent = clock::now();
         thread::sleep(REPORT_INTERVAL);
-        let mut state = shared.lock();
+        let mut state = shared.state.lock();
         while reports.is_empty() {
             if state.connection != connection || state.alone_since.is_some() {
                 return Ok(());
@@ -152,7 +152,7 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
                 reports.push(Report::Checkpoint { task, id, archive });
             }
             match interval.checked_sub(clock::now() - sent).filter(|_| reports.is_empty()) {
-                Some(left) => state = shared.wait(state, left),
+                Some(left) => shared.wait(&mut state, left),
                 None if reports.is_empty() => reports.push(Report::Alive),
                 None => {}
             }
@@ -162,7 +162,8 @@ fn report(shared: &Shared, stream: &TcpStream, connection: u64, interval: Durati
 
 /// Sends the output of the running task from these offsets on; waits a moment if there is none.
 fn output(shared: &Shared, stream: &mut TcpStream, task: u32, run: Option<u64>, from: [u64; 2]) -> io::Result<()> {
-    let running = || shared.lock().running.filter(|running| running.attempt.task == task).map(|running| running.run);
+    let running =
+        || shared.state.lock().running.filter(|running| running.attempt.task == task).map(|running| running.run);
     let began = clock::now();
     loop {
         let Some(present) = running() else { return messages::write(stream, &None::<OutputPart>) };

@@ -5,11 +5,12 @@ use std::{
     fs::{self, File},
     io,
     path::PathBuf,
-    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use kernel::Span;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rear_proto::tasks::{Attempt, Brief, Plan, Progress, Share};
 
 use crate::{
@@ -29,7 +30,7 @@ const NEGLIGIBLE: u64 = 1 << 20;
 
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
-    state: Mutex<State>,
+    pub(crate) state: Mutex<State>,
     changed: Condvar,
 }
 
@@ -136,26 +137,22 @@ impl Shared {
         self.path("restored").join(task.to_string())
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Changes the state, and wakes all threads that wait for that.
     pub(crate) fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
-        let result = change(&mut self.lock());
+        let result = change(&mut self.state.lock());
         self.changed.notify_all();
         result
     }
 
     /// Waits for a change, at most for `time`.
-    pub(crate) fn wait<'a>(&self, state: MutexGuard<'a, State>, time: Duration) -> MutexGuard<'a, State> {
-        self.changed.wait_timeout(state, time).unwrap_or_else(PoisonError::into_inner).0
+    pub(crate) fn wait(&self, state: &mut MutexGuard<'_, State>, time: Duration) {
+        self.changed.wait_for(state, time);
     }
 
     /// Removes results and checkpoints that the customer no longer needs.
     pub(crate) fn remove(&self, ids: &[u64]) -> io::Result<()> {
         let ids: BTreeSet<_> = ids.iter().copied().collect();
-        let state = self.lock();
+        let state = self.state.lock();
         let confirmed = state.results.iter().take(state.reported).filter(|outcome| ids.contains(&outcome.run));
         let archives: Vec<_> = confirmed.flat_map(Outcome::archives).collect();
         drop(state);

@@ -1,9 +1,6 @@
 //! A simulated disk that loses unsynced data when its machine crashes. It persists across restarts of the node.
 
-use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use agent::Output;
 use kernel::Rng;
@@ -11,6 +8,7 @@ use ledger::{
     commit::{CommitEnded, CommitError, CommitLog, Health},
     row::{Row, Tables},
 };
+use parking_lot::Mutex;
 use simulations::scenario::Range;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -43,13 +41,13 @@ impl Disk {
 
     /// Returns the synced data.
     pub(crate) fn rows(&self) -> Tables {
-        self.lock().rows.clone()
+        self.0.lock().rows.clone()
     }
 
     /// Simulates a crash. A random number of the batches that are being synced are kept, in order and each as a whole,
     /// since the ledger cuts off torn frames. Batches that waited behind them are lost.
     pub(crate) fn crash(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let unsynced = std::mem::take(&mut state.syncing);
         let survivors = state.rng.below(unsynced.len() as u64 + 1);
         for row in unsynced.into_iter().take(usize::try_from(survivors).unwrap_or(0)).flatten() {
@@ -59,7 +57,7 @@ impl Disk {
 
     /// Replaces all data by these rows.
     pub(crate) fn wipe(&self, rows: Vec<rear_proto::Row>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.was_wiped = true;
         state.syncing.clear();
         state.rows = rows.into_iter().map(Row::from).collect();
@@ -67,18 +65,18 @@ impl Disk {
 
     /// Returns whether the disk has ever lost its data.
     pub(crate) fn was_wiped(&self) -> bool {
-        self.lock().was_wiped
+        self.0.lock().was_wiped
     }
 
     /// Sets whether the disk is too full for new promises.
     pub(crate) fn set_full(&self, full: bool) {
         let health = if full { Health::DiskFull { free: 0, floor: 1 } } else { Health::Ok };
-        self.lock().health.send_replace(health);
+        self.0.lock().health.send_replace(health);
     }
 
     /// Changes the duration of syncs.
     pub(crate) fn set_sync(&self, sync: Range<kernel::Span>) {
-        self.lock().sync = sync;
+        self.0.lock().sync = sync;
     }
 
     /// Opens the disk for one run of the node. Call this on the simulated machine.
@@ -121,21 +119,17 @@ impl Disk {
     }
 
     fn begin_sync(&self, group: Vec<Vec<Row>>) -> Duration {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.syncing = group;
         let State { sync, rng, .. } = &mut *state;
         sync.draw(rng).to_std()
     }
 
     fn end_sync(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         for row in std::mem::take(&mut state.syncing).into_iter().flatten() {
             state.rows.apply(row);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -159,18 +153,14 @@ struct Waiting {
 
 impl Queue {
     fn take(&self) -> (Vec<Entry>, bool) {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         waiting.writing = waiting.entries.len();
         (std::mem::take(&mut waiting.entries), waiting.closing)
     }
 
     fn done(&self) {
-        self.lock().writing = 0;
+        self.waiting.lock().writing = 0;
         self.capacity.notify_waiters();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -184,13 +174,13 @@ struct DiskWriter {
 #[async_trait::async_trait]
 impl CommitLog<Vec<Output>> for DiskWriter {
     fn submit(&self, rows: Vec<Row>, outputs: Vec<Output>) -> Result<(), CommitEnded> {
-        self.queue.lock().entries.push((rows, outputs));
+        self.queue.waiting.lock().entries.push((rows, outputs));
         self.queue.work.notify_one();
         Ok(())
     }
 
     fn has_capacity(&self) -> bool {
-        let waiting = self.queue.lock();
+        let waiting = self.queue.waiting.lock();
         waiting.entries.len() + waiting.writing < QUEUE
     }
 
@@ -205,11 +195,11 @@ impl CommitLog<Vec<Output>> for DiskWriter {
     }
 
     fn health(&self) -> watch::Receiver<Health> {
-        self.disk.lock().health.subscribe()
+        self.disk.0.lock().health.subscribe()
     }
 
     async fn close(self: Box<Self>) -> Result<(), CommitError> {
-        self.queue.lock().closing = true;
+        self.queue.waiting.lock().closing = true;
         self.queue.work.notify_one();
         self.writing.await.map_err(|_| CommitError::Panicked)
     }

@@ -4,7 +4,7 @@
 use std::{
     net::IpAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicI64, AtomicU64, Ordering},
     },
 };
@@ -20,6 +20,7 @@ use daemon::{
     services::WorkloadNetwork,
 };
 use kernel::Time;
+use parking_lot::{Mutex, MutexGuard};
 use rear_proto::{Row, Signer};
 use sha2::{Digest as _, Sha256};
 use simulations::{plan::NodeNo, scenario::Misbehaviour};
@@ -89,7 +90,7 @@ pub(crate) struct State {
 impl Machine {
     /// Locks the changing part.
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Shuts the node down.

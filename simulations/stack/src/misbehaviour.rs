@@ -4,16 +4,12 @@
 //!  host ── all outputs ──► disk ──► Byzantine ──► host ──► executors, libp2p
 //! ```
 
-use std::{
-    collections::BTreeMap,
-    ops::Range,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use agent::{Batch, Managers, Output};
 use daemon::host::AgentHandle;
 use kernel::{Rng, Span, Time};
+use parking_lot::{Mutex, MutexGuard};
 use rear_proto::{Request, membership::Role};
 use simulations::{
     misbehaviour::{Byzantine, IntentTime, Watch},
@@ -53,12 +49,12 @@ impl Witness {
             if let Output::SendRequest { to, body, .. } = output
                 && matches!(body.request, Request::Reserve(_))
             {
-                lock(&self.watch).count_order(&to.node, machine.identity.role == Role::Node);
+                self.watch.lock().count_order(&to.node, machine.identity.role == Role::Node);
             }
         }
         if now >= *next_sample && now < self.during.end {
             *next_sample = now + SAMPLE_INTERVAL;
-            let sampled = lock(&self.watch).sample(machine.number, managers, &machine.config.agent(), now);
+            let sampled = self.watch.lock().sample(machine.number, managers, &machine.config.agent(), now);
             self.record(machine, now, sampled);
         }
     }
@@ -68,16 +64,16 @@ impl Witness {
         for machine in machines.iter().filter(|machine| machine.misbehaviour.is_empty()) {
             let tables = machine.disk.rows();
             let rows: Vec<_> = tables.all().map(|(_, key, value)| (key, value)).collect();
-            let counted = lock(&self.watch).count_rows(&rows, &machine.config.agent());
+            let counted = self.watch.lock().count_rows(&rows, &machine.config.agent());
             self.record(machine, self.during.end, counted);
         }
-        (lock(&self.watch), lock(&self.violation).take())
+        (self.watch.lock(), self.violation.lock().take())
     }
 
     fn record(&self, machine: &Machine, at: Time, checked: Result<(), String>) {
         if let Err(detail) = checked {
             let (what, at_ms, node) = ("allowance".to_owned(), at.since(Time(START_MS)).0, machine.name.clone());
-            lock(&self.violation).get_or_insert(Violation { what, at_ms, node, detail });
+            self.violation.lock().get_or_insert(Violation { what, at_ms, node, detail });
         }
     }
 
@@ -106,9 +102,9 @@ async fn pass_on(
     loop {
         let outputs: Vec<Output> = tokio::select! {
             biased;
-            _ = ticks.tick() => lock(&byzantine).due(now()),
+            _ = ticks.tick() => byzantine.lock().due(now()),
             outputs = stored.recv() => match outputs {
-                Some(outputs) => outputs.into_iter().filter_map(|it| lock(&byzantine).pass(now(), it)).collect(),
+                Some(outputs) => outputs.into_iter().filter_map(|it| byzantine.lock().pass(now(), it)).collect(),
                 None => return,
             },
         };
@@ -123,7 +119,7 @@ pub(crate) async fn operate(byzantine: Arc<Mutex<Byzantine>>, agent: AgentHandle
     loop {
         tokio::time::sleep(Byzantine::TICK.to_std()).await;
         let byzantine = Arc::clone(&byzantine);
-        let read = agent.read(move |managers, now| lock(&byzantine).commands(now, managers));
+        let read = agent.read(move |managers, now| byzantine.lock().commands(now, managers));
         let Ok(commands) = read.await else { return };
         for command in commands {
             agent.report(command).await;
@@ -149,8 +145,4 @@ fn now() -> Time {
 
 fn span(duration: Duration) -> Span {
     Span(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,10 +4,11 @@
 use std::{
     fmt::{self, Write as _},
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 /// The writer that receives the trace as text.
@@ -46,7 +47,7 @@ impl Trace {
 
     /// Records an event that does not come from a machine.
     pub(crate) fn note_at(&self, at: Duration, event: fmt::Arguments<'_>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let TraceState { digest, text, line, lines } = &mut *state;
         line.clear();
         // Writing to a string can't fail.
@@ -63,10 +64,6 @@ impl Trace {
 
     /// Returns the hash of all events so far.
     pub(crate) fn hash(&self) -> String {
-        hex::encode(self.lock().digest.clone().finalize())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, TraceState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        hex::encode(self.state.lock().digest.clone().finalize())
     }
 }

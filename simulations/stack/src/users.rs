@@ -1,16 +1,13 @@
 //! Simulates a machine's users, who submit, follow and delete intents, and operators, who make domains partners.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use agent::{Command, CommandResponse};
 use anyhow::Context as _;
 use daemon::host::AgentHandle;
 use kernel::{IntentId, Span};
 use orchestrator::{intent::Intent, view::Phase};
+use parking_lot::Mutex;
 use rear_proto::partner::PartnerToken;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -61,7 +58,7 @@ pub(crate) struct PlannedIntent {
 impl PlannedIntent {
     /// Reads or changes the recorded outcome.
     pub(crate) fn update_outcome<T>(&self, change: impl FnOnce(&mut IntentOutcome) -> T) -> T {
-        change(&mut self.outcome.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.outcome.lock())
     }
 
     /// Submits the intent at its time, follows it, and deletes it at the end. Called again after each restart of the
@@ -164,17 +161,17 @@ impl Partnership {
 
     /// Returns whether the invitation has been accepted.
     pub(crate) fn is_done(&self) -> bool {
-        *self.done.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.done.lock()
     }
 
     /// Creates an invitation, once; retries after errors.
     pub(crate) async fn invite(self: Arc<Self>, agent: AgentHandle) {
         while !self.is_done() {
             let invite = Command::PartnerInvite { name: self.name_of_invited.clone(), ttl: Span::secs(600) };
-            if self.token.lock().unwrap_or_else(PoisonError::into_inner).is_none()
+            if self.token.lock().is_none()
                 && let Ok(CommandResponse::PartnerInvited(token)) = agent.command(invite).await
             {
-                *self.token.lock().unwrap_or_else(PoisonError::into_inner) = Some(token);
+                *self.token.lock() = Some(token);
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
@@ -183,11 +180,11 @@ impl Partnership {
     /// Accepts the invitation once it exists; retries after errors.
     pub(crate) async fn accept(self: Arc<Self>, agent: AgentHandle) {
         while !self.is_done() {
-            let token = self.token.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let token = self.token.lock().clone();
             if let Some(token) = token {
                 let accept = Command::PartnerAccept { token, name: self.name_of_inviter.clone() };
                 match agent.command(accept).await {
-                    Ok(_) => *self.done.lock().unwrap_or_else(PoisonError::into_inner) = true,
+                    Ok(_) => *self.done.lock() = true,
                     Err(refusal) => tracing::info!(%refusal, "cannot accept the invitation, retrying"),
                 }
             }

@@ -2,12 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use daemon::modules::Modules;
 use kernel::Digest;
+use parking_lot::Mutex;
 use rear_proto::{Code, Refusal};
 use runtime::{ConnectError, Driver, Event, LogChunk, Spec, StartError, Status, Stream, Usage};
 use tokio::{
@@ -27,11 +28,7 @@ pub(crate) struct ComponentStore(Mutex<BTreeMap<Digest, Vec<u8>>>);
 impl ComponentStore {
     /// Stores a component.
     pub(crate) fn put(&self, bytes: Vec<u8>) {
-        self.lock().insert(Digest::of(&bytes), bytes);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Digest, Vec<u8>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().insert(Digest::of(&bytes), bytes);
     }
 }
 
@@ -41,11 +38,11 @@ pub(crate) struct StoreAccess(pub(crate) Arc<ComponentStore>);
 #[async_trait::async_trait]
 impl Modules for StoreAccess {
     fn has(&self, digest: &Digest) -> bool {
-        self.0.lock().contains_key(digest)
+        self.0.0.lock().contains_key(digest)
     }
 
     async fn load(&self, digest: Digest) -> Result<Vec<u8>, Refusal> {
-        self.0.lock().get(&digest).cloned().ok_or_else(|| Code::NotFound.into())
+        self.0.0.lock().get(&digest).cloned().ok_or_else(|| Code::NotFound.into())
     }
 
     async fn keep(&self, digest: Digest, bytes: Vec<u8>) -> Result<(), Refusal> {
@@ -76,14 +73,6 @@ impl PageDriver {
     pub(crate) fn new(components: Arc<ComponentStore>, reports: mpsc::Sender<Event>) -> Self {
         Self { components, reports, running: Arc::default() }
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, RunningWorkload>> {
-        lock(&self.running)
-    }
-}
-
-fn lock(running: &Mutex<BTreeMap<String, RunningWorkload>>) -> MutexGuard<'_, BTreeMap<String, RunningWorkload>> {
-    running.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[async_trait::async_trait]
@@ -93,12 +82,12 @@ impl Driver for PageDriver {
     }
 
     async fn start(&self, spec: Spec) -> Result<(), StartError> {
-        if !self.components.lock().contains_key(&Digest(spec.component.0)) {
+        if !self.components.0.lock().contains_key(&Digest(spec.component.0)) {
             return Err(StartError::UnknownModule(spec.component));
         }
         let id = spec.id.clone();
         {
-            let mut running = self.lock();
+            let mut running = self.running.lock();
             if running.contains_key(&id) {
                 return Err(StartError::AlreadyExists(id));
             }
@@ -108,7 +97,7 @@ impl Driver for PageDriver {
         tokio::spawn(async move {
             let _ = reports.send(Event { id: id.clone(), status: Status::Starting }).await;
             tokio::time::sleep(START_TIME).await;
-            let serves = lock(&running).get_mut(&id).map(|workload| workload.serves = true).is_some();
+            let serves = running.lock().get_mut(&id).map(|workload| workload.serves = true).is_some();
             if serves {
                 let _ = reports.send(Event { id, status: Status::Running }).await;
             }
@@ -117,13 +106,13 @@ impl Driver for PageDriver {
     }
 
     async fn stop(&self, id: &str, _: Duration) {
-        if self.lock().remove(id).is_some() {
+        if self.running.lock().remove(id).is_some() {
             let _ = self.reports.send(Event { id: id.to_owned(), status: Status::Stopped }).await;
         }
     }
 
     async fn connect(&self, id: &str, port: u16) -> Result<Box<dyn Stream>, ConnectError> {
-        let page = match self.lock().get(id) {
+        let page = match self.running.lock().get(id) {
             None => return Err(ConnectError::UnknownWorkload(id.to_owned())),
             Some(workload) if !workload.spec.ports.contains(&port) => {
                 return Err(ConnectError::UnknownPort { id: id.to_owned(), port });
@@ -143,26 +132,26 @@ impl Driver for PageDriver {
     }
 
     fn follow(&self, id: &str) -> Option<watch::Receiver<u64>> {
-        self.lock().get(id).map(|workload| workload.lines.subscribe())
+        self.running.lock().get(id).map(|workload| workload.lines.subscribe())
     }
 
     async fn sweep(&self, keep: &BTreeSet<String>) {
-        let unneeded: Vec<_> = self.lock().keys().filter(|id| !keep.contains(*id)).cloned().collect();
+        let unneeded: Vec<_> = self.running.lock().keys().filter(|id| !keep.contains(*id)).cloned().collect();
         for id in unneeded {
             self.stop(&id, Duration::ZERO).await;
         }
     }
 
     fn running(&self) -> Vec<String> {
-        self.lock().keys().cloned().collect()
+        self.running.lock().keys().cloned().collect()
     }
 
     fn usage(&self, id: &str) -> Option<Usage> {
-        self.lock().contains_key(id).then(Usage::default)
+        self.running.lock().contains_key(id).then(Usage::default)
     }
 
     async fn shutdown(&self) {
-        self.lock().clear();
+        self.running.lock().clear();
     }
 }
 

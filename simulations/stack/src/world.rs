@@ -10,7 +10,7 @@ use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicI64, AtomicU64, Ordering},
     },
     time::{Duration, UNIX_EPOCH},
@@ -20,6 +20,7 @@ use agent::Identity;
 use anyhow::Context as _;
 use daemon::{clock::Stopwatch, config::Config};
 use kernel::{Digest, DomainKey, IntentId, Rng, Time};
+use parking_lot::Mutex;
 use rear_proto::membership::Role;
 use simulations::{
     misbehaviour::{Misbehaving, Watch},

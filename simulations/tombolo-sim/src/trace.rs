@@ -4,10 +4,11 @@ use std::{
     fs::File,
     io::{self, BufWriter, Write as _},
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use simulations::world::Reader;
 
 /// A trace file that is being written.
@@ -32,7 +33,7 @@ impl Trace {
     pub(super) fn reader(&self) -> Reader {
         let state = Arc::clone(&self.0);
         Box::new(move |line| {
-            let mut state = open(&state);
+            let mut state = state.lock();
             if state.error.is_none() {
                 state.error = writeln!(state.file, "{line}").err();
             }
@@ -41,12 +42,8 @@ impl Trace {
 
     /// Flushes the file, and returns the first error of all writes.
     pub(super) fn end(&self) -> anyhow::Result<()> {
-        let mut state = open(&self.0);
+        let mut state = self.0.lock();
         let error = state.error.take().map_or_else(|| state.file.flush(), Err);
         error.context("cannot write the trace")
     }
-}
-
-fn open(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

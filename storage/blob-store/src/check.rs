@@ -1,14 +1,11 @@
 //! Checks the files of blobs that may have changed since they arrived: after damage, a restore, or a version without seals.
 
-use std::{fs, io, sync::PoisonError};
+use std::{fs, io};
 
 use durable::{SmallFile, seal};
 use kernel::Digest;
 
-use crate::{
-    Store,
-    state::{State, lock},
-};
+use crate::{Store, state::State};
 
 /// Size from which blobs are read one at a time, so that many readers of the same blob cause one check.
 const LARGE: u64 = 16 << 20;
@@ -16,12 +13,12 @@ const LARGE: u64 = 16 << 20;
 impl Store {
     /// Returns the digests of all blobs.
     pub fn digests(&self) -> Vec<Digest> {
-        lock(&self.state).blobs.keys().copied().collect()
+        self.state.lock().blobs.keys().copied().collect()
     }
 
     /// Returns whether [`Self::check`] would read a blob.
     pub fn needs_check(&self, digest: Digest) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         self.find(&mut state, digest).is_some() && !self.is_unchanged(&state, digest)
     }
 
@@ -39,14 +36,14 @@ impl Store {
             return Ok(());
         }
         let is_large = self.size(digest).is_some_and(|size| size >= LARGE);
-        let _turn = is_large.then(|| self.checking.lock().unwrap_or_else(PoisonError::into_inner));
+        let _turn = is_large.then(|| self.checking.lock());
         let path = self.folders.blob(digest);
         if !self.needs_check(digest) {
             return Ok(());
         }
         let read = fs::metadata(&path)?.modified()?;
         let is_whole = seal::has_digest(&path, digest)?;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         // Otherwise it has got its seal, or has been replaced meanwhile.
         if fs::metadata(&path)?.modified()? == read {
             if is_whole {

@@ -8,7 +8,7 @@ use crate::{
     Store, StoreError, UploadId,
     error::During as _,
     folders::{self, Folders, PROGRESS},
-    state::{LastUse, State, idle, lock},
+    state::{LastUse, State, idle},
     unfinished::Transfer,
 };
 
@@ -96,13 +96,13 @@ impl Store {
 
     /// Returns whether this many more bytes fit into the quota and on the disk.
     pub fn fits(&self, bytes: u64) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         bytes <= state.free().min(state.free_on_disk())
     }
 
     /// Notes that revisions have named these blobs, and no longer do, so that [`Self::make_room`] may remove them.
     pub fn note_replaced<'a>(&self, digests: impl IntoIterator<Item = &'a Digest>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         for digest in digests {
             if let Some(known) = state.blobs.get_mut(digest) {
                 known.is_replaced = true;
@@ -113,14 +113,14 @@ impl Store {
     /// Returns whether the quota or the disk is nearly full, or too small for a blob of this size. A blob of unknown size counts
     /// as large as the largest one here, whose next revision it may be.
     pub fn lacks_room_for(&self, size: Option<u64>) -> bool {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let size = size.or_else(|| state.blobs.values().map(|known| known.size).max()).unwrap_or(0);
         state.free().min(state.free_on_disk()) < size.max(state.used / NEARLY_FULL)
     }
 
     fn clean_after(&self, grace: Span, now: Time, keep: &BTreeSet<Digest>) -> Result<Cleaned, StoreError> {
         let mut removal = Removal { folders: &self.folders, taken: Vec::new(), failure: Ok(()) };
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let used = state.used;
         let leaving = if grace < BLOB_GRACE { &state.guests - keep } else { BTreeSet::new() };
         let uploads = clean_uploads(&mut state, &mut removal, now);

@@ -9,10 +9,11 @@ use std::{
     io,
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, RwLock},
+    sync::Arc,
 };
 
 use kernel::{Digest, Time};
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -21,7 +22,7 @@ use crate::{
     folders::{self, PROGRESS},
     pieces::Pieces,
     prefix::Prefix,
-    state::{KnownCopy, LastUse, lock},
+    state::{KnownCopy, LastUse},
     unfinished::{Progress, Stage, Transfer},
 };
 
@@ -51,7 +52,7 @@ impl Store {
     /// Takes part in the copy of a blob, which begins or continues. Its whole size must fit into the quota. If the blob
     /// is here already, nothing is missing, and [`Copy::finish`] succeeds.
     pub fn begin_copy(&self, digest: Digest, size: u64, now: Time) -> Result<Copy, StoreError> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let other_size = |known| StoreError::OtherSize { digest, known, stated: size };
         state.claimants += 1;
         let claimant = state.claimants;
@@ -102,7 +103,7 @@ impl Store {
 
     /// Returns how many bytes of a blob are here: all, those of its unfinished copy, or none.
     pub fn received(&self, digest: Digest) -> u64 {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if let Some(blob) = self.find(&mut state, digest) {
             return blob.size;
         }
@@ -113,7 +114,7 @@ impl Store {
 
     /// Ends a copy without a blob.
     fn drop_copy(&self, transfer: &Arc<Transfer>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if !state.copies.get(&transfer.blob.digest).is_some_and(|known| Arc::ptr_eq(&known.transfer, transfer)) {
             return;
         }
@@ -139,16 +140,16 @@ impl Store {
     pub(crate) fn note_copy(&self, transfer: &Transfer) -> Result<(), StoreError> {
         // A copy that is just ending needs no note.
         let stage = transfer.stage.try_read();
-        if stage.is_ok_and(|stage| matches!(*stage, Stage::Running)) { self.save_copy(transfer) } else { Ok(()) }
+        if stage.is_some_and(|stage| matches!(*stage, Stage::Running)) { self.save_copy(transfer) } else { Ok(()) }
     }
 
     /// Notes the progress of a copy beside its file. Callers hold the lock on its stage, so that it can't end meanwhile.
     fn save_copy(&self, transfer: &Transfer) -> Result<(), StoreError> {
-        let _saving = lock(&transfer.saving);
+        let _saving = transfer.saving.lock();
         let digest = transfer.blob.digest;
-        let last_progress = lock(&self.state).copies.get(&digest).and_then(|known| known.last_progress);
+        let last_progress = self.state.lock().copies.get(&digest).and_then(|known| known.last_progress);
         let saved = {
-            let Progress { pieces, checkpoint } = &*lock(&transfer.progress);
+            let Progress { pieces, checkpoint } = &*transfer.progress.lock();
             let (front, beyond) = pieces.complete();
             let (size, piece, beyond) = (transfer.blob.size, pieces.length(), beyond.clone());
             Saved { size, piece, front, beyond, last_progress, prefix: checkpoint.clone() }
@@ -173,21 +174,21 @@ impl Copy {
     /// Claims up to `most` pieces that are missing and that nobody has claimed, in the order of their offsets. None
     /// means that the copy is complete, or that others are fetching the rest: [`Self::finish`] tells.
     pub fn missing(&self, most: u64) -> Vec<Piece> {
-        lock(&self.transfer.progress).pieces.claim(most, self.claimant)
+        self.transfer.progress.lock().pieces.claim(most, self.claimant)
     }
 
     /// Writes bytes that continue a claimed piece, in blocks of any length. They may go on into the next piece, if that
     /// is claimed, too. With the last bytes of a piece, the call returns once the piece is safe on the disk.
     pub fn write(&self, mut offset: u64, mut bytes: &[u8]) -> Result<(), StoreError> {
         let written = {
-            let stage = self.transfer.stage.read().unwrap_or_else(PoisonError::into_inner);
+            let stage = self.transfer.stage.read();
             if self.transfer.has_ended(&stage)? {
                 // Another caller has completed the blob with its own bytes.
                 return Ok(());
             }
             let mut write = || {
                 while !bytes.is_empty() {
-                    let room = lock(&self.transfer.progress).pieces.begin_write(offset, self.claimant)?;
+                    let room = self.transfer.progress.lock().pieces.begin_write(offset, self.claimant)?;
                     let (block, rest) = bytes.split_at(usize::try_from(room).unwrap_or(usize::MAX).min(bytes.len()));
                     self.write_block(offset, block)?;
                     offset += block.len() as u64;
@@ -202,23 +203,23 @@ impl Copy {
 
     /// Gives back a claimed piece after a failure. Its received bytes stay: the next claim returns the rest.
     pub fn release(&self, piece: Piece) {
-        lock(&self.transfer.progress).pieces.release(piece.offset, self.claimant);
+        self.transfer.progress.lock().pieces.release(piece.offset, self.claimant);
     }
 
     /// Ends the copy: checks the digest, and makes the content a blob. If the digest is another, the store removes the
     /// content, and all callers get this error. With [`StoreError::Incomplete`], the copy goes on.
     pub fn finish(&self) -> Result<Blob, StoreError> {
-        let mut stage = self.transfer.stage.write().unwrap_or_else(PoisonError::into_inner);
+        let mut stage = self.transfer.stage.write();
         let Transfer { blob, path, .. } = &*self.transfer;
         let (digest, size) = (blob.digest, blob.size);
         if self.transfer.has_ended(&stage)? {
             return Ok(*blob);
         }
-        let missing = lock(&self.transfer.progress).pieces.missing();
+        let missing = self.transfer.progress.lock().pieces.missing();
         if missing > 0 {
             return Err(StoreError::Incomplete { digest, missing });
         }
-        let mut prefix = lock(&self.transfer.prefix);
+        let mut prefix = self.transfer.prefix.lock();
         let checked = File::open(path).and_then(|file| prefix.check(&file, size, Some(digest)));
         let checked = checked.during("check the copy of a blob", path);
         match checked {
@@ -233,7 +234,7 @@ impl Copy {
                 return Err(self.end_if_damaged(error));
             }
         }
-        let mut state = lock(&self.store.state);
+        let mut state = self.store.state.lock();
         let removed = self.store.adopt(&mut state, path, *blob, None)?;
         state.copies.remove(&digest);
         *stage = Stage::Stored;
@@ -251,9 +252,9 @@ impl Copy {
             Ok(file)
         });
         let length = if written.is_ok() { block.len() as u64 } else { 0 };
-        let completed = lock(progress).pieces.end_write(offset, length);
+        let completed = progress.lock().pieces.end_write(offset, length);
         let file = written.during("write to the copy of a blob", path)?;
-        if let Some(known) = lock(&self.store.state).copies.get_mut(&blob.digest) {
+        if let Some(known) = self.store.state.lock().copies.get_mut(&blob.digest) {
             known.last_progress = None;
         }
         if let Some(piece) = completed {
@@ -262,7 +263,7 @@ impl Copy {
                 tracing::warn!(%error, path = %path.display(), "cannot sync the copy of a blob");
                 return Err(StoreError::Damaged(blob.digest));
             }
-            lock(progress).pieces.finish(piece);
+            progress.lock().pieces.finish(piece);
         }
         self.transfer.hash(&file, offset, block).during("check the copy of a blob", path)?;
         if completed.is_some() { self.store.save_copy(&self.transfer) } else { Ok(()) }
@@ -280,7 +281,7 @@ impl Copy {
         if !is_damaged {
             return error;
         }
-        let mut stage = self.transfer.stage.write().unwrap_or_else(PoisonError::into_inner);
+        let mut stage = self.transfer.stage.write();
         if matches!(*stage, Stage::Running) {
             *stage = Stage::Damaged;
             self.store.drop_copy(&self.transfer);
@@ -291,8 +292,8 @@ impl Copy {
 
 impl Drop for Copy {
     fn drop(&mut self) {
-        lock(&self.transfer.progress).pieces.release_all(self.claimant);
-        let mut state = lock(&self.store.state);
+        self.transfer.progress.lock().pieces.release_all(self.claimant);
+        let mut state = self.store.state.lock();
         let known = state.copies.get_mut(&self.transfer.blob.digest);
         if let Some(known) = known.filter(|known| Arc::ptr_eq(&known.transfer, &self.transfer)) {
             known.callers -= 1;
@@ -308,7 +309,7 @@ impl Transfer {
     }
 
     pub(crate) fn received(&self) -> u64 {
-        self.blob.size - lock(&self.progress).pieces.missing()
+        self.blob.size - self.progress.lock().pieces.missing()
     }
 
     /// Returns whether the blob is stored, or the error with which the copy ended.
@@ -325,13 +326,13 @@ impl Transfer {
     /// Hashes received bytes up to the first gap, beginning with a block that was just written at `offset`.
     fn hash(&self, file: &File, offset: u64, block: &[u8]) -> io::Result<()> {
         // Another caller is hashing. It or a later one includes this block.
-        let Ok(mut prefix) = self.prefix.try_lock() else { return Ok(()) };
+        let Some(mut prefix) = self.prefix.try_lock() else { return Ok(()) };
         if prefix.length() == offset {
             prefix.update(block);
         }
         loop {
             let (end, piece) = {
-                let mut progress = lock(&self.progress);
+                let mut progress = self.progress.lock();
                 let piece = progress.pieces.length();
                 if prefix.length().is_multiple_of(piece) && prefix.length() <= progress.pieces.safe() {
                     progress.checkpoint = prefix.clone();

@@ -4,13 +4,13 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use kernel::Digest;
 
-use crate::{Store, state::lock};
+use crate::Store;
 
 impl Store {
     /// Notes that blobs arrive for a workload of another node. Those that are here already don't become guests, and an upload or a
     /// [`touch`](Self::touch) ends that state. So does a restart.
     pub fn expect_guests(&self, digests: impl IntoIterator<Item = Digest>) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         for digest in digests {
             if !state.blobs.contains_key(&digest) && !state.copies.contains_key(&digest) {
                 state.guests.insert(digest);
@@ -20,17 +20,17 @@ impl Store {
 
     /// Notes that a blob which the caller has just added is a guest.
     pub fn note_guest(&self, digest: Digest) {
-        lock(&self.state).guests.insert(digest);
+        self.state.lock().guests.insert(digest);
     }
 
     /// Returns whether a blob is a guest.
     pub fn is_guest(&self, digest: Digest) -> bool {
-        lock(&self.state).guests.contains(&digest)
+        self.state.lock().guests.contains(&digest)
     }
 
     /// Returns the bytes that these blobs take or have reserved, together with the free ones of the quota and the disk.
     pub fn room_with(&self, digests: &BTreeSet<Digest>) -> u64 {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let stored: u64 = digests.iter().filter_map(|digest| state.blobs.get(digest)).map(|blob| blob.size).sum();
         let copies: Vec<_> =
             digests.iter().filter_map(|it| Some(Arc::clone(&state.copies.get(it)?.transfer))).collect();

@@ -3,10 +3,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
 };
 
 use kernel::{Digest, Span, Time};
+use parking_lot::Mutex;
 
 use crate::{
     StoreError, UploadId,
@@ -131,9 +132,4 @@ pub(crate) fn idle(last: &mut LastUse, now: Time) -> Span {
     let noted = last.map_or(now, |last| last.min(now));
     *last = Some(noted);
     now.since(noted)
-}
-
-/// Locks a mutex even if another thread panicked while holding it: the data is consistent between any two statements.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

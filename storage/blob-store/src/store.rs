@@ -5,17 +5,18 @@ use std::{
     io::{self, Read},
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use kernel::{Digest, Time};
+use parking_lot::Mutex;
 
 use crate::{
     StoreError,
     error::During as _,
     folders::{self, Folders},
     scan,
-    state::{KnownBlob, LastUse, State, lock},
+    state::{KnownBlob, LastUse, State},
 };
 
 /// Bytes in a piece of a copy: small enough to repeat after a failure, and large enough for a request and a sync each.
@@ -73,13 +74,13 @@ impl Store {
 
     /// Returns the size of a blob, or `None` if it isn't here.
     pub fn size(&self, digest: Digest) -> Option<u64> {
-        self.find(&mut lock(&self.state), digest).map(|blob| blob.size)
+        self.find(&mut self.state.lock(), digest).map(|blob| blob.size)
     }
 
     /// Protects a blob from [`Self::clean`] and [`Self::make_room`] for an hour, and returns its size; `None` if it isn't here.
     /// For each answer that says that the blob is here: the receiver won't send it again.
     pub fn touch(&self, digest: Digest, now: Time) -> Option<u64> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.guests.remove(&digest);
         let blob = self.find(&mut state, digest)?;
         (blob.last_use, blob.is_replaced) = (Some(now), false);
@@ -90,7 +91,7 @@ impl Store {
     /// blob is removed. A missing or damaged blob is an error of the kind `NotFound`.
     pub fn open_blob(&self, digest: Digest) -> io::Result<File> {
         self.check(digest)?;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let missing = || io::Error::new(io::ErrorKind::NotFound, StoreError::UnknownBlob(digest));
         self.find(&mut state, digest).ok_or_else(missing)?.last_use = None;
         File::open(self.folders.blob(digest))
@@ -99,18 +100,18 @@ impl Store {
     /// Returns the file of a blob, and protects it from [`Self::clean`] for an hour; `None` if it isn't here. Nobody may change it.
     pub fn file(&self, digest: Digest) -> Option<PathBuf> {
         self.check(digest).ok()?;
-        self.find(&mut lock(&self.state), digest)?.last_use = None;
+        self.find(&mut self.state.lock(), digest)?.last_use = None;
         Some(self.folders.blob(digest))
     }
 
     /// Returns the bytes that blobs, unfinished transfers and trees take of the quota.
     pub fn used(&self) -> u64 {
-        lock(&self.state).used
+        self.state.lock().used
     }
 
     /// Returns the bytes that are left of the quota. The disk may have less.
     pub fn free(&self) -> u64 {
-        lock(&self.state).free()
+        self.state.lock().free()
     }
 
     /// Stores the content of a reader, such as a local file or the bytes of a manifest.

@@ -10,13 +10,7 @@ use std::{
 
 use kernel::Digest;
 
-use crate::{
-    Store, StoreError,
-    error::During as _,
-    folders,
-    manifest::FileName,
-    state::{Tree, lock},
-};
+use crate::{Store, StoreError, error::During as _, folders, manifest::FileName, state::Tree};
 
 /// Workloads run as other users, and may list the folders. The node's own settings for new files can be stricter.
 const LISTABLE: u32 = 0o755;
@@ -30,7 +24,7 @@ impl Store {
             self.check(*digest).during("check a blob", &self.folders.blob(*digest))?;
         }
         {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             for digest in files.values() {
                 // From now on, cleaning leaves the blob for an hour.
                 self.find(&mut state, *digest).ok_or(StoreError::UnknownBlob(*digest))?.last_use = None;
@@ -52,7 +46,7 @@ impl Store {
             files.iter().try_for_each(|(name, digest)| link(&self.folders.blob(*digest), &temporary.join(name)))
         };
         let created = link().and_then(|()| {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             // Another caller may have been faster.
             if !(state.trees.contains_key(&manifest) && path.is_dir()) {
                 fs::rename(&temporary, &path)?;
@@ -67,13 +61,13 @@ impl Store {
 
     /// Returns the manifests whose files have a folder.
     pub fn trees(&self) -> Vec<Digest> {
-        lock(&self.state).trees.keys().copied().collect()
+        self.state.lock().trees.keys().copied().collect()
     }
 
     /// Removes the folder with the files of a manifest. A missing one is fine. Workloads must not use it any more.
     pub fn remove_tree(&self, manifest: Digest) -> Result<(), StoreError> {
         let path = self.folders.tree(manifest);
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let taken = self.folders.take_out(&path).during("remove the files of a manifest", &path)?;
         if let Some(tree) = state.trees.remove(&manifest) {
             state.release(tree.other_bytes);

@@ -1,13 +1,9 @@
 //! The state of copies and uploads that are under way. `copy.rs` and `upload.rs` change it.
 
-use std::{
-    fmt,
-    path::PathBuf,
-    str::FromStr,
-    sync::{Mutex, RwLock},
-};
+use std::{fmt, path::PathBuf, str::FromStr};
 
 use kernel::Digest;
+use parking_lot::{Mutex, RwLock};
 
 use crate::{Blob, pieces::Pieces, prefix::Prefix};
 

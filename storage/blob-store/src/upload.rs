@@ -5,10 +5,11 @@ use std::{
     io,
     os::unix::fs::FileExt as _,
     path::Path,
-    sync::{Arc, Mutex},
+    sync::Arc,
 };
 
 use kernel::{Digest, Time};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
     error::During as _,
     folders::{self, PROGRESS},
     prefix::Prefix,
-    state::{KnownUpload, LastUse, lock},
+    state::{KnownUpload, LastUse},
     unfinished::{Upload, UploadId},
 };
 
@@ -35,7 +36,7 @@ impl Store {
         File::create_new(&path).during("begin an upload", &path)?;
         let upload = Arc::new(Mutex::new(Upload { length: 0, prefix: Prefix::default(), saved: 0 }));
         let known = KnownUpload { upload, reserved: 0, last_progress: Some(now), noted: None };
-        lock(&self.state).uploads.insert(id, known);
+        self.state.lock().uploads.insert(id, known);
         Ok(id)
     }
 
@@ -54,13 +55,13 @@ impl Store {
         time: LastUse,
     ) -> Result<u64, StoreError> {
         let upload = self.upload(id)?;
-        let mut upload = lock(&upload);
+        let mut upload = upload.lock();
         let expected = upload.length;
         if let Some(offset) = offset.filter(|offset| *offset != expected) {
             return Err(StoreError::WrongOffset { offset, expected });
         }
         {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             if !state.uploads.contains_key(&id) {
                 return Err(StoreError::UnknownUpload(id));
             }
@@ -72,7 +73,7 @@ impl Store {
         }
         let written = self.write(id, &mut upload, bytes, time);
         if written.is_err() {
-            let mut state = lock(&self.state);
+            let mut state = self.state.lock();
             if let Some(known) = state.uploads.get_mut(&id) {
                 let unused = known.reserved.saturating_sub(upload.length);
                 known.reserved -= unused;
@@ -84,7 +85,7 @@ impl Store {
 
     /// Returns the number of bytes that an upload has.
     pub fn length(&self, id: UploadId) -> Result<u64, StoreError> {
-        Ok(lock(&*self.upload(id)?).length)
+        Ok(self.upload(id)?.lock().length)
     }
 
     /// Ends an upload. If its content has the expected digest, it becomes a blob; else the store removes it.
@@ -94,7 +95,7 @@ impl Store {
 
     /// Removes an upload. An unknown one is fine.
     pub fn cancel_upload(&self, id: UploadId) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let Some(known) = state.uploads.remove(&id) else { return };
         state.release(known.reserved);
         drop(state);
@@ -109,7 +110,7 @@ impl Store {
     /// Ends an upload, whose digest may be any if none is expected.
     pub(crate) fn end_upload(&self, id: UploadId, expected: Option<Digest>, time: LastUse) -> Result<Blob, StoreError> {
         let upload = self.upload(id)?;
-        let mut upload = lock(&upload);
+        let mut upload = upload.lock();
         let (path, size) = (self.folders.upload(id), upload.length);
         let checked = File::open(&path).and_then(|file| {
             let checked = upload.prefix.check(&file, size, expected)?;
@@ -124,7 +125,7 @@ impl Store {
             }
         };
         let blob = Blob { digest, size };
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if !state.uploads.contains_key(&id) {
             return Err(StoreError::UnknownUpload(id));
         }
@@ -137,7 +138,7 @@ impl Store {
     }
 
     fn upload(&self, id: UploadId) -> Result<Arc<Mutex<Upload>>, StoreError> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         state.uploads.get(&id).map(|known| Arc::clone(&known.upload)).ok_or(StoreError::UnknownUpload(id))
     }
 
@@ -181,7 +182,7 @@ impl Store {
     /// Notes the progress of an upload, and its time, so that it also expires if the program restarts every day.
     pub(crate) fn note_upload(&self, id: UploadId, last_progress: LastUse) -> Result<(), StoreError> {
         let Ok(upload) = self.upload(id) else { return Ok(()) };
-        let upload = lock(&upload);
+        let upload = upload.lock();
         let path = self.folders.upload(id);
         self.save_upload(&path, &upload.prefix, last_progress).during("note the progress of an upload", &path)
     }

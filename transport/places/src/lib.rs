@@ -14,11 +14,12 @@ use std::{
     cmp::Reverse,
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 pub use origin::Origin;
+use parking_lot::Mutex;
 pub use seated::Seated;
 use tokio::{
     sync::Notify,
@@ -79,7 +80,7 @@ impl Places {
 
     /// Takes a free place, or that of another connection. With `None`, the caller closes the new connection.
     pub fn try_enter(&self, from: IpAddr) -> Option<Place> {
-        let (origin, mut taken) = (Origin::of(from), lock(&self.0.taken));
+        let (origin, mut taken) = (Origin::of(from), self.0.taken.lock());
         if taken.occupants.len() >= self.0.most && !taken.displace_for(origin, 0) {
             return None;
         }
@@ -114,7 +115,7 @@ impl Taken {
         }
         let count = |origin| counts.get(&origin).copied().unwrap_or(0);
         let (own, now) = (count(newcomer), clock::now());
-        let all = self.occupants.iter().map(|(number, it)| (count(it.origin), *lock(&it.idle_from), *number));
+        let all = self.occupants.iter().map(|(number, it)| (count(it.origin), *it.idle_from.lock(), *number));
         let weakest = all
             .filter(|(has, idle_from, _)| *has > share && (*has > own + 1 || *has >= own && *idle_from <= now))
             .min_by_key(|(has, idle_from, number)| (Reverse(*has), *idle_from, *number));
@@ -132,7 +133,7 @@ impl Place {
     /// Displaces a connection although places are free, because this one waits for something else that connections share. An origin
     /// with at most `share` places loses none.
     pub fn make_room(&self, share: usize) {
-        let mut taken = lock(&self.places.0.taken);
+        let mut taken = self.places.0.taken.lock();
         if taken.occupants.remove(&self.number).is_some() {
             taken.displace_for(self.occupant.origin, share);
             taken.occupants.insert(self.number, Arc::clone(&self.occupant));
@@ -141,17 +142,13 @@ impl Place {
 
     /// Notes that the connection has carried a byte.
     fn note_use(&self) {
-        *lock(&self.occupant.idle_from) = clock::now() + self.places.0.patience.later;
+        *self.occupant.idle_from.lock() = clock::now() + self.places.0.patience.later;
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        lock(&self.places.0.taken).occupants.remove(&self.number);
+        self.places.0.taken.lock().occupants.remove(&self.number);
         self.places.0.freed.notify_one();
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

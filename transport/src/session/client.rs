@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     io,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
@@ -12,6 +12,7 @@ use std::{
 
 use futures::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, io::BufReader};
 use kernel::{NodeId, Span};
+use parking_lot::Mutex;
 use tokio::{
     sync::{mpsc, oneshot},
     time::timeout,
@@ -72,7 +73,7 @@ struct Waiting<'a>(&'a Session, u32);
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         let Self(session, id) = self;
-        if session.pending.lock().remove(id).is_some() {
+        if session.pending.waiters.lock().remove(id).is_some() {
             // If the queue is full, the peer sends a response that is ignored.
             let _ = session.requests.try_send(encode(*id, CANCEL, &[]));
         }
@@ -80,23 +81,15 @@ impl Drop for Waiting<'_> {
 }
 
 impl Pending {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, Waiter>> {
-        self.waiters.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Passes a response to its request.
     fn respond(&self, id: u32, reply: Reply) {
-        if let Some(waiter) = self.lock().remove(&id) {
+        if let Some(waiter) = self.waiters.lock().remove(&id) {
             let _ = waiter.response.send(Ok(reply));
         }
     }
 }
 
 impl Sessions {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, State>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sends a request over the session with a peer; `None` if there is none, or the request is too long for it.
     pub(crate) async fn request(
         &self,
@@ -105,14 +98,14 @@ impl Sessions {
         body: &[u8],
         most: usize,
     ) -> Option<Result<Vec<u8>, RequestError>> {
-        let session = match self.lock().get(&peer) {
+        let session = match self.peers.lock().get(&peer) {
             Some(State::Open(session)) if body.len() <= MAX_PART => session.clone(),
             _ => return None,
         };
         let (response, received) = oneshot::channel();
         let id = session.pending.last_id.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         {
-            let mut waiters = session.pending.lock();
+            let mut waiters = session.pending.waiters.lock();
             if waiters.len() >= most {
                 return Some(Err(OpenError::Busy(peer).into()));
             }
@@ -135,7 +128,7 @@ impl Sessions {
 
     /// Notes that a peer has responded to a request. Returns the number of a new session, if the caller should open one.
     pub(crate) fn responded(&self, peer: NodeId) -> Option<u64> {
-        let mut peers = self.lock();
+        let mut peers = self.peers.lock();
         match peers.get(&peer) {
             None => drop(peers.insert(peer, State::Used)),
             Some(State::Used) => {
@@ -150,12 +143,12 @@ impl Sessions {
 
     /// Uses no session with a peer until the next requests: its connection has changed.
     pub(crate) fn forget(&self, peer: &NodeId) {
-        self.lock().remove(peer);
+        self.peers.lock().remove(peer);
     }
 
     /// Changes the state of a session, unless the peer has another one by now.
     fn replace(&self, peer: NodeId, number: u64, state: Option<State>) {
-        let mut peers = self.lock();
+        let mut peers = self.peers.lock();
         let is_current = match peers.get(&peer) {
             Some(State::Opening(current)) => *current == number,
             Some(State::Open(session)) => session.number == number,
@@ -215,7 +208,7 @@ impl Sessions {
             tracing::debug!(%peer, %error, "a session has ended");
         }
         self.replace(peer, number, None);
-        pending.lock().clear();
+        pending.waiters.lock().clear();
     }
 }
 
@@ -246,7 +239,7 @@ async fn receive(
     match kind {
         kind::PART | kind::LAST => {
             let part = read_body(reader, number).await?;
-            let mut waiters = pending.lock();
+            let mut waiters = pending.waiters.lock();
             let Some(waiter) = waiters.get_mut(&id) else { return Ok(()) };
             let size = waiter.body.len() + part.len();
             if size > most {
@@ -281,7 +274,7 @@ pub(crate) fn read_responses(bytes: &[u8], limit: usize) -> Vec<Vec<u8>> {
     let pending = Pending::default();
     let waiting = (0..4).map(|id| {
         let (response, received) = oneshot::channel();
-        pending.lock().insert(id, Waiter { response, body: Vec::new() });
+        pending.waiters.lock().insert(id, Waiter { response, body: Vec::new() });
         received
     });
     let mut waiting: Vec<_> = waiting.collect();

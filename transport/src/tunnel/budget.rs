@@ -2,14 +2,12 @@
 //!
 //! Each taker gets only a part of the free rest. So tunnels without a reader leave less and less to the others, but never nothing.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::NodeId;
+use parking_lot::Mutex;
 
-use super::{Group, lock};
+use super::Group;
 
 /// The budget of all tunnels of a node.
 pub(super) const NODE_BUDGET: usize = 256 << 20;
@@ -53,7 +51,7 @@ impl Budget {
 
     #[cfg(test)]
     pub(super) fn taken(&self) -> usize {
-        lock(&self.0).all
+        self.0.lock().all
     }
 }
 
@@ -67,7 +65,7 @@ impl Account {
 
     /// Returns how many of the `wanted` bytes the tunnel may have from now on. `held` bytes are promised already, and stay taken.
     pub(super) fn resize(&mut self, need: Need, wanted: usize, held: usize) -> usize {
-        let mut taken = lock(&self.budget.0);
+        let mut taken = self.budget.0.lock();
         let in_node = taken.all - self.taken;
         let in_group = taken.groups.get(&self.group).map_or(0, |all| all - self.taken);
         let free = match need {

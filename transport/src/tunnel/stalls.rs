@@ -6,18 +6,19 @@
 use std::{
     collections::BTreeMap,
     pin::Pin,
-    sync::{Arc, Mutex},
+    sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
 };
 
 use kernel::NodeId;
+use parking_lot::Mutex;
 use tokio::{
     sync::oneshot,
     time::{Sleep, sleep},
 };
 
-use super::{Flow, Group, lock};
+use super::{Flow, Group};
 
 /// Stalled tunnels of one peer over QUIC. They fill 32 MiB of the connection's window, and leave the rest to other streams.
 pub(super) const QUIC_STALLS: usize = 8;
@@ -78,7 +79,7 @@ impl Lag {
     pub(super) fn clear(&mut self) {
         self.read = 0;
         if let State::Stalled { number, .. } = std::mem::replace(&mut self.state, State::KeepingUp) {
-            let mut lists = lock(&self.stalls.0);
+            let mut lists = self.stalls.0.lock();
             let Some(list) = lists.of_peer.get_mut(&self.peer) else { return };
             list.retain(|stall| stall.number != number);
             if list.is_empty() {
@@ -104,7 +105,7 @@ impl Lag {
 
     /// Counts this tunnel as stalled. Above the limit, the group with the most stalled tunnels loses its oldest.
     fn stall(&self) -> State {
-        let mut lists = lock(&self.stalls.0);
+        let mut lists = self.stalls.0.lock();
         lists.last_number += 1;
         let (number, (keeps, reset)) = (lists.last_number, oneshot::channel());
         let list = lists.of_peer.entry(self.peer).or_default();

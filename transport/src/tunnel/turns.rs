@@ -7,14 +7,15 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Weak},
     task::{Context, Poll, ready},
 };
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::PollSemaphore;
 
-use super::{Group, lock};
+use super::Group;
 
 /// Tunnels of one group that may wait for the stream below at a time.
 pub(super) const SENDERS: usize = 4;
@@ -35,7 +36,7 @@ pub(super) struct Turn {
 
 impl Turns {
     fn queue(&self, group: Group) -> Arc<Semaphore> {
-        let mut queues = lock(&self.0);
+        let mut queues = self.0.lock();
         queues.get(&group).and_then(Weak::upgrade).unwrap_or_else(|| {
             queues.retain(|_, queue| queue.strong_count() > 0);
             let queue = Arc::new(Semaphore::new(SENDERS));

@@ -1,12 +1,7 @@
 //! The certificate of the endpoint. The cluster signs one as for its kubelets, if it does so at all. Until then, and in other
 //! clusters, the endpoint signs its own: there, API servers don't check it.
 
-use std::{
-    io,
-    net::IpAddr,
-    sync::{Arc, PoisonError, RwLock},
-    time::Duration,
-};
+use std::{io, net::IpAddr, sync::Arc, time::Duration};
 
 use k8s_openapi::{
     ByteString,
@@ -19,6 +14,7 @@ use kube::{
     Api, Client, Error, ResourceExt as _,
     api::{Patch, PatchParams, PostParams},
 };
+use parking_lot::RwLock;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -53,7 +49,7 @@ pub(super) struct Certificate {
 
 impl ResolvesServerCert for Certificate {
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner)))
+        Some(Arc::clone(&self.current.read()))
     }
 }
 
@@ -146,7 +142,7 @@ impl Certificate {
             _ => None,
         };
         let current = certified(chain, key, &self.provider)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(current);
+        *self.current.write() = Arc::new(current);
         Ok(lifetime.ok_or("the signed certificate is invalid")?)
     }
 }

@@ -3,17 +3,13 @@
 //! The cluster's metrics server reads it for `kubectl top` and for autoscalers. All virtual nodes have one endpoint, so an annotation
 //! gives each a path of its own. Metrics servers before 0.7.0 ignore it, and get all pods for each node.
 
-use std::{
-    collections::BTreeMap,
-    fmt::Write as _,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
 use futures::{StreamExt as _, stream};
 use k8s_openapi::api::core::v1::Pod;
 use kernel::Time;
 use kube::ResourceExt as _;
+use parking_lot::Mutex;
 use rear_proto::pod::{ContainerUsage, MAX_USAGE, PodAction, PodCall, PodUsage};
 use tokio::{io::AsyncReadExt as _, time::timeout};
 
@@ -43,7 +39,7 @@ impl CpuTimes {
         if let Some(time) = usage.cpu_time {
             return time;
         }
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         let known = all.entry((pod, usage.name.clone())).or_insert(CpuTime { total: FIRST_TIME, at: now });
         let used = u128::from(usage.cpu_rate) * u128::from(now.since(known.at).0) / 1000;
         *known = CpuTime { total: known.total.saturating_add(u64::try_from(used).unwrap_or(u64::MAX)), at: now };
@@ -52,7 +48,7 @@ impl CpuTimes {
 
     /// Forgets all other pods.
     fn retain(&self, pods: &[RemotePod]) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|(id, _), _| pods.iter().any(|pod| pod.id == *id));
     }
 }

@@ -2,11 +2,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use kernel::ContractId;
+use parking_lot::Mutex;
 use rear_proto::pod::PodReport;
 use tokio::{
     sync::{mpsc, watch},
@@ -26,11 +27,11 @@ pub(super) struct Reports(Mutex<BTreeMap<String, watch::Sender<Option<PodReport>
 
 impl Reports {
     pub(super) fn subscribe(&self, id: PodId) -> watch::Receiver<Option<PodReport>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(id.workload()).or_default().subscribe()
+        self.0.lock().entry(id.workload()).or_default().subscribe()
     }
 
     fn insert(&self, workload: String, report: PodReport) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.entry(workload).or_default().send_replace(Some(report));
         all.retain(|_, sender| sender.receiver_count() > 0);
     }

@@ -5,7 +5,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use async_trait::async_trait;
@@ -15,6 +14,7 @@ use kubernetes::{
     liqo::{Answer, ClusterId},
 };
 use orchestrator::intent::{Image, Intent};
+use parking_lot::{Mutex, MutexGuard};
 use rear_proto::{
     Code, Refusal,
     pod::{ContainerReport, ContainerState, PodAction, PodAnswer, PodCall, PodReport, Volume},
@@ -82,7 +82,7 @@ pub(crate) struct Run {
 
 impl Agent {
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Changes the state, and tells virtual nodes so.

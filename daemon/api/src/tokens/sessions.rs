@@ -3,7 +3,7 @@
 //! While the node is stopped, another program can take its port, and read the key from a browser that opens a bookmark. So a key
 //! is only a token for reading, and gives the rights of its login only as long as the run that has created it lasts.
 
-use std::{collections::BTreeSet, sync::PoisonError};
+use std::collections::BTreeSet;
 
 use axum::{Extension, extract::State as Extract};
 use daemon_http::{body::Json, problem::Problem};
@@ -55,8 +55,8 @@ impl Tokens {
         let code = hex::encode(rand::random::<[u8; 16]>());
         let now = (self.clock)();
         let expires = now + ttl.unwrap_or(CODE_TTL).min(LONGEST_CODE_TTL);
-        let origin = origin(&self.stored.read().unwrap_or_else(PoisonError::into_inner), opener.name.as_ref());
-        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
+        let origin = origin(&self.stored.read(), opener.name.as_ref());
+        let mut codes = self.codes.lock();
         codes.retain(|code| code.expires > now);
         let own: Vec<_> = (0..codes.len()).filter(|at| codes[*at].origin == origin).collect();
         if own.len() >= MAX_CODES {
@@ -68,7 +68,7 @@ impl Tokens {
 
     /// Ends the codes of an earlier token with this name.
     pub(super) fn end_codes(&self, name: &str) {
-        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut codes = self.codes.lock();
         codes.retain(|code| code.opener.name.as_deref() != Some(name));
     }
 
@@ -87,7 +87,7 @@ impl Tokens {
                 Ok(())
             })?;
         }
-        let mut codes = self.codes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut codes = self.codes.lock();
         let at = codes.iter().position(|known| known.hash == hash && known.expires > now);
         let Some(LoginCode { opener, .. }) = at.and_then(|at| codes.remove(at)) else {
             let text = "this link has expired, or was used before in another browser, which ends that session: run \
@@ -124,13 +124,13 @@ impl Tokens {
 
     /// Returns the name of the first token that a code has opened. A key has the same code as its sessions, and comes before them.
     fn login_with(&self, code: Digest) -> Option<String> {
-        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        let stored = self.stored.read();
         stored.iter().find(|token| token.code == Some(code)).map(|token| token.name.clone())
     }
 
     fn key(&self, sent: &str) -> Option<StoredToken> {
         let (hash, now) = (Digest::of(sent.as_bytes()), (self.clock)());
-        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        let stored = self.stored.read();
         stored.iter().find(|token| token.hash == hash && token.login.is_some() && token.expires > now).cloned()
     }
 
@@ -170,7 +170,7 @@ impl Tokens {
 
     /// Ends the login of a browser: its key, and the sessions of all its tabs. Returns the name of the ended token.
     fn log_out(&self, caller: &Caller) -> Result<String, Problem> {
-        let stored = self.stored.read().unwrap_or_else(PoisonError::into_inner);
+        let stored = self.stored.read();
         let code = stored.iter().find(|token| Some(&token.name) == caller.name.as_ref()).and_then(|token| token.code);
         drop(stored);
         let first = code.and_then(|code| self.login_with(code));

@@ -1,14 +1,12 @@
 //! The gateway's own certificate. Each handshake reads its file, so a renewed one needs no restart.
 
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{path::PathBuf, sync::Arc};
 
 use anyhow::Context as _;
 use daemon_files::data_dir::DataDir;
 use daemon_host::host::AgentHandle;
 use durable::SmallFile;
+use parking_lot::Mutex;
 use tokio_rustls::rustls::{
     crypto::aws_lc_rs,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
@@ -79,7 +77,7 @@ impl Identity {
 
     /// Returns the certificate in the file, or the previous one while the file is missing or half written.
     pub(super) fn certified(&self) -> Arc<CertifiedKey> {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         let text = std::fs::read(&self.path).unwrap_or_default();
         if text != last.0 {
             match certified(&text) {

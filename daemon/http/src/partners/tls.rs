@@ -1,13 +1,7 @@
 //! Accepts connections with mutual TLS. The handshake accepts any certificate, and proves that the peer has its key; `recognition.rs` then finds the
 //! partner, before any call passes.
 
-use std::{
-    collections::BTreeMap,
-    io,
-    net::IpAddr,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, net::IpAddr, sync::Arc, time::Duration};
 
 use agent::Managers;
 use axum::{
@@ -16,6 +10,7 @@ use axum::{
 };
 use federation::interconnect::{GatewayReport, PresentedCertificate};
 use kernel::Time;
+use parking_lot::Mutex;
 use places::Origin;
 use tokio::{
     net::TcpListener,
@@ -161,7 +156,7 @@ struct HandshakeSlot {
 impl Handshakes {
     /// Counts another handshake; returns `None` if its address has reached the limit.
     fn admit(all: &Arc<Self>, from: Origin) -> Option<HandshakeSlot> {
-        let mut counts = all.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = all.0.lock();
         let count = counts.entry(from).or_default();
         (*count < MAX_HANDSHAKES).then(|| {
             *count += 1;
@@ -172,7 +167,7 @@ impl Handshakes {
 
 impl Drop for HandshakeSlot {
     fn drop(&mut self) {
-        let mut counts = self.all.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.all.0.lock();
         if let Some(count) = counts.get_mut(&self.from) {
             *count -= 1;
             if *count == 0 {

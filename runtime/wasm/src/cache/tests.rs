@@ -94,7 +94,7 @@ fn customer_modules_never_evict_owner_modules() {
 fn index_reads_do_not_wait_for_disk() {
     let (_directory, cache) = cache(100);
     let digest = cache.put(b"module").unwrap();
-    let _writing = lock(&cache.writing);
+    let _writing = cache.writing.lock();
     assert!(cache.contains(digest) && cache.hold(digest).is_some() && cache.total_bytes() == 6);
     assert_eq!(cache.get(digest).unwrap(), b"module");
 }

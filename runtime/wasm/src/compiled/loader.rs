@@ -6,10 +6,9 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::{fs, io};
 
-use driver::logs::lock;
+use parking_lot::Mutex;
 use wasmtime::component::Component;
 use wasmtime::{CacheConfig, Engine};
 
@@ -56,12 +55,12 @@ impl Loader {
         let linked = linked.and_then(link);
         let loaded = linked.and_then(|()| Component::from_binary(engine, component).map_err(io::Error::other));
         let _ = fs::remove_file(entry);
-        lock(&self.stand_ins).idle.push(stand_in);
+        self.stand_ins.lock().idle.push(stand_in);
         loaded
     }
 
     fn stand_in(&self, engine: &Engine) -> io::Result<StandIn> {
-        let mut stand_ins = lock(&self.stand_ins);
+        let mut stand_ins = self.stand_ins.lock();
         if let Some(idle) = stand_ins.idle.pop() {
             return Ok(idle);
         }

@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
-use driver::logs::lock;
 use driver::spec::Digest;
+use parking_lot::Mutex;
 
 use super::error::Exceeded;
 
@@ -100,7 +99,7 @@ impl Store {
 
     /// Returns the outcome for a module, without access to the disk.
     pub(super) fn find(&self, digest: Digest) -> Option<Outcome> {
-        let index = &mut *lock(&self.index);
+        let index = &mut *self.index.lock();
         index.uses += 1;
         let entry = index.entries.get_mut(&digest)?;
         entry.last_use = index.uses;
@@ -115,7 +114,7 @@ impl Store {
 
     pub(super) fn draft(&self) -> io::Result<Draft> {
         let number = {
-            let mut index = lock(&self.index);
+            let mut index = self.index.lock();
             index.drafts += 1;
             index.drafts
         };
@@ -148,7 +147,7 @@ impl Store {
     }
 
     pub(super) fn remove(&self, digest: Digest) {
-        let removed = lock(&self.index).entries.remove(&digest);
+        let removed = self.index.lock().entries.remove(&digest);
         if let Some(entry) = removed {
             let _ = fs::remove_file(self.path(digest, entry.outcome));
         }
@@ -162,7 +161,7 @@ impl Store {
     }
 
     fn next_eviction(&self, is_awaited: impl Fn(Digest) -> bool) -> Option<Digest> {
-        let index = lock(&self.index);
+        let index = self.index.lock();
         if index.entries.values().map(|entry| entry.file_bytes + BLOCK).sum::<u64>() <= self.limit {
             return None;
         }
@@ -171,7 +170,7 @@ impl Store {
     }
 
     fn insert(&self, digest: Digest, outcome: Outcome, file_bytes: u64) {
-        let mut index = lock(&self.index);
+        let mut index = self.index.lock();
         index.uses += 1;
         let last_use = index.uses;
         index.entries.insert(digest, Entry { outcome, file_bytes, last_use });

@@ -96,7 +96,7 @@ async fn compiled_code_is_limited_by_its_bytes_and_code_in_use_stays() {
     let Bench { directory: _directory, cache } = Bench::new();
     let digests = [0, 1, 2, 3].map(|code| cache.put(&command(code)).unwrap());
     let kept = |compiler: &Compiler| {
-        let ready = lock(&compiler.ready);
+        let ready = compiler.ready.lock();
         (digests.map(|digest| ready.has(digest)), ready.bytes())
     };
 

@@ -3,7 +3,7 @@
 
 use std::{
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -12,6 +12,7 @@ use std::{
 use daemon::clock::Stopwatch;
 use futures::future::join_all;
 use kernel::Span;
+use parking_lot::{Mutex, MutexGuard};
 use simulations::outcome::Violation;
 use tokio::{
     sync::Notify,
@@ -83,11 +84,11 @@ impl<'a> Observer<'a> {
     }
 
     pub(super) fn auditor(&self) -> MutexGuard<'_, Auditor> {
-        lock(&self.auditor)
+        self.auditor.lock()
     }
 
     pub(super) fn users(&self) -> MutexGuard<'_, SimulatedUsers> {
-        lock(&self.users)
+        self.users.lock()
     }
 
     pub(super) fn watch(&self, node: usize) -> Option<DaemonWatch> {
@@ -127,7 +128,7 @@ impl<'a> Observer<'a> {
             let mut auditor = self.auditor();
             match read {
                 Some((tables, start_number)) => {
-                    if let Some(seen) = lock(&self.start_numbers).get_mut(node)
+                    if let Some(seen) = self.start_numbers.lock().get_mut(node)
                         && std::mem::replace(seen, start_number) != start_number
                     {
                         auditor.record_restart(node);
@@ -141,7 +142,7 @@ impl<'a> Observer<'a> {
         .await;
         let at = self.age();
         self.auditor().compare(at);
-        for (node, what) in std::mem::take(&mut *lock(&self.findings)) {
+        for (node, what) in std::mem::take(&mut *self.findings.lock()) {
             self.report("daemon", node, what);
         }
     }
@@ -209,10 +210,6 @@ impl<'a> Observer<'a> {
         }
         Ok(())
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Creates the list to which supervisors add their findings.

@@ -3,13 +3,10 @@
 //! Other tasks use a [`DaemonWatch`] to see whether the daemon is reachable, to get its API client, and to detect restarts. A
 //! daemon that ends without an order is a finding.
 
-use std::{
-    process::ExitStatus,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{process::ExitStatus, sync::Arc, time::Duration};
 
 use daemon::api::schema::ApiError;
+use parking_lot::Mutex;
 use rear::offer::Offer;
 use serde_json::{Value, json};
 use tokio::{
@@ -298,7 +295,7 @@ impl SupervisedDaemon {
     }
 
     fn find(&self, what: String) {
-        self.findings.lock().unwrap_or_else(PoisonError::into_inner).push((self.number, what));
+        self.findings.lock().push((self.number, what));
     }
 }
 

@@ -318,7 +318,7 @@ impl Model {
         self.uploads.retain_mut(|it| check(store.length(it.id).is_ok(), &mut it.used, false, DAY));
         let has_transfers = !self.uploads.is_empty() || !self.copies.is_empty();
         let callers: BTreeSet<_> = self.callers.iter().map(|caller| caller.blob).collect();
-        let state = crate::state::lock(&store.state);
+        let state = store.state.lock();
         let is_here = |blob| state.copies.contains_key(&digest(blob));
         let grace = |blob| if blob == keep { DAY } else { HOUR };
         self.copies.retain(|blob, copy| check(is_here(*blob), &mut copy.used, callers.contains(blob), grace(*blob)));
