@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kernel::{IntentId, NodeId, RequestId, Span, Time, TimerKey, Timers};
 use rear_proto::{Action, Trace};
 
-use crate::{config::Config, line::Line, messages::Effect};
+use crate::{config::Config, messages::Effect, queue::line::Line};
 
 /// Context for handling one event.
 pub(crate) struct Context<'a> {
@@ -16,6 +16,12 @@ pub(crate) struct Context<'a> {
     pub(crate) timers: &'a mut Timers<Timer>,
     pub(crate) line: &'a mut Line,
     pub(crate) out: &'a mut Vec<Effect>,
+    /// The intent that handles the event.
+    pub(crate) intent: IntentId,
+    /// Whether its row on disk is out of date.
+    pub(crate) is_dirty: bool,
+    /// Whether its watchers must be told of a change.
+    pub(crate) changed: bool,
 }
 
 /// A timer of an intent.
@@ -136,11 +142,31 @@ impl Requests {
 }
 
 impl Context<'_> {
+    /// Has the intent stored, and its watchers told.
+    pub(crate) const fn mark_changed(&mut self) {
+        self.is_dirty = true;
+        self.changed = true;
+    }
+
+    pub(crate) const fn timer(&self, due: TimerKind) -> Timer {
+        Timer { intent: self.intent, due }
+    }
+
+    pub(crate) fn set_timer(&mut self, due: TimerKind, at: Time) {
+        self.timers.set(self.timer(due), at);
+    }
+
+    pub(crate) fn cancel_timer(&mut self, due: TimerKind) {
+        self.timers.cancel(&self.timer(due));
+    }
+
     /// Allocates a number for a new request.
-    pub(crate) fn open(&mut self, intent: IntentId, replica: usize, attempt: u32) -> RequestId {
+    pub(crate) fn open(&mut self, replica: usize, attempt: u32) -> RequestId {
         self.requests.last += 1;
         let request = RequestId(self.requests.last);
-        self.requests.open.insert(request, Owner { intent, replica, attempt, began: None, is_remote: false });
+        self.requests
+            .open
+            .insert(request, Owner { intent: self.intent, replica, attempt, began: None, is_remote: false });
         request
     }
 

@@ -12,30 +12,48 @@
 //!
 //! Replicas of one intent are placed all or nothing: the orchestrator purchases nothing before REAR holds capacity for
 //! every replica, and deploys nothing before every purchase succeeded. If one replica finds no capacity, the
-//! orchestrator releases everything and retries later (`intent_state/waiting.rs`). A provider that limits the orders of one
+//! orchestrator releases everything and retries later (`replica/waiting.rs`). A provider that limits the orders of one
 //! buyer gets them in portions. Once all replicas have had a place, the orchestrator replaces lost ones individually.
 //! It doesn't replace replicas that ended by themselves: it releases their capacity and keeps their exit status with
-//! the intent (`intent_state/finished.rs`).
+//! the intent (`replica/finished.rs`).
 //!
-//! Intents that find no place wait in one line (`line.rs`). The replicas of a workload with tasks are slots, which open
-//! one by one (`intent_state/job.rs`).
+//! | module | state | subject |
+//! |---|---|---|
+//! | `manager` | `Manager` | all intents; passes each input to one of them; queries |
+//! | `intent_state` | `IntentState` | holds the parts below, and handles the events that concern several of them |
+//! | `replica` | `Replica`, `ReplicaSet`, `Placer`, `Custody` | placement, deployment, failover, data and endings |
+//! | `rollout` | `Rollout`, `Submissions` | updates and scaling |
+//! | `batch` | `Batch`, `Slot` | the tasks of a job, and the slots that run them |
+//! | `queue` | `Line`, `QueueEntry` | the order and the deadlines of waiting intents; `survey` explains their wait |
+//! | `endpoints` | `Endpoints` | local addresses, and the names by which workloads reach each other |
+//! | `accounts` | `Accounts` | the accounts at used services |
+//! | `schedules`, `schedule_times` | `ScheduleTimes` | recurring runs |
+//! | `record` | | the rows on disk |
+//! | `view`, `story` | | what users see; the steps of a workflow |
+//!
+//! The model of an intent, and the [policy](intent::Policy) for each kind of replica, are in the crate [`intent`].
 //!
 //! The orchestrator never talks to other nodes, never counts capacity (REAR does), never starts or stops instances (the
 //! Virtual Fabric does), and reads no files: users upload a component's bytes before they submit the intent.
 
+mod accounts;
+mod batch;
 pub mod config;
 mod context;
+mod endpoints;
 mod intent_state;
-mod line;
 pub mod local_images;
 mod manager;
 pub mod messages;
+mod queue;
 mod record;
+mod replica;
+mod rollout;
+mod schedule_times;
 pub mod schedules;
 pub mod services;
 pub mod story;
 pub mod survey;
-mod tasks;
 pub mod view;
 
 pub use config::Config;

@@ -56,7 +56,7 @@ impl Manager {
             current == Route::OwnEngine || live.users_of_image(|name| name == image).any(|it| it.images.is_some());
         let may_outgrow = is_in_engine && !live.workloads.iter().map(size).eq(update.workloads.iter().map(size));
         // If it has never been placed, the missing image may be the reason.
-        let is_unplaced = state.remaining_wait(now).is_some();
+        let is_unplaced = state.placer.queue.remaining_wait(&state.set, now).is_some();
         match fresh {
             Route::Library if is_unplaced || may_outgrow || live.place != update.place => fresh,
             Route::OwnEngine if is_unplaced && current == Route::Name => fresh,

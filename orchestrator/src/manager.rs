@@ -15,14 +15,22 @@ use manager_messages::ToOrchestrator;
 use rear_proto::{Code, RecordError, Refusal, Table, Trace, local::Placement};
 
 use crate::{
+    batch::rows::task_row_of,
     config::Config,
     context::{Context, Requests, Timer, TimerKind},
     intent::Intent,
-    intent_state::{
-        Assignment, CapacityState, IntentState, MAX_LOG_BYTES, SHORT_LOG, UpdateKind, replica_of, task_row_of,
-    },
-    line::Line,
+    intent_state::IntentState,
     messages::{Control, Effect, Input},
+    queue::demand::rank,
+    queue::line::Line,
+    replica::capacity::CapacityState,
+    replica::finished::MAX_LOG_BYTES,
+    replica::finished::SHORT_LOG,
+    replica::finished::replica_of,
+    replica::state::Assignment,
+    rollout::plan::UpdateKind,
+    rollout::submissions::learn_images,
+    rollout::submissions::learn_rules,
     view::IntentView,
 };
 pub use applications::Destination;
@@ -75,11 +83,14 @@ impl Manager {
         if table == Table::Ended {
             let (id, replica) = replica_of(key)?;
             // The intent's own row is read first. Without it, this row means nothing.
-            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.restore_exit(replica, value));
+            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.set.restore_exit(replica, value));
         }
         if table == Table::Tasks {
             let (id, number) = task_row_of(key)?;
-            return self.intents.get_mut(&id).map_or(Ok(()), |state| state.restore_job(number, value));
+            return match self.intents.get_mut(&id) {
+                Some(IntentState { batch: Some(batch), set, .. }) => batch.restore_job(set, number, value),
+                _ => Ok(()),
+            };
         }
         if table != Table::Intents {
             let why = "the orchestrator does not use this table".to_owned();
@@ -90,7 +101,7 @@ impl Manager {
             why: format!("a key of {} bytes is not an intent id", key.len()),
         })?);
         let state = IntentState::restore(id, value)?;
-        self.submissions = self.submissions.max(state.number());
+        self.submissions = self.submissions.max(state.set.number());
         self.intents.insert(id, state);
         Ok(())
     }
@@ -99,9 +110,9 @@ impl Manager {
     pub fn start(&mut self, now: Time, _starts: u32, out: &mut Vec<Effect>) {
         self.clock_since = now;
         let cx = &mut kernel::Context::new(now, out);
-        for rank in self.intents.values().map(IntentState::rank).collect::<BTreeSet<_>>() {
+        for rank in self.intents.values().map(|state| rank(&state.set)).collect::<BTreeSet<_>>() {
             self.with(cx, rank.intent, IntentState::resume);
-            self.with(cx, rank.intent, |state, _| state.rejoin_line());
+            self.with(cx, rank.intent, |state, _| state.placer.queue.rejoin_line(&state.set));
         }
         let bought: BTreeSet<_> = self.intents.values().filter_map(|state| state.intent().within).collect();
         let gone: Vec<_> = bought.into_iter().filter(|capacity| !self.intents.contains_key(capacity)).collect();
@@ -121,13 +132,24 @@ impl Manager {
         let Self { config, me, intents, deleted, requests, timers, revisions, line, .. } = self;
         let Some(state) = intents.get_mut(&id) else { return };
         revisions.note(id);
-        let mut context = Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out };
-        let before = state.buys_capacity().then(|| state.capacity());
+        let mut context = Context {
+            now: cx.now,
+            me: *me,
+            config,
+            requests,
+            timers,
+            line,
+            out: cx.out,
+            intent: id,
+            is_dirty: false,
+            changed: false,
+        };
+        let before = state.set.buys_capacity().then(|| state.set.capacity());
         act(state, &mut context);
         state.close(&mut context);
-        state.watch_starts(&mut context);
-        let capacity = before.and_then(|before| Some(state.capacity()).filter(|capacity| *capacity != before));
-        if state.is_over() {
+        state.set.watch_starts(&mut context);
+        let capacity = before.and_then(|before| Some(state.set.capacity()).filter(|capacity| *capacity != before));
+        if state.set.is_over() {
             deleted.extend(intents.remove(&id).map(|state| state.view(me)));
             while deleted.len() > config.deleted_shown {
                 deleted.pop_front().iter().for_each(|gone| revisions.forget(&gone.id));
@@ -142,7 +164,7 @@ impl Manager {
     fn report_capacity(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, capacity: &CapacityState) {
         let inside = self.intents.iter().filter(|(_, state)| state.intent().within == Some(id));
         for inside in inside.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.with(cx, inside, |state, context| state.follow_capacity(context, capacity));
+            self.with(cx, inside, |state, context| state.placer.follow_capacity(context, &mut state.set, capacity));
         }
     }
 
@@ -155,7 +177,7 @@ impl Manager {
     ) {
         let Some(owner) = self.requests.owner(request) else { return };
         self.with(cx, owner.intent, |state, context| {
-            if state.is_current(owner.replica, request) {
+            if state.set.is_current(owner.replica, request) {
                 act(state, context, owner.replica);
             }
         });
@@ -165,7 +187,7 @@ impl Manager {
     /// caused the event.
     fn retry_sooner(&mut self, cx: &mut kernel::Context<'_, Effect>, but: Option<IntentId>) {
         for id in self.line.heads().into_iter().filter(|id| Some(*id) != but) {
-            self.with(cx, id, IntentState::retry_sooner);
+            self.with(cx, id, |state, context| state.placer.retry_sooner(context, &mut state.set));
         }
     }
 
@@ -205,8 +227,9 @@ impl Manager {
             let text = format!("schedule '{}' no longer exists, so it can't start a run", run.schedule);
             return Err(Refusal::new(Code::NotFound, text));
         }
-        let capacity =
-            intent.within.map(|id| (id, self.intents.get(&id).map_or(CapacityState::Gone, IntentState::capacity)));
+        let capacity = intent
+            .within
+            .map(|id| (id, self.intents.get(&id).map_or(CapacityState::Gone, |state| state.set.capacity())));
         if let Some((id, CapacityState::Gone | CapacityState::Closed)) = capacity {
             return Err(Refusal::new(
                 Code::Unavailable,
@@ -218,19 +241,19 @@ impl Manager {
             return Err(Refusal::new(Code::Overloaded, text));
         }
         if let Some(run) = intent.run.clone() {
-            self.with(cx, run.of, |state, _| state.note_run(&run.schedule, run.at));
+            self.with(cx, run.of, |state, context| state.schedules.note_run(context, &run.schedule, run.at));
         }
         let predecessors = if contract.is_none() { self.predecessors(&intent) } else { Vec::new() };
         let mut state = IntentState::new(id, intent, cx.now, contract);
         for earlier in predecessors {
-            self.with(cx, earlier, |earlier, context| earlier.bequeath(context, &mut state));
+            self.with(cx, earlier, |earlier, context| earlier.set.bequeath(context, &mut state.set));
         }
-        let Self { config, me, requests, timers, line, submissions, .. } = self;
-        *submissions += 1;
-        state.submit(&mut Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out }, *submissions);
+        self.submissions += 1;
+        let number = self.submissions;
         self.intents.insert(id, state);
         self.with(cx, id, |state, context| {
-            capacity.iter().for_each(|(_, capacity)| state.follow_capacity(context, capacity));
+            state.placer.submit(context, &mut state.set, number);
+            capacity.iter().for_each(|(_, capacity)| state.placer.follow_capacity(context, &mut state.set, capacity));
         });
         Ok(())
     }
@@ -247,15 +270,15 @@ impl Manager {
         let is_same = self.is_submitted(&id, &intent);
         self.with(cx, id, |state, context| {
             result = if is_same {
-                state.learn_images(&intent);
-                state.learn_rules(context, &intent);
+                learn_images(context, &mut state.set, &intent);
+                learn_rules(context, &mut state.set, &intent);
                 Ok(())
             } else {
-                let intent = state.as_stored(intent.clone());
+                let intent = state.submissions.as_stored(&state.set, intent.clone());
                 state.update(context, intent, UpdateKind::Submission { deletes_data })
             };
             if result.is_ok() {
-                state.renew_pulls(&intent);
+                state.submissions.renew_pulls(context, &mut state.set, &intent);
             }
         });
         if result.is_ok() {
@@ -266,20 +289,20 @@ impl Manager {
 
     /// Shortens the logs of the oldest intents, and then drops them, while all logs together exceed [`MAX_LOG_BYTES`].
     fn bound_logs(&mut self, cx: &mut kernel::Context<'_, Effect>) {
-        let mut total: usize = self.intents.values().map(IntentState::log_bytes).sum();
+        let mut total: usize = self.intents.values().map(|state| state.set.log_bytes()).sum();
         if total <= MAX_LOG_BYTES {
             return;
         }
-        let with_logs = self.intents.iter().filter(|(_, state)| state.log_bytes() > 0);
-        let oldest: BTreeSet<_> = with_logs.map(|(id, state)| (state.arrived(), *id)).collect();
+        let with_logs = self.intents.iter().filter(|(_, state)| state.set.log_bytes() > 0);
+        let oldest: BTreeSet<_> = with_logs.map(|(id, state)| (state.set.arrived(), *id)).collect();
         for lines in [SHORT_LOG, 0] {
             for (_, id) in &oldest {
                 if total <= MAX_LOG_BYTES {
                     return;
                 }
-                let bytes = |manager: &Self| manager.intents.get(id).map_or(0, IntentState::log_bytes);
+                let bytes = |manager: &Self| manager.intents.get(id).map_or(0, |state| state.set.log_bytes());
                 total -= bytes(self);
-                self.with(cx, *id, |state, _| state.shorten_logs(lines));
+                self.with(cx, *id, |state, context| state.set.shorten_logs(context, lines));
                 total += bytes(self);
             }
         }
@@ -288,13 +311,25 @@ impl Manager {
     /// Removes the oldest ended intent to make space for a new one; returns `false` if there is none. Those with data at providers
     /// stay, since only they lead to it.
     fn forget_oldest_ended(&mut self, cx: &mut kernel::Context<'_, Effect>) -> bool {
-        let ended = self.intents.iter().filter(|(_, state)| state.has_ended() && !state.has_data_elsewhere());
-        let Some((_, id)) = ended.map(|(id, state)| (state.arrived(), *id)).min() else { return false };
+        let ended =
+            self.intents.iter().filter(|(_, state)| state.set.has_ended() && !state.set.custody.has_data_elsewhere());
+        let Some((_, id)) = ended.map(|(id, state)| (state.set.arrived(), *id)).min() else { return false };
         let Some(state) = self.intents.remove(&id) else { return false };
         cx.emit(Effect::Changed { intent: id });
         let Self { config, me, requests, timers, revisions, line, .. } = self;
         revisions.forget(&id);
-        state.drop_rows(&mut Context { now: cx.now, me: *me, config, requests, timers, line, out: cx.out });
+        state.drop_rows(&mut Context {
+            now: cx.now,
+            me: *me,
+            config,
+            requests,
+            timers,
+            line,
+            out: cx.out,
+            intent: id,
+            is_dirty: false,
+            changed: false,
+        });
         true
     }
 
@@ -321,22 +356,31 @@ impl Manager {
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no intent {id}")));
         self.with(cx, id, |state, context| {
             result = match control {
-                Control::Restart(workload) => state.restart_replicas(context, workload.as_deref()),
+                Control::Restart(workload) => state
+                    .placer
+                    .restart_replicas(context, &mut state.set, workload.as_deref())
+                    .inspect(|()| state.submissions.renew()),
                 Control::Scale(replicas) => state.scale(context, &replicas),
                 Control::Address { workload, port, opened } => {
-                    state.address_opened(context, &workload, &port, opened);
+                    state.endpoints.address_opened(context, &mut state.set, &workload, &port, opened);
                     Ok(())
                 }
                 Control::LearnImages(intent) => {
-                    state.learn_images(&intent);
+                    learn_images(context, &mut state.set, &intent);
                     Ok(())
                 }
                 Control::UpdateDeletingData(_) | Control::Survey(_) => Ok(()),
-                Control::StopTasks => state.stop_tasks(),
-                Control::RetryTasks(repair) => state.retry_tasks(context, repair),
-                Control::LoseResults(tasks) => state.lose_results(context, &tasks),
+                Control::StopTasks => state.job_parts().map(|(batch, set, _)| batch.stop_tasks(context, set)),
+                Control::RetryTasks(repair) => state.retry_job(context, repair),
+                Control::LoseResults(tasks) => {
+                    state.job_parts().map(|(batch, set, placer)| batch.lose_results(context, set, placer, &tasks))
+                }
                 Control::Report(news) => {
-                    news.into_iter().for_each(|(request, news)| state.slot_news(context, request, news));
+                    news.into_iter().for_each(|(request, news)| {
+                        if let Some(batch) = &mut state.batch {
+                            batch.slot_news(context, &mut state.set, request, news);
+                        }
+                    });
                     Ok(())
                 }
             };
@@ -379,14 +423,18 @@ impl Manager {
                 if local.is_none()
                     && let Some(owner) = self.requests.owner(request)
                     && let Some(refusal) =
-                        self.intents.get(&owner.intent).and_then(|it| it.refusal_to_leave(owner.replica))
+                        self.intents.get(&owner.intent).and_then(|it| it.set.refusal_to_leave(owner.replica))
                 {
                     return self.handle_message(cx, ToOrchestrator::Failed { request, refusal });
                 }
-                self.with_replica(cx, request, |state, context, index| state.looked_up(context, index, request, local));
+                self.with_replica(cx, request, |state, context, index| {
+                    state.placer.looked_up(context, &mut state.set, index, request, local)
+                });
             }
             ToOrchestrator::Held { request } => {
-                self.with_replica(cx, request, |state, context, index| state.held(context, index, request));
+                self.with_replica(cx, request, |state, context, index| {
+                    state.placer.held(context, &mut state.set, index, request)
+                });
             }
             ToOrchestrator::Ready { request, contract, provider, price, place, data } => {
                 let assignment = Assignment { on: Placement::Remote(contract), node: provider, price: Some(price) };
@@ -402,7 +450,7 @@ impl Manager {
             ToOrchestrator::Ended { request, reason, text } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 self.with(cx, owner.intent, |state, context| {
-                    if state.is_current(owner.replica, request) {
+                    if state.set.is_current(owner.replica, request) {
                         state.ended(context, owner.replica, reason, text);
                     } else {
                         state.stopped(context, request, false);
@@ -411,16 +459,18 @@ impl Manager {
             }
             ToOrchestrator::Silent { request, lasts } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(cx, owner.intent, |state, context| state.silent(context, owner.replica, request, lasts));
+                self.with(cx, owner.intent, |state, context| {
+                    state.placer.silent(context, &mut state.set, owner.replica, request, lasts)
+                });
             }
             ToOrchestrator::Heard { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(cx, owner.intent, |state, context| state.heard(context, owner.replica, request));
+                self.with(cx, owner.intent, |state, context| state.set.heard(context, owner.replica, request));
             }
             ToOrchestrator::Released { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 let mut was_used = false;
-                self.with(cx, owner.intent, |state, context| was_used = state.released(context, request));
+                self.with(cx, owner.intent, |state, context| was_used = state.set.released(context, request));
                 // Intents that give back reservations would wake each other without a pause.
                 if was_used { self.line.nudge_all() } else { self.retry_sooner(cx, Some(owner.intent)) }
             }
@@ -428,14 +478,16 @@ impl Manager {
                 self.with_replica(cx, request, |state, context, index| state.status(context, index, status));
             }
             ToOrchestrator::Place { request, place } => {
-                self.with_replica(cx, request, |state, _, index| state.learn_place(index, place));
+                self.with_replica(cx, request, |state, context, index| state.set[index].learn_place(context, place));
             }
             ToOrchestrator::Volumes { request, state: volumes } => {
-                self.with_replica(cx, request, |state, _, index| state.volumes_reported(index, volumes));
+                self.with_replica(cx, request, |state, context, index| {
+                    state.set[index].volumes_reported(context, volumes)
+                });
             }
             ToOrchestrator::Terms { request, data, longest_grace } => {
                 self.with_replica(cx, request, |state, context, index| {
-                    state.terms_reported(context, index, data, longest_grace)
+                    state.set[index].terms_reported(context, data, longest_grace)
                 });
             }
             ToOrchestrator::LastLines { request, lines } => {
@@ -487,19 +539,23 @@ impl kernel::Manager for Manager {
             }
             Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
-                self.with_replica(cx, request, |state, _, index| state.not_exposed(index, &port, &why));
+                self.with_replica(cx, request, |state, context, index| {
+                    state.set.not_exposed(context, index, &port, &why)
+                });
             }
             Input::AccountOpened { request, ports } => {
-                self.with_replica(cx, request, |state, context, index| state.account_opened(context, index, ports));
+                self.with_replica(cx, request, |state, context, index| {
+                    state.placer.account_opened(context, &mut state.set, index, ports)
+                });
             }
             Input::AccountFailed { request } => {
-                self.with_replica(cx, request, |state, context, _| state.account_failed(context.now, request));
+                self.with_replica(cx, request, |state, context, _| state.accounts.account_failed(context.now, request));
             }
             Input::Recorded { trace: Trace::Own(number), step } => {
                 let request = RequestId(number);
                 let Some(owner) = self.requests.owner(request) else { return };
                 let began = self.requests.began(request, now, step.at);
-                self.with(cx, owner.intent, |state, context| state.recorded(&context.me, owner, request, began, step));
+                self.with(cx, owner.intent, |state, context| state.set.recorded(context, owner, request, began, step));
             }
             Input::Recorded { trace: Trace::None | Trace::Served(_), step: _ } => {}
         }
@@ -517,10 +573,10 @@ impl kernel::Manager for Manager {
         for id in self.intents.keys().copied().collect::<Vec<_>>() {
             let waits = self.timers.has(&Timer { intent: id, due: TimerKind::EndOfWait });
             self.with(cx, id, |state, context| {
-                state.follow_clock(set);
+                state.follow_clock(context, set);
                 state.check_schedules_now(context);
                 if waits {
-                    state.set_wait_timer(context);
+                    state.placer.queue.set_wait_timer(context, &state.set);
                 }
             });
         }
@@ -534,21 +590,29 @@ impl kernel::Manager for Manager {
         let cx = &mut kernel::Context::new(now, out);
         while let Some(Timer { intent, due }) = self.timers.due(now) {
             match due {
-                TimerKind::EndOfWait => self.with(cx, intent, IntentState::wait_expired),
+                TimerKind::EndOfWait => {
+                    self.with(cx, intent, |state, context| state.placer.wait_expired(context, &mut state.set))
+                }
                 TimerKind::Replica(replica) => {
                     self.search_ahead_of(cx, intent);
-                    self.with(cx, intent, |state, context| state.retry(context, replica));
+                    self.with(cx, intent, |state, context| state.placer.retry(context, &mut state.set, replica));
                 }
                 TimerKind::Job => self.with(cx, intent, IntentState::job_due),
-                TimerKind::Slots => self.with(cx, intent, IntentState::check_slots),
+                TimerKind::Slots => self.with(cx, intent, |state, context| {
+                    if let Some(batch) = &mut state.batch {
+                        batch.check_slots(context, &mut state.set, &mut state.placer);
+                    }
+                }),
                 TimerKind::Stable(replica) => {
-                    self.with(cx, intent, |state, context| state.clear_restart_reason(context, replica));
+                    self.with(cx, intent, |state, context| state.set.clear_restart_reason(context, replica));
                 }
-                TimerKind::IdleData => self.with(cx, intent, IntentState::tend_idle_data),
+                TimerKind::IdleData => self.with(cx, intent, |state, context| state.set.tend_idle_data(context)),
                 TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
-                TimerKind::Drained => self.with(cx, intent, IntentState::stop_removed),
-                TimerKind::Accounts => self.with(cx, intent, IntentState::request_accounts),
+                TimerKind::Drained => self.with(cx, intent, |state, context| state.set.stop_removed(context)),
+                TimerKind::Accounts => {
+                    self.with(cx, intent, |state, context| state.accounts.request_accounts(context, &state.set))
+                }
             }
             self.move_line(cx);
         }

@@ -16,7 +16,7 @@ use rear_proto::{
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
 use self::fields::IntentRecord;
-use crate::intent_state::ReplicaExit;
+use crate::replica::exit::ReplicaExit;
 
 /// An intent's record in its stored encoding.
 #[derive(Debug, PartialEq, Eq)]

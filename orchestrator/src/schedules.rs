@@ -13,13 +13,12 @@ use crate::{
     intent::{Calendar, Intent, Overlap, Run, Schedule},
     manager::{Manager, is_live},
     messages::Effect,
+    schedule_times::LARGEST_STEP,
     view::Phase,
 };
 
 /// Pause after a run could not be submitted.
 const RETRY_PAUSE: Span = Span::secs(10);
-/// If the clock goes back by more than this, it was wrong, and the times in between come again; cron has the same rule.
-pub(crate) const LARGEST_STEP: Span = Span::secs(3 * 3600);
 
 /// A schedule of a live intent.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +62,7 @@ impl Manager {
         let view = |schedule: &Schedule| ScheduleView {
             intent: id,
             schedule: schedule.clone(),
-            since: state.scheduled(&schedule.name).unwrap_or_default(),
+            since: state.schedules.scheduled(&schedule.name).unwrap_or_default(),
             runs: self.runs_of(id, &schedule.name),
         };
         state.intent().schedules.iter().map(view).collect()
@@ -95,7 +94,7 @@ impl Manager {
             next.extend(plan.next);
         }
         self.with(cx, id, |state, context| {
-            state.note_schedule_trouble(trouble);
+            state.schedules.note_schedule_trouble(context, trouble);
             if let Some(next) = next.into_iter().min() {
                 context.timers.set_earlier(Timer { intent: id, due: TimerKind::Schedules }, next);
             }
@@ -118,7 +117,7 @@ impl Manager {
     fn runs_of(&self, intent: IntentId, schedule: &str) -> Vec<PastRun> {
         let runs = self.known().filter_map(|(id, state)| {
             let run = state.intent().run.as_ref().filter(|run| run.of == intent && run.schedule == schedule)?;
-            Some(PastRun { id, at: run.at, arrived: state.arrived(), phase: state.phase() })
+            Some(PastRun { id, at: run.at, arrived: state.set.arrived(), phase: state.phase() })
         });
         runs.collect()
     }

@@ -46,7 +46,7 @@ impl Manager {
     /// Finds the live intent that has the name which the user gives to an application.
     pub fn named(&self, name: &str) -> Destination {
         let named = self.known().filter(|(_, it)| it.intent().name == name && it.intent().run.is_none() && is_live(it));
-        let newest = named.max_by_key(|(_, it)| it.arrived());
+        let newest = named.max_by_key(|(_, it)| it.set.arrived());
         newest.map_or_else(|| Destination::New(name.to_owned()), |(id, _)| Destination::Live(id, name.to_owned()))
     }
 
@@ -65,8 +65,8 @@ impl Manager {
 
     /// Returns whether an intent is the same as when it was submitted or changed last, and nothing of it has failed.
     pub fn is_submitted(&self, id: &IntentId, intent: &Intent) -> bool {
-        let Some(state) = self.intents.get(id).filter(|state| state.failure().is_none()) else { return false };
-        let mut intent = state.as_stored(intent.clone());
+        let Some(state) = self.intents.get(id).filter(|state| state.set.failure().is_none()) else { return false };
+        let mut intent = state.submissions.as_stored(&state.set, intent.clone());
         for workload in intent.workloads.iter_mut().map(|component| &mut component.workload) {
             let known = state.intent().images(&workload.name);
             // An image that was not on this machine at one of the two times says nothing.

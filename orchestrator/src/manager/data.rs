@@ -8,10 +8,7 @@ use rear_proto::{Code, Refusal, local::Placement};
 
 use super::{Manager, is_live};
 use crate::{
-    intent::Intent,
-    intent_state::{IntentState, OrderNews},
-    messages::Effect,
-    view::DataRisk,
+    intent::Intent, intent_state::IntentState, messages::Effect, replica::data_orders::OrderNews, view::DataRisk,
 };
 
 impl Manager {
@@ -23,24 +20,27 @@ impl Manager {
                 (earlier.of, &earlier.schedule) == (run.of, &run.schedule)
             }
             (old @ Intent { run: None, .. }, None) => {
-                old.name == new.name && old.namespace() == new.namespace() && !state.is_deleting() && !is_live(state)
+                old.name == new.name
+                    && old.namespace() == new.namespace()
+                    && !state.set.is_deleting()
+                    && !is_live(state)
             }
             _ => false,
         };
-        let with_data = self.intents.values().filter(|state| state.has_idle_data() && new.within.is_none());
+        let with_data = self.intents.values().filter(|state| state.set.custody.has_idle_data() && new.within.is_none());
         let mut earlier: Vec<_> = with_data.filter(precedes).collect();
-        earlier.sort_by_key(|state| Reverse(state.number()));
-        earlier.into_iter().map(IntentState::id).collect()
+        earlier.sort_by_key(|state| Reverse(state.set.number()));
+        earlier.into_iter().map(|state| state.set.id()).collect()
     }
 
     /// Returns the intents whose data may be lost without their owner's command.
     pub fn data_at_risk(&self, now: Time) -> impl Iterator<Item = (IntentId, DataRisk)> {
-        self.known().filter_map(move |(id, state)| Some((id, state.data_risk(now)?)))
+        self.known().filter_map(move |(id, state)| Some((id, state.set.data_risk(now)?)))
     }
 
     /// Returns whether `--delete-data` would let a replica of an intent start empty.
     pub fn is_cut_off(&self, id: &IntentId) -> bool {
-        self.intents.get(id).is_some_and(IntentState::is_cut_off)
+        self.intents.get(id).is_some_and(|state| state.set.is_cut_off())
     }
 
     /// Deletes the data for which an intent or one of its runs waits, or that an ended intent has left.
@@ -70,7 +70,7 @@ impl Manager {
             return None;
         };
         let id = self.requests.owner(request)?.intent;
-        let is_local = matches!(self.intents.get(&id)?.ordered_data(request)?, DataPlace::Local(_));
+        let is_local = matches!(self.intents.get(&id)?.set.custody.ordered_data(request)?, DataPlace::Local(_));
         let news = match message {
             ToOrchestrator::LookedUp { local: Some(allocation), .. } => OrderNews::Found(Placement::Local(*allocation)),
             ToOrchestrator::Ready { contract, data, .. } => OrderNews::of(Placement::Remote(*contract), *data),
@@ -78,7 +78,7 @@ impl Manager {
             ToOrchestrator::Undeployed { is_confirmed: true, .. } => OrderNews::Confirmed,
             _ => OrderNews::Failed,
         };
-        self.with(cx, id, |state, context| state.order_news(context, request, news));
+        self.with(cx, id, |state, context| state.set.custody.order_news(context, request, news));
         Some(())
     }
 }

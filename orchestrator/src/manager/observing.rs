@@ -7,7 +7,8 @@ use rear_proto::workload::Status;
 
 use super::Manager;
 use crate::{
-    intent_state::{IntentState, State},
+    intent_state::IntentState,
+    replica::state::State,
     view::{Condition, Event, Running, Standing},
 };
 
@@ -21,7 +22,7 @@ impl Manager {
     pub fn unfinished_jobs(&self) -> Vec<IntentId> {
         let jobs = self.known().filter(|(_, state)| state.tasks().is_some_and(|tasks| !tasks.has_ended));
         let mut jobs: Vec<_> = jobs.collect();
-        jobs.sort_by_key(|(_, state)| state.number());
+        jobs.sort_by_key(|(_, state)| state.set.number());
         jobs.into_iter().map(|(id, _)| id).collect()
     }
 
@@ -37,23 +38,23 @@ impl Manager {
 
     /// Returns the latest events of an intent, oldest first.
     pub fn events(&self, id: &IntentId) -> impl Iterator<Item = &Event> {
-        self.intents.get(id).into_iter().flat_map(IntentState::events)
+        self.intents.get(id).into_iter().flat_map(|state| state.set.events())
     }
 
     /// Returns the open requests of an intent, each with the name of its replica.
     pub fn requests_of(&self, id: &IntentId) -> impl Iterator<Item = (&str, RequestId)> {
-        let replicas = self.intents.get(id).into_iter().flat_map(IntentState::replicas);
-        replicas.filter_map(|replica| Some((&*replica.workload.name, replica.request()?)))
+        let replicas = self.intents.get(id).into_iter().flat_map(|state| state.set.replicas());
+        replicas.filter_map(|replica| Some((&*replica.workload().name, replica.request()?)))
     }
 
     /// Returns the replicas of an intent whose programs run at a provider that responds.
     pub fn running(&self, id: &IntentId) -> Vec<Running> {
-        let state = self.intents.get(id).filter(|state| !state.buys_capacity());
-        let replicas = state.into_iter().flat_map(IntentState::replicas);
-        let programs = replicas.filter(|replica| !replica.is_service() && replica.silence.is_none());
+        let state = self.intents.get(id).filter(|state| !state.set.buys_capacity());
+        let replicas = state.into_iter().flat_map(|state| state.set.replicas());
+        let programs = replicas.filter(|replica| !replica.is_service() && replica.silence().is_none());
         let running = programs.filter_map(|replica| {
-            let State::Deployed { place, run, .. } = &replica.state else { return None };
-            let (name, resources) = (&replica.workload.name, replica.workload.resources);
+            let State::Deployed { place, run, .. } = replica.state() else { return None };
+            let (name, resources) = (&replica.workload().name, replica.workload().resources);
             (run.status == Status::Running).then(|| Running { replica: name.clone(), on: place.on, resources })
         });
         running.collect()

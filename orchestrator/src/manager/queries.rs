@@ -10,8 +10,11 @@ use rear_proto::{
 
 use super::{Manager, applications};
 use crate::{
+    endpoints::names::services,
+    endpoints::names::shared_ports,
     intent::{Intent, MAX_SHARED_PORTS, Protocol},
     intent_state::IntentState,
+    rollout::submissions::logins,
     services::{Backend, PortView, Services, SharedName, SpreadPort},
     view::{IntentView, Log, LogPlace, Phase, Position, TasksView, Times, WorkloadView},
 };
@@ -35,13 +38,13 @@ impl Manager {
 
     /// Returns the phases of all live intents, each with the time for which it has waited to run.
     pub fn phases(&self, now: Time) -> impl Iterator<Item = (crate::Phase, Option<kernel::Span>)> {
-        self.intents.values().map(move |state| (state.phase(), state.waited(now)))
+        self.intents.values().map(move |state| (state.phase(), state.set.waited(now)))
     }
 
     /// Returns the intents that wait to run: the id, for how long, and whether a replica lacks a place.
     pub fn waiting(&self, now: Time) -> impl Iterator<Item = (IntentId, kernel::Span, bool)> {
-        let by_people = self.intents.values().filter(|state| !state.buys_capacity());
-        by_people.filter_map(move |state| Some((state.id(), state.waited(now)?, state.lacks_place())))
+        let by_people = self.intents.values().filter(|state| !state.set.buys_capacity());
+        by_people.filter_map(move |state| Some((state.set.id(), state.set.waited(now)?, state.set.lacks_place())))
     }
 
     /// Returns the schedules whose latest run has failed, each with the id of that run.
@@ -54,10 +57,10 @@ impl Manager {
             let Some(phase) = result.filter(|_| self.intents.get(&run.of).is_some_and(applications::is_live)) else {
                 continue;
             };
-            let order = (state.arrived(), run.at);
-            let known = latest.entry((run.of, &*run.schedule)).or_insert((order, phase, state.id()));
+            let order = (state.set.arrived(), run.at);
+            let known = latest.entry((run.of, &*run.schedule)).or_insert((order, phase, state.set.id()));
             if known.0 < order {
-                *known = (order, phase, state.id());
+                *known = (order, phase, state.set.id());
             }
         }
         let failed = latest.into_iter().filter(|(_, (_, phase, _))| *phase == Phase::Failed);
@@ -67,8 +70,8 @@ impl Manager {
     /// Returns the intents with a silent provider, and for how long it has been silent.
     pub fn silent(&self, now: Time) -> impl Iterator<Item = (IntentId, kernel::Span)> {
         self.intents.values().filter_map(move |state| {
-            let silences = state.replicas().iter().filter_map(|replica| replica.silence.as_ref());
-            Some((state.id(), silences.map(|silence| silence.lasts(now)).max()?))
+            let silences = state.set.replicas().iter().filter_map(|replica| replica.silence());
+            Some((state.set.id(), silences.map(|silence| silence.lasts(now)).max()?))
         })
     }
 
@@ -84,7 +87,7 @@ impl Manager {
 
     /// Returns the tasks that have ended, each failed one with the number of its last attempt, or 0 if its result was lost.
     pub fn ended_tasks(&self, id: &IntentId) -> Vec<(u32, Option<u32>)> {
-        self.intents.get(id).map(IntentState::ended_tasks).unwrap_or_default()
+        self.intents.get(id).and_then(|state| state.batch.as_ref()).map(|batch| batch.ended_tasks()).unwrap_or_default()
     }
 
     /// Returns the intents that have tasks.
@@ -99,23 +102,23 @@ impl Manager {
 
     /// Returns the needs of an intent's replicas.
     pub fn needs(&self, id: &IntentId) -> Vec<crate::Need> {
-        self.intents.get(id).into_iter().flat_map(|state| state.needs()).collect()
+        self.intents.get(id).into_iter().flat_map(|state| state.set.needs()).collect()
     }
 
     /// Returns the time at which an intent arrived.
     pub fn arrived(&self, id: &IntentId) -> Option<Time> {
-        self.intents.get(id).map(|state| state.arrived())
+        self.intents.get(id).map(|state| state.set.arrived())
     }
 
     /// Returns how long an intent has waited to run, and how long it goes on waiting; one that has run never gives up.
     pub fn wait(&self, id: &IntentId, now: Time) -> Option<(kernel::Span, Option<kernel::Span>)> {
         let state = self.intents.get(id)?;
-        Some((state.waited(now)?, state.remaining_wait(now)))
+        Some((state.set.waited(now)?, state.placer.queue.remaining_wait(&state.set, now)))
     }
 
     /// Returns whether a replica of an intent waits for the provider that has its data.
     pub fn awaits_data(&self, intent: &IntentId) -> bool {
-        self.intents.get(intent).is_some_and(|state| state.replicas().iter().any(|it| it.awaits_data()))
+        self.intents.get(intent).is_some_and(|state| state.set.replicas().iter().any(|it| it.awaits_data()))
     }
 
     /// Returns the phase of an intent; cheaper than [`intent`](Self::intent).
@@ -137,17 +140,17 @@ impl Manager {
             let view = self.deleted.iter().rev().find(|view| view.id == *id)?;
             Some((view.times, view.reason.as_deref()))
         };
-        self.intents.get(id).map(|state| (state.times(), state.reason())).or_else(deleted)
+        self.intents.get(id).map(|state| (state.set.times(), state.reason())).or_else(deleted)
     }
 
     /// Returns the cause for which an intent lacks a place.
     pub fn obstacle(&self, id: &IntentId) -> Option<crate::view::Obstacle> {
-        self.intents.get(id)?.obstacle()
+        self.intents.get(id)?.set.obstacle()
     }
 
     /// Returns how many replicas of an intent have lost their provider since the start of this node.
     pub fn lost_replicas(&self, id: &IntentId) -> u32 {
-        self.intents.get(id).map_or(0, IntentState::lost_replicas)
+        self.intents.get(id).map_or(0, |state| state.placer.lost_replicas())
     }
 
     /// Returns the first log of an intent, or the first one of the named workload or replica.
@@ -170,9 +173,9 @@ impl Manager {
         let state = self.intents.get(&owner.intent)?;
         // A run of a schedule uses the services of its application.
         let application = state.intent().run.as_ref().and_then(|run| self.intents.get(&run.of));
-        let replica = state.replicas().get(owner.replica);
-        let networks = replica.map(|replica| state.intent().networks_of(&replica.component).to_vec());
-        let services = state.intent().within.is_none().then(|| application.unwrap_or(state).services())?;
+        let replica = state.set.replicas().get(owner.replica);
+        let networks = replica.map(|replica| state.intent().networks_of(replica.component()).to_vec());
+        let services = state.intent().within.is_none().then(|| services(&application.unwrap_or(state).set))?;
         Some(Services { networks: networks.unwrap_or_default(), ..services })
     }
 
@@ -180,7 +183,9 @@ impl Manager {
     /// name serve it together.
     pub fn shared_names(&self) -> Vec<SharedName> {
         let mut names = BTreeMap::<_, BTreeMap<u16, Vec<Backend>>>::new();
-        for (network, name, PortView { port, backends }) in self.intents.values().flat_map(IntentState::shared_ports) {
+        for (network, name, PortView { port, backends }) in
+            self.intents.values().flat_map(|state| shared_ports(&state.set))
+        {
             names.entry((network, name)).or_default().entry(port).or_default().extend(backends);
         }
         let shared = |((network, name), ports): ((&str, &str), BTreeMap<_, _>)| {
@@ -195,14 +200,14 @@ impl Manager {
     pub fn accounts_for(&self, request: RequestId) -> Option<Vec<(String, Placement)>> {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.map_or(Some(Vec::new()), |(state, index)| state.accounts_for(index))
+        state.map_or(Some(Vec::new()), |(state, index)| state.set.accounts_for(index))
     }
 
     /// Returns the key of a replica's submission, and the bundle with the registry logins that its provider may use.
     pub fn registry_access(&self, request: RequestId, on: Placement) -> Option<(kernel::Key, Option<Digest>)> {
         let owner = self.requests.owner(request)?;
-        let state = self.intents.get(&owner.intent).filter(|state| state.is_current(owner.replica, request))?;
-        Some((state.submission_key(self.clock_since), state.logins(owner.replica, on)))
+        let state = self.intents.get(&owner.intent).filter(|state| state.set.is_current(owner.replica, request))?;
+        Some((state.submissions.submission_key(&state.set, self.clock_since), logins(&state.set, owner.replica, on)))
     }
 
     /// Returns the intents that use the capacity of another one.
@@ -212,18 +217,18 @@ impl Manager {
 
     /// Returns the intents that buy capacity for others, each with its id, and whether it is being deleted.
     pub fn capacity_intents(&self) -> impl Iterator<Item = (IntentId, &Intent, bool)> {
-        let buying = self.intents.iter().filter(|(_, state)| state.buys_capacity());
-        buying.map(|(id, state)| (*id, state.intent(), state.is_deleting()))
+        let buying = self.intents.iter().filter(|(_, state)| state.set.buys_capacity());
+        buying.map(|(id, state)| (*id, state.intent(), state.set.is_deleting()))
     }
 
     /// Returns all intents that are not deleted.
     pub(crate) fn known(&self) -> impl Iterator<Item = (IntentId, &IntentState)> {
-        self.intents.iter().filter(|(_, state)| !state.is_deleting()).map(|(id, state)| (*id, state))
+        self.intents.iter().filter(|(_, state)| !state.set.is_deleting()).map(|(id, state)| (*id, state))
     }
 
     /// Returns an intent that is not deleted.
     pub(crate) fn known_intent(&self, id: &IntentId) -> Option<&IntentState> {
-        self.intents.get(id).filter(|state| !state.is_deleting())
+        self.intents.get(id).filter(|state| !state.set.is_deleting())
     }
 
     /// Returns the references of all intents to the library.
@@ -251,17 +256,17 @@ impl Manager {
     pub fn replaces(&self, request: RequestId, older: RequestId) -> bool {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.is_some_and(|(state, index)| state.has_replaced(index, older) && !state.is_open_early(index))
+        state.is_some_and(|(state, index)| state.set.has_replaced(index, older) && !state.set.is_open_early(index))
     }
 
     /// Returns the ports of an intent whose connections the daemon spreads over several replicas.
     pub fn spread_ports(&self, id: &IntentId) -> Vec<SpreadPort> {
-        self.intents.get(id).map(IntentState::spread_ports).unwrap_or_default()
+        self.intents.get(id).map(|state| state.endpoints.spread_ports(&state.set)).unwrap_or_default()
     }
 
     /// Returns the number of replicas of a workload, if the request belongs to one of them.
     pub fn replicas_with(&self, id: &IntentId, workload: &str, request: RequestId) -> Option<u16> {
-        self.intents.get(id)?.replicas_with(workload, request)
+        self.intents.get(id)?.set.replicas_with(workload, request)
     }
 
     /// Returns the number of replicas of each workload of an intent that is not deleted.
@@ -280,7 +285,7 @@ impl Manager {
     pub fn protocol(&self, request: RequestId, name: &str) -> Protocol {
         let protocol = self.requests.owner(request).and_then(|owner| {
             let state = self.intents.get(&owner.intent)?;
-            Some(state.intent().protocol(&state.replicas().get(owner.replica)?.component, name))
+            Some(state.intent().protocol(state.set.replicas().get(owner.replica)?.component(), name))
         });
         protocol.unwrap_or_default()
     }
@@ -289,6 +294,6 @@ impl Manager {
     pub fn local_port(&self, request: RequestId, name: &str) -> LocalPort {
         let state =
             self.requests.owner(request).and_then(|owner| Some((self.intents.get(&owner.intent)?, owner.replica)));
-        state.map_or(LocalPort::Free, |(state, index)| state.local_port(index, name))
+        state.map_or(LocalPort::Free, |(state, index)| state.endpoints.local_port(&state.set, index, name))
     }
 }

@@ -13,8 +13,8 @@ impl Manager {
     pub fn jobs_to_survey(&self) -> Vec<(IntentId, bool)> {
         let first = |head| {
             let states = self.line.queue_of(head).filter_map(|id| self.intents.get(&id));
-            let mut jobs = states.filter(|state| state.is_queued_job()).peekable();
-            Some((jobs.peek()?.id(), jobs.any(|state| state.survey().is_none())))
+            let mut jobs = states.filter(|state| state.placer.queue.is_queued_job(&state.set)).peekable();
+            Some((jobs.peek()?.set.id(), jobs.any(|state| state.placer.queue.survey().is_none())))
         };
         self.line.heads().into_iter().filter_map(first).collect()
     }
@@ -22,17 +22,24 @@ impl Manager {
     pub(super) fn apply_survey(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, providers: &[Provider]) {
         let Some(first) = self.intents.get(&id) else { return };
         let diagnosis = Diagnosis::of(first.intent(), providers);
-        let jobs = self.line.queue_of(id).filter_map(|id| self.intents.get(&id)).filter(|it| it.is_queued_job());
+        let jobs = self
+            .line
+            .queue_of(id)
+            .filter_map(|id| self.intents.get(&id))
+            .filter(|it| it.placer.queue.is_queued_job(&it.set));
         let jobs: Vec<_> = jobs.collect();
         // They have the same needs, so one of them answers for all.
         let simple = jobs.iter().map(|state| state.intent()).find(|intent| intent.can_do_without_worker());
         let drops_workers = simple.is_some_and(|intent| without_worker(intent, providers).is_some());
-        let outdated = jobs.into_iter().filter(|state| drops_workers || state.survey() != Some(&diagnosis));
-        for id in outdated.map(|state| state.id()).collect::<Vec<_>>() {
+        let outdated =
+            jobs.into_iter().filter(|state| drops_workers || state.placer.queue.survey() != Some(&diagnosis));
+        for id in outdated.map(|state| state.set.id()).collect::<Vec<_>>() {
             let untouched = self.intents.get(&id).filter(|state| drops_workers && state.is_untouched());
             match untouched.and_then(|state| without_worker(state.intent(), providers)) {
                 Some(plain) => self.with(cx, id, |state, context| state.drop_worker(context, plain)),
-                None => self.with(cx, id, |state, context| state.note_survey(context, diagnosis.clone())),
+                None => self.with(cx, id, |state, context| {
+                    state.placer.note_survey(context, &mut state.set, diagnosis.clone())
+                }),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Moves the [line](crate::line) on, and decides when jobs give up slots for an intent that finds no place.
+//! Moves the [line](crate::queue::line) on, and decides when jobs give up slots for an intent that finds no place.
 //!
 //! | the intent | gets |
 //! |---|---|
@@ -14,10 +14,18 @@ use kernel::{IntentId, NodeId, Resources, Span, Time};
 
 use super::Manager;
 use crate::{
+    batch::turns::is_retiring,
+    batch::turns::keep_slots,
+    batch::turns::working_slots,
     intent::Constraints,
     intent_state::IntentState,
-    line::{Claim, Turn},
     messages::Effect,
+    queue::demand::lacking,
+    queue::demand::passing_places,
+    queue::demand::placed,
+    queue::demand::rank,
+    queue::demand::rank_when_running,
+    queue::line::{Claim, Turn},
 };
 
 /// How long smaller intents may pass one that finds no place.
@@ -40,8 +48,8 @@ fn also_runs(runtime: &str, other: &str) -> bool {
 impl Manager {
     /// Ends a turn that is over, and lets the intents search that have become the first with their need.
     pub(super) fn move_line(&mut self, cx: &mut kernel::Context<'_, Effect>) {
-        if let Some(Turn { rank, placed, until, holds_line, .. }) = self.line.turn {
-            let has_place = self.intents.get(&rank.intent).is_some_and(|state| state.placed() > placed);
+        if let Some(Turn { rank, placed: before, until, holds_line, .. }) = self.line.turn {
+            let has_place = self.intents.get(&rank.intent).is_some_and(|state| placed(&state.set) > before);
             if has_place || !self.line.is_head(rank.intent) || cx.now >= until {
                 self.end_turn(cx, !has_place && holds_line);
             }
@@ -51,7 +59,8 @@ impl Manager {
             if due.is_empty() {
                 return;
             }
-            due.into_iter().for_each(|id| self.with(cx, id, IntentState::search_now));
+            due.into_iter()
+                .for_each(|id| self.with(cx, id, |state, context| state.placer.search_now(context, &mut state.set)));
         }
     }
 
@@ -61,15 +70,15 @@ impl Manager {
             return;
         }
         for ahead in self.line.heads().into_iter().take_while(|head| *head != id).take(MAX_AHEAD) {
-            self.with(cx, ahead, IntentState::retry_if_rested);
+            self.with(cx, ahead, |state, context| state.placer.retry_if_rested(context, &mut state.set));
         }
     }
 
     fn end_turn(&mut self, cx: &mut kernel::Context<'_, Effect>, was_in_vain: bool) {
         let Some(turn) = self.line.turn.take() else { return };
-        turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| state.keep_slots()));
+        turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| keep_slots(&mut state.set)));
         if was_in_vain {
-            self.with(cx, turn.rank.intent, |state, context| state.next_turn = context.now + TURN);
+            self.with(cx, turn.rank.intent, |state, context| state.placer.queue.postpone_turn(context.now + TURN));
         }
         self.line.nudge_all();
     }
@@ -79,9 +88,9 @@ impl Manager {
         let Some(state) = self.intents.get(&id).filter(|_| self.line.is_head(id)) else { return };
         if let Some(turn) = &mut self.line.turn {
             let is_giving = |donor: &IntentId| {
-                self.intents
-                    .get(donor)
-                    .is_some_and(|donor| donor.is_retiring() || donor.intent().job().is_none() && donor.placed() > 0)
+                self.intents.get(donor).is_some_and(|donor| {
+                    is_retiring(&donor.set) || donor.intent().job().is_none() && placed(&donor.set) > 0
+                })
             };
             turn.misses += u32::from(turn.rank.intent == id && !turn.donors.iter().any(is_giving));
             if turn.misses >= MAX_MISSES {
@@ -89,49 +98,57 @@ impl Manager {
             }
             return;
         }
-        if cx.now < state.next_turn {
+        if !state.placer.queue.may_take_turn(cx.now) {
             return;
         }
         let lent = self.slot_for(state).map(|donors| (donors, false));
         let Some((donors, holds_line)) = lent.or_else(|| Some((self.provider_for(state, cx.now)?, true))) else {
             return;
         };
-        let (rank, placed, until) = (state.rank(), state.placed(), cx.now + TURN);
+        let (rank, placed, until) = (rank(&state.set), placed(&state.set), cx.now + TURN);
         let named: BTreeSet<_> = donors.keys().copied().collect();
         self.line.turn = Some(Turn { rank, placed, donors: named, holds_line, until, misses: 0 });
         for (donor, slots) in donors {
-            self.with(cx, donor, |state, _| state.retire(&slots));
+            self.with(cx, donor, |state, context| {
+                if let Some(batch) = &mut state.batch {
+                    batch.retire(context, &mut state.set, &slots);
+                }
+            });
         }
     }
 
     /// Returns the intents behind one whose places may suit it.
     fn behind<'a>(&'a self, state: &'a IntentState) -> impl Iterator<Item = (IntentId, &'a IntentState)> {
-        let (rank, place) = (state.rank(), &state.intent().place);
+        let (rank, place) = (rank(&state.set), &state.intent().place);
         let suits = move |other: &IntentState| *place == Constraints::default() || *place == other.intent().place;
-        self.known().filter(move |(_, other)| other.placed() > 0 && suits(other) && other.rank_when_running() > rank)
+        self.known()
+            .filter(move |(_, other)| placed(&other.set) > 0 && suits(other) && rank_when_running(&other.set) > rank)
     }
 
     /// Finds a slot that is large enough for an intent.
     fn slot_for(&self, state: &IntentState) -> Option<Donors> {
-        let (runtime, _, need) = state.lacking()?;
-        let has_none = state.rank().claim != Claim::MoreSlots;
-        let gives = |job: &IntentState| job.intent().priority < state.intent().priority || has_none && job.can_lend();
+        let (runtime, _, need) = lacking(&state.set)?;
+        let has_none = rank(&state.set).claim != Claim::MoreSlots;
+        let gives = |job: &IntentState| {
+            job.intent().priority < state.intent().priority
+                || has_none && job.batch.as_ref().is_some_and(|batch| batch.can_lend(&job.set))
+        };
         let fits = |job: &IntentState| {
-            job.passing_places().any(|(_, of, size)| also_runs(of, runtime) && size.holds(&need).is_ok())
+            passing_places(&job.set).any(|(_, of, size)| also_runs(of, runtime) && size.holds(&need).is_ok())
         };
         let jobs = self.behind(state).filter(|(_, job)| gives(job) && fits(job));
-        let slots = jobs.filter_map(|(id, job)| Some((job.rank(), id, job.working_slots().last()?.0)));
+        let slots = jobs.filter_map(|(id, job)| Some((rank(&job.set), id, working_slots(&job.set).last()?.0)));
         slots.max().map(|(_, id, slot)| Donors::from([(id, vec![slot])]))
     }
 
     /// Finds the provider at which later jobs take the most capacity, if that is at least half of an intent's need.
     fn provider_for(&self, state: &IntentState, now: Time) -> Option<Donors> {
-        if state.searched_for(now) < PATIENCE || state.rank().claim == Claim::MoreSlots {
+        if state.placer.queue.searched_for(now) < PATIENCE || rank(&state.set).claim == Claim::MoreSlots {
             return None;
         }
-        let (runtime, need, _) = state.lacking()?;
+        let (runtime, need, _) = lacking(&state.set)?;
         let mut taken = BTreeMap::<NodeId, Resources>::new();
-        let places = self.behind(state).flat_map(|(_, other)| other.passing_places());
+        let places = self.behind(state).flat_map(|(_, other)| passing_places(&other.set));
         for (node, _, size) in places.filter(|(_, of, _)| also_runs(of, runtime)) {
             let sum = taken.entry(node).or_default();
             *sum = sum.saturating_add(&size);
@@ -139,9 +156,10 @@ impl Manager {
         let need = Resources { storage: Default::default(), ..need };
         let suitable = taken.into_iter().filter(|(_, sum)| sum.saturating_add(sum).holds(&need).is_ok());
         let (provider, _) = suitable.max_by_key(|(_, sum)| (sum.cpu, sum.memory))?;
-        let there = self.behind(state).filter(|(_, other)| other.passing_places().any(|(node, ..)| node == provider));
+        let there =
+            self.behind(state).filter(|(_, other)| passing_places(&other.set).any(|(node, ..)| node == provider));
         let slots = |job: &IntentState| {
-            job.working_slots().filter(|(_, node)| *node == provider).map(|(slot, _)| slot).collect()
+            working_slots(&job.set).filter(|(_, node)| *node == provider).map(|(slot, _)| slot).collect()
         };
         Some(there.map(|(id, other)| (id, slots(other))).collect())
     }

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     intent::{Intent, Kind},
-    intent_state::{ReplicaData, TargetState},
+    replica::set::TargetState,
+    replica::state::ReplicaData,
     story::RecordedStep,
     view::Times,
 };

@@ -15,7 +15,9 @@ use crate::{
         Component, Condition, Constraints, DataRules, Image, ImageNeeds, Intent, Overlap, Port, Priority, Protocol,
         Run, Schedule, Service, ServicePort, UsedService, Workload,
     },
-    intent_state::{ReplicaData, TargetState, Volumes},
+    replica::set::TargetState,
+    replica::state::ReplicaData,
+    replica::state::Volumes,
     view::Phase,
 };
 

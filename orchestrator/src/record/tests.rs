@@ -10,7 +10,9 @@ use rear_proto::{Table, record, workload::Status};
 use super::*;
 use crate::{
     intent::{Component, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
-    intent_state::{IntentState, ReplicaExit, TargetState},
+    intent_state::IntentState,
+    replica::exit::ReplicaExit,
+    replica::set::TargetState,
 };
 
 /// An intent that runs on another node, written by version 1.
@@ -145,7 +147,7 @@ fn records_of_versions_10_to_15_are_read_whole() {
     assert_eq!(IntentState::restore(IntentId([9; 16]), &bytes(VERSION_14)).unwrap().intent(), &intent);
     let (architectures, logins) = (vec!["arm64".to_owned()], Some(kernel::Digest([5; 32])));
     intent.workloads[1].workload.image_needs = crate::intent::ImageNeeds { architectures, logins, shares_logins: true };
-    assert_eq!(state.kept_data()[0].workload, "old-2");
+    assert_eq!(state.set.custody.kept_data()[0].workload, "old-2");
     assert_eq!(state.intent(), &intent);
 }
 

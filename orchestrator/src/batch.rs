@@ -1,0 +1,15 @@
+//! Runs the tasks of a job in the replicas that are its slots. `state.rs` is the place to start.
+
+mod evidence;
+pub(crate) mod instances;
+mod providers;
+mod retry;
+pub(crate) mod rows;
+pub(crate) mod slot;
+mod slots;
+pub(crate) mod state;
+mod stopping;
+mod tasks;
+pub(crate) mod turns;
+mod waits;
+mod workers;

@@ -1,0 +1,137 @@
+//! Runs tasks again that have failed, were left by a stop, or whose stored result is gone.
+
+use rear_proto::{Code, Refusal, workload::Status};
+
+use super::{evidence::Providers, slots::reset_slot, state::Batch};
+use crate::{
+    context::Context,
+    intent::Image,
+    messages::Repair,
+    replica::{data::SLOT_RETRIES, placer::Placer, set::ReplicaSet},
+};
+
+impl Batch {
+    /// Runs the failed tasks again, and those that a stopped job has left.
+    ///
+    /// # Errors
+    /// If all tasks have succeeded, the job is stopping, or the repair can't be applied.
+    pub(crate) fn retry_tasks(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        placer: &mut Placer,
+        repair: Repair,
+    ) -> Result<(), Refusal> {
+        let name = set.intent().name.clone();
+
+        if self.table.succeeded() == self.table.count() {
+            return Err(Refusal::new(Code::Closed, format!("all tasks of '{name}' have succeeded")));
+        }
+        if self.stopping.is_some() {
+            let text = format!("job '{name}' is still stopping: run 'tombolo job wait {name}', then try again");
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        let had_ended = self.end.is_some();
+
+        self.repair(set, repair, had_ended)?;
+
+        if had_ended {
+            set.slots().for_each(|index| reset_slot(set, index));
+        }
+
+        self.table.retry();
+        self.providers = Providers::default();
+        self.end = None;
+        self.began = None;
+        self.failed_attempts = 0;
+        self.unstarted = 0;
+        self.is_unsaved = true;
+        self.show_job_end(set);
+        let had_failed = placer.revive(set, cx.now);
+        for index in 0..set.replicas().len() {
+            let replica = &set[index];
+            if replica.is_closed_slot() && replica.awaits_data() {
+                self.return_to_results(cx, set, placer, index);
+            } else if had_failed && !replica.is_slot() && !replica.has_succeeded()
+                || replica.is_service() && replica.exit().is_some()
+            {
+                placer.run_again(cx, set, index);
+            }
+        }
+        placer.advance(cx, set);
+        set.explain(None);
+        cx.mark_changed();
+        Ok(())
+    }
+
+    /// Changes the intent without touching the table of tasks.
+    fn repair(
+        &mut self,
+        set: &mut ReplicaSet,
+        Repair { input, memory, time, storage, .. }: Repair,
+        has_ended: bool,
+    ) -> Result<(), Refusal> {
+        let mut intent = set.intent().clone();
+        let name = &set.intent().name;
+        if input.is_some() {
+            let text = || format!("job '{name}' has no working folder: run it again with 'tombolo job run --in'");
+            intent.worker_mut().ok_or_else(|| Refusal::new(Code::Malformed, text()))?.input = input;
+        }
+        for workload in intent.workloads.iter_mut().filter(|it| it.tasks.is_some()).map(|it| &mut it.workload) {
+            workload.resources.memory = memory.unwrap_or(workload.resources.memory);
+            workload.resources.storage = storage.unwrap_or(workload.resources.storage);
+            workload.wall = time.or(workload.wall);
+            // The container of a manifest has a limit of its own.
+            if let (Image::Pod(pod), Some(memory)) = (&mut workload.image, memory)
+                && let [container] = &mut pod.containers[..]
+                && !container.memory.is_zero()
+            {
+                container.memory = memory;
+            }
+        }
+        if intent == *set.intent() {
+            return Ok(());
+        }
+        if !has_ended {
+            let text =
+                format!("job '{name}' can't be changed while it runs: stop it first with 'tombolo job stop {name}'");
+            return Err(Refusal::new(Code::Closed, text));
+        }
+        intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
+        if let Some((_, tasks)) = intent.job() {
+            self.limits.clone_from(tasks);
+        }
+        *set.intent_mut() = intent;
+        Ok(())
+    }
+
+    /// Opens a slot at the provider that has kept its results.
+    fn return_to_results(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &mut Placer, index: usize) {
+        let replica = &mut set[index];
+        replica.seek_results(SLOT_RETRIES);
+        replica.reset_backoff();
+        replica.slot_mut().into_iter().for_each(|slot| (slot.has_reported, slot.is_unreported) = (true, true));
+        placer.start_attempt(cx, set, index);
+        self.await_reports(cx);
+    }
+
+    /// Takes back the success of tasks whose stored results are gone.
+    pub(crate) fn lose_results(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &Placer, tasks: &[u32]) {
+        let runs_again = self.end.is_none() && self.stopping.is_none() && !self.runs_once;
+        let lost = tasks.iter().filter(|task| self.table.lose_result(**task, runs_again)).count();
+        if let (Some((ended, Status::Succeeded)), 1..) = (&self.end, lost) {
+            let ended = *ended;
+            let reason = "stored results are missing or damaged: 'tombolo job retry' computes them again";
+            self.note_job_end(cx, set, ended, Status::Failed { reason: reason.into() });
+            // The intent's other workloads keep running.
+            match set.failure() {
+                Some(why) if set.replicas().iter().all(|replica| replica.exit().is_some()) => placer.fail(cx, set, why),
+                why => {
+                    set.explain(why);
+                    cx.is_dirty = true;
+                }
+            }
+        }
+        cx.changed |= lost > 0;
+    }
+}

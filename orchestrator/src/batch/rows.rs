@@ -1,0 +1,178 @@
+//! The rows of a job: one for each block of tasks of which one has ended, and one for the job itself.
+
+use kernel::{
+    IntentId, Time,
+    planted::{self, Bug},
+};
+use rear_proto::{
+    Record, RecordError, Row, Table,
+    record::{self, stored},
+    tasks::Attempt,
+    wire::codec,
+    workload::{Cause, Status},
+};
+use serde::{Deserialize, Serialize};
+
+use super::state::Batch;
+use crate::{
+    context::{Context, TimerKind},
+    messages::{Effect, JobOrder},
+    replica::{data::RESULT_RETRIES, set::ReplicaSet},
+};
+
+/// The number in the key of the job's own row. It is read after the blocks.
+const OWN_ROW: u32 = u32::MAX;
+
+/// The job's own row. Its type changes only with its version.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct JobRecord {
+    failed_attempts: u32,
+    began: Option<Time>,
+    end: Option<(Time, stored::Status, Option<Cause>)>,
+    /// The slots that have something to remember.
+    slots: Vec<SlotRecord>,
+    /// Its final status, while it collects its last results.
+    stopping: Option<(stored::Status, Option<Cause>)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct SlotRecord {
+    number: u16,
+    /// Its task, if it has one at a time.
+    task: Option<u32>,
+    /// The task and the attempt of its pod or component.
+    instance: Option<(u32, u32)>,
+    only_collects: bool,
+}
+
+impl Batch {
+    /// Writes the rows that have changed.
+    pub(crate) fn save_job(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        for (number, block) in self.table.take_unsaved().filter(|_| !planted::is(Bug::ForgetTasks)) {
+            cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, number), block)));
+        }
+        for slot in set.slots_mut() {
+            self.is_unsaved |= std::mem::take(&mut slot.is_unsaved);
+        }
+        if !std::mem::take(&mut self.is_unsaved) {
+            return;
+        }
+        let slots = set.replicas().iter().filter_map(|replica| replica.slot()).map(|slot| SlotRecord {
+            number: slot.number,
+            task: slot.tasks().next().filter(|_| self.stores_tasks()),
+            instance: slot.instance.map(Into::into),
+            only_collects: slot.only_collects,
+        });
+        let record = JobRecord {
+            failed_attempts: self.failed_attempts,
+            began: self.began,
+            stopping: self.stopping.as_ref().map(|it| (Status::Failed { reason: it.clone() }.into(), it.cause)),
+            end: self.end.clone().map(|(at, status)| (at, status.clone().into(), status.cause())),
+            slots: slots.filter(|it| it.task.is_some() || it.instance.is_some() || it.only_collects).collect(),
+        };
+        cx.emit(Effect::Keep(Row::put(Table::Tasks, key(cx.intent, OWN_ROW), &record)));
+    }
+
+    /// Deletes the rows and the results of the job.
+    pub(crate) fn drop_job(&self, cx: &mut Context<'_>) {
+        for number in self.table.blocks().chain([OWN_ROW]) {
+            cx.emit(Effect::Keep(Row::drop(Table::Tasks, key(cx.intent, number))));
+        }
+        cx.cancel_timer(TimerKind::Job);
+        cx.cancel_timer(TimerKind::Slots);
+        cx.emit(Effect::Job(JobOrder::Forget { intent: cx.intent }));
+    }
+
+    /// Restores a row of the job.
+    ///
+    /// # Errors
+    /// If the record can't be read.
+    pub(crate) fn restore_job(&mut self, set: &mut ReplicaSet, number: u32, bytes: &[u8]) -> Result<(), RecordError> {
+        if number != OWN_ROW {
+            self.table.restore(number, record::decode(Table::Tasks, bytes)?);
+            return Ok(());
+        }
+        let JobRecord { failed_attempts, began, end, slots, stopping } = record::decode(Table::Tasks, bytes)?;
+        self.failed_attempts = failed_attempts;
+        self.began = began;
+        self.end = end.map(|(at, status, cause)| (at, Status::from(status).with_cause(cause)));
+        if let Some(Status::Failed { reason }) = stopping.map(|(status, cause)| Status::from(status).with_cause(cause))
+        {
+            self.stopping = Some(reason);
+        }
+        self.show_job_end(set);
+        slots.into_iter().for_each(|slot| self.restore_slot(set, &slot));
+        Ok(())
+    }
+
+    fn restore_slot(&mut self, set: &mut ReplicaSet, record: &SlotRecord) {
+        let Some(index) = set.slots().nth(usize::from(record.number).saturating_sub(1)) else { return };
+        if record.only_collects {
+            set[index].only_collect();
+        }
+        record.instance.into_iter().for_each(|attempt| set.assign_task(index, attempt.into()));
+        let replica = &mut set[index];
+        let Some(slot) = replica.slot_mut() else { return };
+        slot.instance = record.instance.map(Attempt::from);
+
+        let Some(task) = record.task.filter(|task| !self.table.has_ended(*task)) else { return };
+        self.table.give(task, index);
+        // The worker reports whether it has begun.
+        if self.has_workers() { slot.queue.push_back(task) } else { slot.running = Some(task) }
+    }
+
+    /// Prepares the slots after a restart: their workers may have gone on.
+    pub(crate) fn resume_job(&mut self, cx: &Context<'_>, set: &mut ReplicaSet) {
+        for index in set.slots() {
+            let replica = &mut set[index];
+            replica.seek_results(RESULT_RETRIES);
+            let had_place = replica.on().is_some() || replica.awaits_data();
+            let Some(slot) = replica.slot_mut() else { continue };
+            slot.has_reported = had_place;
+            slot.has_searched = true;
+            slot.is_unreported = had_place;
+            slot.since = Some(cx.now);
+        }
+        self.await_reports(cx);
+    }
+}
+
+impl Record for JobRecord {
+    const VERSION: u16 = 2;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        if version != 1 {
+            return Err(format!("unknown version {version}"));
+        }
+        codec::decode(&[bytes, &codec::encode(&None::<()>)].concat()).map_err(|error| error.to_string())
+    }
+}
+
+pub(crate) fn key(intent: IntentId, number: u32) -> Vec<u8> {
+    [intent.as_bytes(), &number.to_be_bytes()[..]].concat()
+}
+
+/// Parses the key of a row.
+///
+/// # Errors
+/// If it names no row of a job.
+pub(crate) fn task_row_of(key: &[u8]) -> Result<(IntentId, u32), RecordError> {
+    let parts = key.split_first_chunk().and_then(|(id, number)| Some((*id, <[u8; 4]>::try_from(number).ok()?)));
+    let why = || format!("a key of {} bytes does not name a row of a job", key.len());
+    let (id, number) = parts.ok_or_else(|| RecordError { table: Table::Tasks.name(), why: why() })?;
+    Ok((IntentId(id), u32::from_be_bytes(number)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn row_of_version_1_is_not_stopping() {
+        let read = record::decode(Table::Tasks, &[1, 0, 7, 0, 0, 0]).ok();
+        assert_eq!(
+            read,
+            Some(JobRecord { failed_attempts: 7, began: None, end: None, slots: Vec::new(), stopping: None })
+        );
+    }
+}

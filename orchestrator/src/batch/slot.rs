@@ -1,0 +1,130 @@
+//! The state of a slot: a replica that runs one task of a job after another.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use kernel::{RequestId, Span, Time};
+use rear_proto::tasks::{Attempt, Share};
+
+use crate::messages::Transfer;
+
+/// Something that holds up a slot, in the order of importance to the user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Wait {
+    /// Its worker has interrupted a task, and is about to exit.
+    Exit,
+    /// Its provider has not started it yet.
+    Start,
+    /// Its job is stopping, and needs its last results.
+    Results,
+    /// Its worker can't be reached.
+    Worker,
+    /// A transfer has stalled.
+    Transfer,
+    /// This node's disk is too full.
+    Space,
+}
+
+/// The tasks of a slot, and the contact to its worker.
+#[derive(Debug, Default)]
+pub(crate) struct Slot {
+    /// Its number, from 1.
+    pub(super) number: u16,
+    /// The tasks that it has not begun.
+    pub(super) queue: VecDeque<u32>,
+    /// The task that runs.
+    pub(super) running: Option<u32>,
+    /// When that task began, or saved its latest checkpoint.
+    pub(super) since: Option<Time>,
+    /// The tasks whose results wait at its worker.
+    pub(super) finished: BTreeSet<u32>,
+    /// The task whose pod or component is deployed, or not removed yet.
+    pub(super) instance: Option<Attempt>,
+    /// The request whose worker the daemon serves.
+    pub(super) served: Option<RequestId>,
+    /// The number of the daemon's connection to the worker.
+    pub(super) connection: Option<u64>,
+    /// Whether its worker may have run tasks of which this node doesn't know.
+    pub(super) is_unreported: bool,
+    /// Whether its worker has reported in its present place, or may have.
+    pub(super) has_reported: bool,
+    /// Whether its worker needs a new plan.
+    pub(super) needs_plan: bool,
+    /// The share in its latest plan.
+    pub(super) share: Share,
+    /// Whether it closes after its task, for another intent.
+    pub(super) is_retiring: bool,
+    /// Whether it has too little capacity for tasks, and only hands over results.
+    pub(super) only_collects: bool,
+    /// Whether it has looked for a place before.
+    pub(super) has_searched: bool,
+    /// The attempts that its worker has interrupted. Such a worker begins no further task.
+    pub(super) interrupted: BTreeSet<Attempt>,
+    /// Whether its pod or component was told to end, because the job is stopping.
+    pub(super) is_ending: bool,
+    /// Whether its provider has ended the contract on purpose.
+    pub(super) is_evicted: bool,
+    /// Whether it gets no tasks because its provider has failed all so far.
+    pub(super) is_suspended: bool,
+    pub(super) transfer: Transfer,
+    /// What held it up at the latest check.
+    pub(super) wait: Option<Wait>,
+    /// For how long it has made no progress.
+    pub(super) waited: Span,
+    /// Whether it has been placed since the batch last looked.
+    pub(super) is_newly_placed: bool,
+    /// Whether the job's row is out of date.
+    pub(super) is_unsaved: bool,
+}
+
+kernel::rebase!(Slot: since);
+
+impl Slot {
+    pub(crate) const fn has_reported(&self) -> bool {
+        self.has_reported
+    }
+
+    pub(crate) fn new(number: u16) -> Self {
+        Self { number, ..Self::default() }
+    }
+
+    /// Returns the tasks in the order in which they began, or will.
+    pub(crate) fn tasks(&self) -> impl Iterator<Item = u32> {
+        self.finished.iter().chain(&self.running).chain(&self.queue).copied()
+    }
+
+    /// Returns the number of its tasks that have yet to end.
+    pub(super) fn load(&self) -> usize {
+        self.queue.len() + usize::from(self.running.is_some())
+    }
+
+    /// Returns the start of the work that a move would lose; `None` if it has no tasks.
+    pub(crate) fn working_since(&self, now: Time) -> Option<Time> {
+        (!self.is_idle()).then(|| self.since.filter(|_| self.running.is_some()).unwrap_or(now))
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.load() == 0 && self.finished.is_empty()
+    }
+
+    pub(super) fn takes_tasks(&self) -> bool {
+        !self.is_retiring && !self.only_collects && !self.is_suspended && self.interrupted.is_empty()
+    }
+
+    /// Removes a task. Its worker gets a new plan if it `may_run` the task still.
+    pub(crate) fn remove(&mut self, task: u32, may_run: bool) {
+        if !self.finished.remove(&task) && self.running.take_if(|running| *running == task).is_none() {
+            let at = self.queue.iter().position(|queued| *queued == task);
+            at.and_then(|at| self.queue.remove(at));
+        }
+        self.needs_plan |= may_run;
+    }
+
+    pub(crate) const fn note_placement(&mut self) {
+        self.is_newly_placed = true;
+    }
+
+    pub(crate) const fn collect_only(&mut self) {
+        self.only_collects = true;
+        self.is_unsaved = true;
+    }
+}

@@ -1,0 +1,159 @@
+//! Interrupted tasks: those of a job that ends early, and those of a provider that leaves.
+//!
+//! ```text
+//!  running ── its user or a limit stops it ──► stopping ── each slot has delivered, or is overdue ──► ended
+//! ```
+//! An interruption is not the end of an attempt: its output is stored, and the task is open again.
+
+use kernel::Span;
+use manager_messages::ToVfabric;
+use rear_proto::{
+    tasks::{Attempt, TaskEnd},
+    workload::{Cause, LogLine, Reason, Status},
+};
+
+use super::{slot::Slot, state::Batch, workers::start_worker};
+use crate::{
+    context::Context,
+    messages::{Effect, JobOrder, Transfer},
+    replica::{placer::Placer, set::ReplicaSet, state::State},
+};
+
+/// The time after which a quiet worker is assumed to have read its latest orders, which it doesn't acknowledge.
+const SETTLING: Span = Span::secs(3);
+
+/// How long a stopping job waits for a connected worker that makes no progress: enough to pack a very large result.
+const CONNECTED_TIMEOUT: Span = Span::secs(600);
+
+/// How long it waits for any other slot: enough for a restart of either node.
+const CONTACT_TIMEOUT: Span = Span::secs(60);
+
+impl Slot {
+    /// Returns how long a stopping job waits for its next progress.
+    const fn stop_timeout(&self) -> Span {
+        if self.connection.is_some() { CONNECTED_TIMEOUT } else { CONTACT_TIMEOUT }
+    }
+
+    /// Returns whether its worker is known to have no task and no result left.
+    fn has_delivered(&self) -> bool {
+        // It may just have begun a task of its queue.
+        let is_quiet = self.queue.is_empty() || self.waited >= SETTLING && self.transfer == Transfer::Advances;
+        self.connection.is_some() && self.running.is_none() && self.finished.is_empty() && is_quiet
+    }
+}
+
+impl Batch {
+    /// Stops the job at its user's command. Its results stay.
+    pub(crate) fn stop_tasks(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        self.begin_stop(cx, set, "it was stopped by the user".into());
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stopping.is_some()
+    }
+
+    /// Begins to stop a running job.
+    pub(super) fn begin_stop(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, reason: Reason) {
+        if self.end.is_some() || self.stopping.is_some() {
+            return;
+        }
+        self.stopping = Some(reason);
+        self.is_unsaved = true;
+        cx.changed = true;
+        for slot in set.slots_mut() {
+            slot.needs_plan = true;
+            slot.waited = Span::ZERO;
+        }
+    }
+
+    /// Interrupts the tasks of a stopping job, closes the slots that have delivered, and ends the job after the last one.
+    pub(super) fn collect_results(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, placer: &Placer) {
+        let (Some(mut reason), has_workers) = (self.stopping.clone(), self.has_workers()) else { return };
+        let is_done =
+            |slot: &Slot| if has_workers { !slot.has_reported || slot.has_delivered() } else { slot.is_idle() };
+        set.slots_with(is_done).into_iter().for_each(|index| set.close_slot(cx, index));
+        let open = set.slots_with(|_| true);
+        if set.slots_with(|slot| slot.waited < slot.stop_timeout()).is_empty() {
+            if !open.is_empty() {
+                let remedy = "'tombolo job retry' fetches them or runs their tasks again";
+                reason = reason.reworded(|text| format!("{text}; some results could not be collected: {remedy}"));
+            }
+            return self.end_job(cx, set, placer, Status::Failed { reason });
+        }
+        if set.accounts().is_some() {
+            for index in open {
+                if has_workers { start_worker(cx, set, index) } else { interrupt_instance(cx, set, index) }
+            }
+        }
+        self.send_plans(cx, set);
+    }
+
+    /// Stores the log of such a task.
+    pub(super) fn instance_interrupted(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        task: u32,
+        lines: Vec<LogLine>,
+    ) {
+        let replica = &set[index];
+        let Some(slot) = replica.slot() else { return };
+        let duration = slot.since.map_or(Span::ZERO, |since| cx.now.since(since));
+        let end = TaskEnd { attempt: self.table.attempt(task), failure: Some(Cause::Lost), duration };
+        let node = replica.place().map(|place| place.node);
+        cx.emit(Effect::Job(JobOrder::Record { intent: cx.intent, end, node, lines, is_interrupted: true }));
+        self.take_back(cx, set, index, task);
+    }
+
+    /// Handles the stored result of an attempt that a worker has interrupted.
+    pub(super) fn worker_interrupted(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        attempt: Attempt,
+    ) {
+        let Some(slot) = set[index].slot_mut() else { return };
+        if !self.table.is_wanted(attempt) || !slot.interrupted.insert(attempt) {
+            return;
+        }
+        slot.needs_plan = true;
+        self.is_unsaved |= self.runs_once;
+        if self.runs_once && self.stopping.is_none() {
+            return self.count_end(
+                cx,
+                set,
+                TaskEnd { attempt, failure: Some(Cause::Lost), duration: Span::ZERO },
+                None,
+            );
+        }
+        if self.table.holder(attempt.task) == Some(index) {
+            self.take_back(cx, set, index, attempt.task);
+        }
+        self.take_back_queue(cx, set, index);
+    }
+}
+
+/// Asks for the log of a task without a worker, which its provider removes along with the task.
+fn interrupt_instance(cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+    // After a restart of this node.
+    set.deploy(cx, index);
+    let replica = &mut set[index];
+    if let State::Deployed { request, .. } = *replica.state()
+        && replica.final_status().is_none()
+        && let Some(slot) = replica.slot_mut()
+        && !std::mem::replace(&mut slot.is_ending, true)
+    {
+        let reason = Reason::new(Cause::Lost, "its job was stopped");
+        cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
+    }
+}
+
+/// Closes the slots whose provider has stopped their worker. A worker exits as soon as its results are confirmed.
+pub(super) fn close_interrupted(cx: &mut Context<'_>, set: &mut ReplicaSet) {
+    let has_left = |slot: &Slot| slot.connection.is_none() || slot.waited >= SETTLING;
+    for index in set.slots_with(|slot| !slot.interrupted.is_empty() && slot.is_idle() && has_left(slot)) {
+        set.close_slot(cx, index);
+    }
+}

@@ -1,0 +1,6 @@
+//! The addresses and names at which workloads are reached, and the replicas behind them.
+
+pub(crate) mod addresses;
+mod all_ports;
+mod backends;
+pub(crate) mod names;

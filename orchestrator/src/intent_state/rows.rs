@@ -1,0 +1,57 @@
+//! Assembles an intent's row from its parts, and restores them from it.
+
+use kernel::IntentId;
+use rear_proto::{RecordError, Row, Table, record};
+
+use super::IntentState;
+use crate::{
+    context::Context,
+    messages::Effect,
+    record::{
+        IntentRow,
+        fields::{IntentRecord, Progress},
+    },
+    rollout::submissions::Submissions,
+};
+
+impl IntentState {
+    /// Restores an intent from its row.
+    ///
+    /// # Errors
+    /// If the record can't be read, or contradicts itself.
+    pub(crate) fn restore(id: IntentId, bytes: &[u8]) -> Result<Self, RecordError> {
+        let IntentRow(IntentRecord { intent, progress }) = record::decode(Table::Intents, bytes)?;
+        if intent.requests() != progress.replicas.len() {
+            let why = format!("intent {id} has {} replicas, not {}", intent.requests(), progress.replicas.len());
+            return Err(RecordError { table: Table::Intents.name(), why });
+        }
+        let mut state = Self::new(id, intent, progress.arrived, progress.contract);
+        state.endpoints.restore_addresses(&progress.addresses);
+        state.schedules.restore(&progress);
+        state.placer.restore_accounts(&progress.accounts);
+        state.submissions = Submissions::restored(state.intent(), &progress);
+        state.set.restore_progress(progress);
+        Ok(state)
+    }
+
+    /// Returns the row to write to disk.
+    pub(crate) fn record(&self) -> IntentRow {
+        let progress = Progress {
+            addresses: self.endpoints.stored_addresses(),
+            scheduled: self.schedules.stored(),
+            accounts: self.placer.stored_accounts(&self.set),
+            implied_restarts: self.submissions.stored(),
+            ..self.set.progress()
+        };
+        IntentRow(IntentRecord { intent: self.set.intent().clone(), progress })
+    }
+
+    /// Deletes all rows of a forgotten intent.
+    pub(crate) fn drop_rows(&self, cx: &mut Context<'_>) {
+        self.set.drop_exits(cx);
+        if let Some(batch) = &self.batch {
+            batch.drop_job(cx);
+        }
+        cx.emit(Effect::Keep(Row::drop(Table::Intents, self.set.id().as_bytes())));
+    }
+}

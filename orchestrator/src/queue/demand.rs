@@ -1,0 +1,64 @@
+//! The capacity that an intent needs or will free, and its rank in the queue.
+
+use std::cmp::Reverse;
+
+use kernel::{Key, NodeId, Resources};
+
+use crate::{
+    queue::line::{Claim, Rank},
+    replica::set::ReplicaSet,
+};
+
+pub(crate) fn rank(set: &ReplicaSet) -> Rank {
+    let others_lack = set.replicas().iter().any(|replica| !replica.is_slot() && replica.needs_place());
+    let claim = if set.placed_slots() > 0 && !others_lack {
+        Claim::MoreSlots
+    } else if set.has_run() {
+        Claim::Replacement
+    } else {
+        Claim::FirstPlace
+    };
+    Rank { priority: Reverse(set.intent().priority), claim, number: set.number(), intent: set.id() }
+}
+
+/// Returns the rank by which an intent that has places gives them up. For a single job, only its age counts.
+pub(crate) fn rank_when_running(set: &ReplicaSet) -> Rank {
+    let claim = if set.placed_slots() > 0 { Claim::MoreSlots } else { Claim::FirstPlace };
+    Rank { claim, ..rank(set) }
+}
+
+/// Returns a key that is the same for intents that the same places suit. Before their first start, all replicas count.
+pub(super) fn need(set: &ReplicaSet, index: usize) -> Key {
+    let of = |index: usize| {
+        let selector = set.intent().selector(set[index].component(), set[index].workload());
+        let pinned = set.local_build(index).map(|build| build.name).unwrap_or_default();
+        format!("{selector}; {:?}; {};{pinned}", set.ceiling(index), set.intent().term)
+    };
+    let together = (0..set.replicas().len()).filter(|other| !set[*other].is_slot());
+    let text: String = if set.was_placed() { of(index) } else { together.map(of).collect() };
+    Key::derive("need", &[text.as_bytes()])
+}
+
+/// Returns whether other places than those of the line decide about a replica.
+pub(super) fn is_exempt(set: &ReplicaSet, index: usize) -> bool {
+    set.intent().within.is_some() || set.contract().is_some() || set[index].needed_data().is_some()
+}
+
+/// Returns the runtime and the resources of the largest replica that needs a place, and the resources of all of them.
+pub(crate) fn lacking(set: &ReplicaSet) -> Option<(&'static str, Resources, Resources)> {
+    let lacking = || set.replicas().iter().filter(|replica| replica.needs_place()).map(|replica| replica.workload());
+    let largest = lacking().max_by_key(|it| (it.resources.gpu, it.resources.cpu, it.resources.memory))?;
+    let all = lacking().fold(Resources::default(), |all, workload| all.saturating_add(&workload.resources));
+    Some((largest.image.runtime(), largest.resources, all))
+}
+
+/// Returns the number of replicas that have a place.
+pub(crate) fn placed(set: &ReplicaSet) -> usize {
+    set.replicas().iter().filter(|replica| replica.on().is_some()).count()
+}
+
+/// Returns the places that it will give up by itself, those of slots and jobs: each with its provider, runtime and resources.
+pub(crate) fn passing_places(set: &ReplicaSet) -> impl Iterator<Item = (NodeId, &'static str, Resources)> {
+    let passing = set.replicas().iter().filter(|it| it.policy().ends_by_itself());
+    passing.filter_map(|it| Some((it.place()?.node, it.workload().image.runtime(), it.workload().resources)))
+}

@@ -1,0 +1,263 @@
+//! An intent in the [queue](super::line): when it searches, and when it gives up.
+
+use kernel::{Key, Span, Time};
+use rear_proto::{Code, Refusal};
+
+use super::demand::{is_exempt, need, rank};
+use crate::{
+    config::Config,
+    context::{Context, TimerKind},
+    queue::line::Claim,
+    replica::{backoff::backoff, set::ReplicaSet, state::Replica},
+    survey::Diagnosis,
+};
+
+/// Minimum number of searches in the time that an intent waits; this bounds the pauses.
+const MIN_SEARCHES: u64 = 12;
+
+/// Divisor that shortens a pause when an event may have brought capacity. The intent doesn't retry immediately, since
+/// many intents may see the same event, and a busy domain has many events.
+const SHORTER_PAUSE_DIVISOR: u64 = 4;
+
+/// The least time that a job waits after losing its last slot: its lender may be off for a long weekend.
+const REQUEUED_WAIT: Span = Span::secs(7 * 86_400);
+
+/// The state of an intent that has found no place, or waits behind one.
+#[derive(Debug)]
+struct InLine {
+    need: Key,
+    /// When it has found no place for the first time.
+    since: Option<Time>,
+}
+
+kernel::rebase!(InLine: since);
+
+/// An intent's wait for capacity.
+#[derive(Debug, Default)]
+pub(crate) struct QueueEntry {
+    /// Set while it waits for capacity.
+    in_line: Option<InLine>,
+    /// Before this time, no job gives up slots for it: that has not helped.
+    next_turn: Time,
+
+    /// How often there was no capacity.
+    refusals: u32,
+    /// Earliest time at which an event may trigger a retry.
+    soonest: Time,
+    /// Since when a job that has run is back in the queue; after a restart, since then.
+    requeued: Option<Time>,
+    /// The result of the latest survey, which is `None` if a provider had capacity.
+    survey: Option<Option<Diagnosis>>,
+    has_dropped_worker: bool,
+}
+
+kernel::rebase!(QueueEntry: in_line, next_turn, soonest, requeued);
+
+impl QueueEntry {
+    /// Joins the queue if an intent ahead needs the same as a replica, and returns the reason for the wait.
+    pub(crate) fn join_behind(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, index: usize) -> Option<Refusal> {
+        let is_slot = set[index].is_slot();
+        // Something that has run gets a new place at once, a single try can't wait, and replicas search together.
+        let is_urgent = set.has_run() && !is_slot || set.intent().wait == Some(Span::ZERO);
+        let has_begun = !set.was_placed() && set.replicas().iter().any(Replica::may_get_capacity);
+        if cx.line.is_empty() || is_exempt(set, index) || is_urgent || has_begun {
+            return None;
+        }
+        let known = self.in_line.as_ref().map(|in_line| in_line.need).filter(|_| !set.was_placed());
+        let rank = rank(set);
+        let need = known.unwrap_or_else(|| need(set, index));
+        let end_of_wait = if set.has_run() { Time::MAX } else { self.end_of_wait(set) };
+        let refusal = cx.line.holds(rank, need, end_of_wait)?.cloned();
+        if self.in_line.is_none() && rank.claim == Claim::FirstPlace {
+            // The refusal may be out of date.
+            cx.line.nudge(need);
+        }
+        self.in_line = Some(InLine { need, since: None });
+        if !set.has_run() {
+            self.set_wait_timer(cx, set);
+        }
+        refusal.or_else(|| Some(Refusal::new(Code::Unavailable, "an earlier intent is ahead of it in the queue")))
+    }
+
+    /// Puts the intent into the line, since a replica has found no place.
+    pub(crate) fn enter_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet, index: usize, refusal: &Refusal) {
+        if is_exempt(set, index) || !set.is_live() {
+            return;
+        }
+        let since = self.in_line.as_ref().and_then(|in_line| in_line.since).or(Some(cx.now));
+        let need = need(set, index);
+        self.in_line = Some(InLine { need, since });
+        cx.line.set(set.id(), Some((rank(set), need)));
+        cx.line.note_refusal(need, refusal);
+    }
+
+    /// Puts an intent that has not run into the line after a restart, before its search has ended: its equals must not search, too.
+    pub(crate) fn rejoin_line(&mut self, set: &ReplicaSet) {
+        let seeks = |index: &usize| set[*index].needs_place() && !is_exempt(set, *index);
+        let index = (0..set.replicas().len()).find(seeks).filter(|_| self.in_line.is_none() && !set.has_run());
+        if let Some(index) = index {
+            self.in_line = Some(InLine { need: need(set, index), since: None });
+        }
+    }
+
+    pub(crate) fn is_in_line(&self) -> bool {
+        self.in_line.is_some()
+    }
+
+    /// Returns whether it is a job that waits in the queue without any slot.
+    pub(crate) fn is_queued_job(&self, set: &ReplicaSet) -> bool {
+        self.is_in_line()
+            && set.was_placed()
+            && set.placed_slots() == 0
+            && set.slots().any(|index| set[index].needs_place())
+    }
+
+    /// Removes the intent from the line once no replica needs a place.
+    pub(crate) fn leave_line(&mut self, set: &ReplicaSet) {
+        if self.in_line.is_some() && (!set.is_live() || !set.replicas().iter().any(Replica::needs_place)) {
+            self.in_line = None;
+        }
+    }
+
+    /// Brings the entry of the intent up to date.
+    pub(crate) fn update_line(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        self.leave_line(set);
+        self.track_queued_job(cx, set);
+        cx.line.set(set.id(), self.in_line.as_ref().map(|in_line| (rank(set), in_line.need)));
+    }
+
+    /// Returns for how long it has searched in vain.
+    pub(crate) fn searched_for(&self, now: Time) -> Span {
+        self.in_line.as_ref().and_then(|in_line| in_line.since).map_or(Span::ZERO, |since| now.since(since))
+    }
+
+    pub(crate) fn refusals(&self) -> u32 {
+        self.refusals
+    }
+
+    /// Notes a pause, of which an event may cut off most.
+    pub(crate) fn note_pause(&mut self, now: Time, pause: Span) {
+        self.soonest = now + pause.divided(SHORTER_PAUSE_DIVISOR);
+    }
+
+    /// Starts the pauses from the shortest again: news of freed capacity may still be on its way.
+    pub(crate) fn hurry(&mut self) {
+        self.refusals = self.refusals.min(1);
+    }
+
+    pub(crate) fn wait_limit(&self, set: &ReplicaSet) -> Span {
+        set.intent().wait_limit().max(self.requeued.map_or(Span::ZERO, |_| REQUEUED_WAIT))
+    }
+
+    fn end_of_wait(&self, set: &ReplicaSet) -> Time {
+        self.requeued.unwrap_or(set.arrived()) + self.wait_limit(set)
+    }
+
+    /// Returns when the intent gives up waiting for capacity.
+    pub(crate) fn queue_deadline(&self, set: &ReplicaSet) -> Option<Time> {
+        ((!set.has_run() || self.requeued.is_some()) && set.lacks_place()).then(|| self.end_of_wait(set))
+    }
+
+    /// Returns the time until the intent gives up.
+    pub(crate) fn remaining_wait(&self, set: &ReplicaSet, now: Time) -> Option<Span> {
+        self.queue_deadline(set).map(|deadline| now.until(deadline))
+    }
+
+    /// Starts or ends the wait of a job, after any event. A job that has failed keeps its explanation.
+    fn track_queued_job(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        if !set.is_live() || set.intent().job().is_none() {
+            return;
+        }
+        let is_queued = self.is_queued_job(set);
+        self.survey.take_if(|_| !is_queued);
+        // Giving up must not abandon results at a provider, or stop other workloads.
+        let is_idle = |replica: &Replica| replica.is_slot() && !replica.awaits_data() || replica.is_service();
+        if is_queued && set.has_run() && set.replaced().is_empty() && set.replicas().iter().all(is_idle) {
+            if self.requeued.is_none() || !cx.timers.has(&cx.timer(TimerKind::EndOfWait)) {
+                self.requeued = Some(cx.now);
+                self.set_wait_timer(cx, set);
+            }
+        } else if self.requeued.take().is_some() {
+            cx.cancel_timer(TimerKind::EndOfWait);
+        }
+    }
+
+    pub(crate) fn survey(&self) -> Option<&Option<Diagnosis>> {
+        self.survey.as_ref()
+    }
+
+    /// Sets the timer for the end of the wait.
+    pub(crate) fn set_wait_timer(&self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        cx.set_timer(TimerKind::EndOfWait, self.end_of_wait(set));
+    }
+
+    /// Returns whether the intent has never run and its time to find capacity is over.
+    pub(crate) fn is_out_of_time(&self, set: &ReplicaSet, now: Time) -> bool {
+        !set.has_run() && now >= self.end_of_wait(set)
+    }
+
+    /// Returns whether a search found no capacity and the time to wait for some is over.
+    pub(crate) fn is_done_waiting(&self, set: &ReplicaSet, now: Time) -> bool {
+        self.refusals > 0 && self.is_out_of_time(set, now)
+    }
+
+    /// Returns the pause after a refusal.
+    pub(crate) fn pause(&mut self, cx: &Context<'_>, set: &ReplicaSet, refusal: &Refusal) -> Span {
+        let spread = set.replicas().first().map_or(0, |replica| replica.origin().0[0]);
+        let pause = backoff(cx.config, self.refusals, spread).min(longest_pause(set, cx.config));
+        self.note_pause(cx.now, pause);
+        let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(cx.config.longest_retry);
+        // If the provider asks for more time than is left, retry once more before the end.
+        if cx.now + requested < self.end_of_wait(set) { pause.max(requested) } else { pause }
+    }
+
+    pub(crate) fn reset_search(&mut self) {
+        *self = Self { in_line: self.in_line.take(), next_turn: self.next_turn, ..Self::default() };
+    }
+
+    /// Leaves the queue, because the intent's need may have changed.
+    pub(crate) fn forget_need(&mut self) {
+        self.in_line = None;
+    }
+
+    pub(crate) fn count_refusal(&mut self, cx: &mut Context<'_>, set: &ReplicaSet) {
+        self.refusals = self.refusals.saturating_add(1);
+        if self.refusals == 1 {
+            self.set_wait_timer(cx, set);
+            cx.is_dirty = true;
+        }
+    }
+
+    pub(crate) fn is_requeued(&self) -> bool {
+        self.requeued.is_some()
+    }
+
+    pub(crate) fn soonest_retry(&self) -> Time {
+        self.soonest
+    }
+
+    pub(crate) fn record_survey(&mut self, diagnosis: Option<Diagnosis>) {
+        self.survey = Some(diagnosis);
+    }
+
+    pub(crate) fn has_dropped_worker(&self) -> bool {
+        self.has_dropped_worker
+    }
+
+    pub(crate) fn note_dropped_worker(&mut self) {
+        self.has_dropped_worker = true;
+    }
+
+    pub(crate) fn may_take_turn(&self, now: Time) -> bool {
+        now >= self.next_turn
+    }
+
+    pub(crate) fn postpone_turn(&mut self, until: Time) {
+        self.next_turn = until;
+    }
+}
+
+/// Returns the longest pause between two searches before the intent has run.
+pub(crate) fn longest_pause(set: &ReplicaSet, config: &Config) -> Span {
+    set.intent().wait_limit().divided(MIN_SEARCHES).max(config.first_retry).min(config.longest_retry)
+}

@@ -1,0 +1,41 @@
+//! The replicas of an intent, and every change of their state. Other modules can read them, and call the operations here.
+//!
+//! There are three layers, and each calls only those before it: `Replica` (`state.rs`) is one replica, `ReplicaSet` (`set.rs`)
+//! deploys and stops them, and `Placer` (`placer.rs`) searches for capacity. The other files each cover one subject in all layers.
+
+pub(crate) mod backoff;
+pub(crate) mod capacity;
+mod custody;
+pub(crate) mod data;
+pub(crate) mod data_orders;
+mod events;
+pub(crate) mod exit;
+pub(crate) mod finished;
+mod idle;
+mod idle_data;
+mod in_place;
+pub(crate) mod keep;
+mod lifecycle;
+mod moving;
+mod notes;
+mod order;
+mod persistence;
+mod pinned;
+pub(crate) mod placer;
+mod placing;
+pub(crate) mod ports;
+mod replaced;
+mod replacing;
+mod responses;
+mod restarting;
+pub(crate) mod set;
+mod silence;
+mod slots;
+mod standing;
+pub(crate) mod state;
+pub(crate) mod succession;
+mod troubles;
+mod unstarted;
+mod upgrade;
+mod uses;
+mod waiting;

@@ -1,0 +1,35 @@
+//! The pauses between the attempts to place a replica.
+
+use kernel::{Backoff, Span};
+
+use crate::config::Config;
+
+/// The longest pause between two searches for data that is probably gone. Each may buy a contract.
+pub(super) const LONGEST_SEARCH_PAUSE: Span = Span::secs(600);
+
+/// Returns the pause after further searches for data that was not there. A restored provider finds it within seconds.
+pub(super) fn search_pause(searches: u32) -> Span {
+    Backoff { first: Span::secs(2), longest: LONGEST_SEARCH_PAUSE }.wait(searches)
+}
+
+/// Returns the back-off after `failures` failures in a row: it doubles each time, less up to a quarter, so that
+/// consumers who lost the same node don't all retry at once.
+pub(crate) fn backoff(config: &Config, failures: u32, spread: u8) -> Span {
+    let backoff = Backoff { first: config.first_retry, longest: config.longest_retry };
+    let delay = backoff.wait(failures.saturating_sub(1));
+    delay.minus(delay.divided(4).times(u64::from(spread)).divided(255))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waits_double_up_to_the_longest() {
+        let config = Config::default();
+        let waits: Vec<_> = (1..=9).map(|failures| backoff(&config, failures, 0).0).collect();
+        assert_eq!(waits, [250, 500, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000]);
+        assert_eq!(backoff(&config, u32::MAX, 0), config.longest_retry);
+        assert_eq!(backoff(&config, 1, 255), Span::millis(188));
+    }
+}

@@ -1,0 +1,52 @@
+//! The idle data of an intent.
+
+use manager_messages::Keep;
+
+use super::{idle::IdleData, state::Replica};
+use crate::{context::Context, view::KeptData};
+
+/// The data that providers keep for an intent while no replica uses it.
+#[derive(Debug, Default)]
+pub(crate) struct Custody {
+    /// Oldest first.
+    pub(super) idle: Vec<IdleData>,
+}
+
+impl Custody {
+    pub(crate) const fn has_idle_data(&self) -> bool {
+        !self.idle.is_empty()
+    }
+
+    pub(super) fn take_idle(&mut self, cx: &mut Context<'_>, at: usize) -> IdleData {
+        cx.mark_changed();
+        let mut idle = self.idle.remove(at);
+        idle.end_order(cx);
+        idle
+    }
+
+    /// Returns whether only this intent leads to data at providers, or has yet to delete some.
+    pub(crate) fn has_data_elsewhere(&self) -> bool {
+        self.idle.iter().any(|it| it.is_kept() || it.keep.deletion().is_some())
+    }
+
+    /// Returns the data that stays at providers, with the names of its replicas.
+    pub(crate) fn kept_data(&self) -> Vec<KeptData> {
+        let view = |it: &IdleData| {
+            let workload = it.name.clone();
+            let node = it.data.node;
+            let until = it.data.until?;
+            let becomes_overdue = it.becomes_overdue() && (it.keep == Keep::Wanted || it.is_late);
+            Some(KeptData { workload, node, until, becomes_overdue })
+        };
+        self.idle.iter().filter(|it| it.is_kept()).filter_map(view).collect()
+    }
+
+    pub(crate) fn has_data_to_delete(&self) -> bool {
+        self.idle.iter().any(|idle| idle.keep.deletion().is_some())
+    }
+
+    /// Returns whether a replica has left volumes or an account behind.
+    pub(crate) fn has_left_data(&self, replica: &Replica) -> bool {
+        self.idle.iter().any(|idle| idle.is_of(replica) && !idle.is_of_containers())
+    }
+}

@@ -1,0 +1,139 @@
+//! Tells providers about idle data that its owner has deleted or no longer wants. Without a contract, that takes an order for
+//! nothing, under which this node only sends Undeploy.
+
+use kernel::{Key, RequestId, Span};
+use manager_messages::{DataPlace, DataTerms, ToRear, ToVfabric};
+use rear_proto::{Mode, Trace, local::Placement};
+
+use super::{
+    backoff::{LONGEST_SEARCH_PAUSE, backoff},
+    custody::Custody,
+    idle::{Notice, PROMPT_ORDERS},
+};
+use crate::{
+    context::{Context, TimerKind},
+    intent::{Intent, selector::for_data},
+    messages::Effect,
+};
+
+/// How long such a contract lasts without contact: enough to delete a large volume.
+const AWAY: Span = Span::secs(600);
+
+/// News of an order for idle data.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum OrderNews {
+    /// It has led to the data.
+    Found(Placement),
+    /// The provider doesn't have the data.
+    Gone,
+    /// The provider has confirmed the instruction.
+    Confirmed,
+    Failed,
+}
+
+impl OrderNews {
+    /// Returns the news of a contract with these terms.
+    pub(crate) const fn of(on: Placement, terms: Option<DataTerms>) -> Self {
+        match terms {
+            Some(DataTerms { is_there: true, .. }) => Self::Found(on),
+            Some(_) => Self::Gone,
+            // A relay of an earlier version doesn't pass on the key to the data.
+            None => Self::Failed,
+        }
+    }
+}
+
+impl Custody {
+    /// Forgets the idle data that is gone, places the orders that are due, and sets the timer for the next of either.
+    pub(super) fn tend(&mut self, cx: &mut Context<'_>, intent: &Intent, is_deleting: bool) {
+        for at in (0..self.idle.len()).rev() {
+            let idle = &mut self.idle[at];
+            let is_late = idle.data.until.is_some_and(|until| until <= cx.now);
+            cx.changed |= std::mem::replace(&mut idle.is_late, is_late) != is_late;
+            let idle = &self.idle[at];
+            if idle.is_over() {
+                self.take_idle(cx, at);
+            } else if idle.is_to_order(is_deleting) && idle.next_order <= cx.now {
+                self.order_for(cx, intent, at);
+            }
+        }
+        let ends = self.idle.iter().filter(|it| !it.is_late).filter_map(|it| it.data.until);
+        let orders = self.idle.iter().filter(|it| it.is_to_order(is_deleting)).map(|it| it.next_order);
+        match ends.chain(orders).min() {
+            Some(next) => cx.set_timer(TimerKind::IdleData, next),
+            None => cx.cancel_timer(TimerKind::IdleData),
+        }
+    }
+
+    fn order_for(&mut self, cx: &mut Context<'_>, intent: &Intent, at: usize) {
+        let request = cx.open(usize::MAX, 0);
+        let trace = Trace::None;
+        let idle = &mut self.idle[at];
+        idle.notice = Notice::Ordering(request);
+        let selector = for_data(idle.service.as_deref());
+        let origin = Key::derive("origin of an order for data", &[cx.intent.as_bytes(), idle.name.as_bytes()]);
+        let used = intent.uses.iter().find(|used| used.name == idle.component);
+        cx.emit(Effect::Rear(match idle.data.place {
+            DataPlace::Local(allocation) => ToRear::LookUp { request, selector, data: Some(allocation), origin, trace },
+            DataPlace::Remote(data) => ToRear::Acquire {
+                request,
+                selector,
+                mode: Mode::Direct,
+                term: intent.term,
+                away: AWAY,
+                data: Some(data),
+                ceiling: used.and_then(|used| used.ceiling).or(intent.ceiling).or(intent.gpu_ceiling),
+                origin,
+                trace,
+            },
+        }));
+    }
+
+    /// Returns the place of the idle data that a request is for.
+    pub(crate) fn ordered_data(&self, request: RequestId) -> Option<DataPlace> {
+        self.idle.iter().find(|it| it.request() == Some(request)).map(|it| it.data.place)
+    }
+
+    pub(crate) fn order_news(&mut self, cx: &mut Context<'_>, request: RequestId, news: OrderNews) {
+        let Some(idle) = self.idle.iter_mut().find(|it| it.request() == Some(request)) else { return };
+        if let OrderNews::Found(on) = news {
+            let workload = idle.name.clone();
+            let keep = idle.keep;
+            if idle.notice == Notice::Ordering(request) {
+                idle.notice = Notice::Sending(request, keep);
+                cx.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep }));
+            }
+            return;
+        }
+        let is_current = idle.notice == Notice::Sending(request, idle.keep);
+        idle.end_order(cx);
+        match news {
+            OrderNews::Confirmed if is_current => {
+                idle.notice = Notice::Confirmed;
+                idle.data.until = Some(cx.now + idle.data.kept_for);
+            }
+            OrderNews::Gone => idle.data.is_gone = true,
+            OrderNews::Found(_) | OrderNews::Confirmed | OrderNews::Failed => {
+                idle.failures = idle.failures.saturating_add(1);
+                let pause = backoff(cx.config, idle.failures, cx.intent.0[0]);
+                // By then, the provider has probably left for good.
+                let is_hopeless = (idle.is_late || idle.is_of_containers()) && idle.failures > PROMPT_ORDERS;
+                idle.next_order = cx.now + if is_hopeless { LONGEST_SEARCH_PAUSE } else { pause };
+                return;
+            }
+        }
+        cx.mark_changed();
+    }
+
+    /// Handles the release of the place in which a replica has left data.
+    pub(super) fn data_released(&mut self, cx: &mut Context<'_>, place: Option<Placement>, is_confirmed: bool) {
+        for idle in &mut self.idle {
+            if let Notice::Stopping(on, sent) = idle.notice
+                && Some(on) == place
+            {
+                idle.notice = if is_confirmed && sent == idle.keep { Notice::Confirmed } else { Notice::Due };
+                cx.mark_changed();
+            }
+        }
+    }
+}

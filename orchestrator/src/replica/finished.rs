@@ -1,0 +1,315 @@
+//! Replicas that have ended for good. The orchestrator releases their capacity, and keeps their exit status and last
+//! log lines with the intent.
+//!
+//! An intent may contain both services and jobs. A job that succeeds releases its capacity while the others keep
+//! running. A workload that fails for good fails the whole intent; only pods run on without each other, as in a cluster.
+
+use kernel::{IntentId, Span};
+use manager_messages::ToVfabric;
+use rear_proto::{
+    RecordError, Row, Table, record,
+    workload::{Cause, LogLine, Reason, Status},
+};
+
+use super::{
+    exit::ReplicaExit,
+    placer::Placer,
+    set::{ReplicaSet, TargetState},
+    standing::{DATA_GONE, EMPTY_START},
+    state::{Replica, State, Volumes},
+};
+use crate::{context::Context, messages::Effect, record::ExitRecord};
+
+/// Maximum number of bytes for the logs of all ended replicas together. Beyond that, the oldest intents keep only the last lines,
+/// and then none.
+pub(crate) const MAX_LOG_BYTES: usize = 16 << 20;
+
+/// The lines that they keep, and the most bytes of these: a thousand of such logs are within the maximum.
+pub(crate) const SHORT_LOG: usize = 100;
+
+const SHORT_LOG_BYTES: usize = 16 << 10;
+
+/// Memory of a line besides its text, since many workloads print short lines.
+const LINE_BYTES: usize = 64;
+
+impl Replica {
+    /// Returns whether it is a pod that has ended for good.
+    pub(super) const fn is_ended_pod(&self) -> bool {
+        self.exit.is_some() && self.is_pod
+    }
+
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.exit.as_ref().is_some_and(|exit| exit.status == Status::Succeeded)
+    }
+
+    /// Returns why it has failed for good, if it has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        match &self.exit.as_ref()?.status {
+            Status::Failed { reason } => {
+                let name = if self.is_slot() { &self.component } else { &self.workload.name };
+                Some(format!("workload '{name}' failed: {reason}"))
+            }
+            Status::Succeeded | Status::Starting | Status::Running | Status::BackingOff { .. } | Status::Stopped => {
+                None
+            }
+        }
+    }
+
+    /// Returns why the provider restarts it, if it does.
+    pub(super) fn restart_reason(&self) -> Option<String> {
+        let State::Deployed { run, .. } = &self.state else { return None };
+        if run.lacks_data {
+            return Some(format!("workload '{}' {DATA_GONE}. {EMPTY_START}", self.workload.name));
+        }
+        let reason = run.restart_reason.as_ref()?;
+        Some(format!("workload '{}': {reason}; restarting it", self.workload.name))
+    }
+}
+
+impl ReplicaSet {
+    /// Ends a replica that has failed more often than its workload may.
+    pub(super) fn limit_retries(&self, cx: &mut Context<'_>, index: usize) {
+        let replica = &self.replicas[index];
+        let State::Deployed { request, run, .. } = &replica.state else { return };
+        let component = self.intent.workloads.iter().find(|component| component.workload.name == replica.component);
+        let Some(retries) = component.and_then(|component| component.workload.retries) else { return };
+        if run.failures > retries
+            && let Status::BackingOff { reason, .. } = &run.status
+        {
+            let reason = reason.clone().reworded(|text| format!("{text}; it has failed {} times", run.failures));
+            cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request: *request, reason }));
+        }
+    }
+
+    /// Stops the other pods of a job, since one of them has failed for good.
+    fn stop_job(&mut self, cx: &mut Context<'_>, index: usize) {
+        let Replica { policy, component, .. } = &self.replicas[index];
+        if !policy.fails_together() || !self.replicas[index].is_ended_pod() {
+            return;
+        }
+        let has_ended =
+            |replica: &Replica| matches!(&replica.state, State::Deployed { run, .. } if run.status.is_final());
+        let is_other =
+            |replica: &Replica| replica.component == *component && replica.exit.is_none() && !has_ended(replica);
+        let others: Vec<_> = (0..self.replicas.len()).filter(|other| is_other(&self.replicas[*other])).collect();
+        for other in others {
+            let replica = &mut self.replicas[other];
+            let node = replica.place().map(|place| place.node);
+            let reason = Reason::new(Cause::Lost, "another pod of the job has failed");
+            replica.exit = Some(ReplicaExit { status: Status::Failed { reason }, node, lines: Vec::new() });
+            self.unsaved_exits.push(other);
+            self.stop_and_release(cx, other);
+            self.stop_replaced(cx, |replaced| replaced.by == other);
+        }
+    }
+
+    /// Returns whether something of the intent goes on after a replica has failed for good: other pods, or schedules.
+    pub(crate) fn goes_on_without(&self, index: usize) -> bool {
+        let goes_on = |replica: &Replica| replica.is_pod && replica.exit.is_none();
+        let is_any = self.replicas.iter().any(goes_on) || !self.intent.schedules.is_empty();
+        let is_run = self.intent.run.is_some();
+        self.is_live() && self.replicas[index].is_ended_pod() && is_any && !is_run
+    }
+
+    /// Returns why a replica has failed for good, if one has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        // One that has failed by itself explains more than one that was stopped or lost.
+        let is_lost =
+            |replica: &&Replica| replica.exit.as_ref().is_some_and(|exit| exit.status.cause() == Some(Cause::Lost));
+        let (lost, failed): (Vec<_>, Vec<_>) = self.replicas.iter().partition(is_lost);
+        failed.into_iter().chain(lost).find_map(Replica::failure)
+    }
+
+    /// Clears the reason for a restarted replica, and ends the trial of a changed one, once it has run long enough.
+    pub(crate) fn clear_restart_reason(&mut self, cx: &mut Context<'_>, index: usize) {
+        let Some(State::Deployed { run, .. }) = self.replicas.get_mut(index).map(|replica| &mut replica.state) else {
+            return;
+        };
+        let is_old = run.since.is_some_and(|since| cx.now.since(since) >= cx.config.steady_after);
+        let is_stable = is_old && !run.status.is_final();
+        if is_stable && run.restart_reason.take().is_some() {
+            self.update_restart_reason();
+            cx.changed = true;
+        }
+        cx.is_dirty |= is_stable && std::mem::take(&mut self.replicas[index].is_changing);
+    }
+
+    /// Returns whether nothing of the intent runs or will run again, and everything is released.
+    pub(crate) fn has_ended(&self) -> bool {
+        // Capacity whose contract is lost keeps the rest of it until its user deletes it.
+        let has_ended = |replica: &Replica| replica.exit.is_some() && replica.on().is_none();
+        let all_ended = || !self.replicas.is_empty() && self.replicas.iter().all(has_ended);
+        let ended = match self.target {
+            TargetState::Live => all_ended() && self.intent.schedules.is_empty(),
+            TargetState::Failed => true,
+            // Only its data is left.
+            TargetState::Deleting { .. } => true,
+        };
+        ended && !self.is_releasing()
+    }
+
+    /// Returns the memory that the logs of its ended replicas use.
+    pub(crate) fn log_bytes(&self) -> usize {
+        let exits = self.replicas.iter().filter_map(|replica| replica.exit.as_ref());
+        exits.flat_map(|exit| &exit.lines).map(|line| line.text.len() + LINE_BYTES).sum()
+    }
+
+    /// Keeps only the last lines of its replicas' logs, to make space for other intents.
+    pub(crate) fn shorten_logs(&mut self, cx: &mut Context<'_>, lines: usize) {
+        for (index, replica) in self.replicas.iter_mut().enumerate() {
+            let Some(exit) = replica.exit.as_mut() else { continue };
+            let size = |lines: &[LogLine]| (lines.len(), lines.first().map_or(0, |line| line.text.len()));
+            let before = size(&exit.lines);
+            LogLine::keep_last(&mut exit.lines, lines, SHORT_LOG_BYTES);
+            if size(&exit.lines) != before {
+                self.unsaved_exits.push(index);
+                cx.mark_changed();
+            }
+        }
+    }
+
+    /// Writes the exit statuses that are new or changed.
+    pub(crate) fn save_exits(&mut self, cx: &mut Context<'_>) {
+        for index in std::mem::take(&mut self.unsaved_exits) {
+            // The row of a job has the end of its slots.
+            if let (Some(exit), None) = (&self.replicas[index].exit, &self.replicas[index].slot) {
+                cx.emit(Effect::Keep(Row::put(Table::Ended, key(&self.id, index), &ExitRecord::from(exit.clone()))));
+            }
+        }
+    }
+
+    /// Deletes the rows of the replicas that have ended.
+    pub(crate) fn drop_exits(&self, cx: &mut Context<'_>) {
+        for (index, _) in self.replicas.iter().enumerate().filter(|(_, it)| it.exit.is_some() && !it.is_slot()) {
+            cx.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
+        }
+    }
+
+    /// Restores a replica's exit status from its row.
+    ///
+    /// # Errors
+    /// If the record can't be read.
+    pub(crate) fn restore_exit(&mut self, index: usize, bytes: &[u8]) -> Result<(), RecordError> {
+        let exit: ExitRecord = record::decode(Table::Ended, bytes)?;
+        if let Some(replica) = self.replicas.get_mut(index) {
+            replica.exit = Some(exit.into());
+        }
+        Ok(())
+    }
+}
+
+impl Placer {
+    /// Handles the loss of a replica's place: replaces the replica, unless it has ended or may run only once.
+    pub(super) fn handle_loss(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+        set.restart_reason = None;
+        if set.buys_capacity() && set.was_placed {
+            return set.lose_capacity(cx, index, why);
+        }
+        if set.replicas[index].is_slot() {
+            return self.replace(cx, set, index, why);
+        }
+        let replica = &set.replicas[index];
+        // A replica that claims a place after a restart had used it before, if all replicas had one.
+        let may_have_run = match &replica.state {
+            State::Deployed { run, .. }
+                if run.status == Status::Succeeded || run.status.is_final() && !set.stays_in_place(index) =>
+            {
+                let status = run.status.clone();
+                return self.finish(cx, set, index, status, Vec::new());
+            }
+            State::Deployed { .. } | State::Restarting { .. } => true,
+            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => set.was_placed && !replica.awaits_others,
+            State::Empty
+            | State::Waiting { .. }
+            | State::LookingUp { .. }
+            | State::Acquiring { .. }
+            | State::Held { .. }
+            | State::Buying { .. }
+            | State::Placed { fresh: true, .. } => false,
+        };
+        let runs_once = replica.policy.runs_once();
+        // It may have started after the last contact.
+        if may_have_run && runs_once && replica.data.is_some_and(|data| data.kept_for > Span::ZERO) {
+            set.replicas[index].note_written(cx, Volumes::Likely);
+        }
+        let may_have_result = set.replicas[index].needed_data().is_some();
+        if may_have_run && set.is_live() && runs_once && !may_have_result {
+            let text = format!(
+                "it lost its provider while it was running, and 'restart: never' prevents running it again: {why}"
+            );
+            let reason = Reason::new(Cause::Lost, text);
+            return self.finish(cx, set, index, Status::Failed { reason }, Vec::new());
+        }
+        if may_have_run && !may_have_result && set.replicas[index].container_files().is_some() {
+            set.leave_data(cx, index);
+        }
+        self.replace(cx, set, index, why);
+    }
+
+    /// Finishes a replica that has ended for good.
+    pub(crate) fn finish(
+        &self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        status: Status,
+        lines: Vec<LogLine>,
+    ) {
+        if let Status::Failed { reason } = &status
+            && set.is_trial(index)
+        {
+            return set.replacement_failed(cx, index, reason.text());
+        }
+        let replica = &mut set.replicas[index];
+        let node = replica.place().map(|place| place.node);
+        replica.exit = Some(ReplicaExit { status, node, lines });
+        let why = replica.failure();
+        set.unsaved_exits.push(index);
+        cx.mark_changed();
+        set.stop_and_release(cx, index);
+        if let Some(why) = why {
+            set.stop_job(cx, index);
+            if !set.goes_on_without(index) {
+                return self.fail(cx, set, why);
+            }
+            set.reason = Some(why.into());
+        }
+        set.stop_replaced(cx, |replaced| replaced.by == index);
+        self.end_services(cx, set);
+        set.note_running(cx);
+    }
+
+    /// Forgets how a replica has ended, and lets it run again with the data that it has left.
+    pub(crate) fn run_again(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        let replica = &mut set.replicas[index];
+        replica.data = None;
+        replica.losses = 0;
+        replica.silence = None;
+        if replica.exit.take().is_some() {
+            cx.emit(Effect::Keep(Row::drop(Table::Ended, key(&set.id, index))));
+            replica.awaits_others = set.intent.component(&replica.component).is_some_and(|it| !it.after.is_empty());
+        }
+        set.claim_data(cx, index);
+        self.start_attempt(cx, set, index);
+        cx.mark_changed();
+    }
+}
+
+/// Returns the key of the row with a replica's exit status.
+pub(super) fn key(intent: &IntentId, replica: usize) -> Vec<u8> {
+    let number = u16::try_from(replica).unwrap_or(u16::MAX);
+    [intent.as_bytes(), &number.to_le_bytes()].concat()
+}
+
+/// Parses the key of such a row.
+///
+/// # Errors
+/// If it names no replica.
+pub(crate) fn replica_of(key: &[u8]) -> Result<(IntentId, usize), RecordError> {
+    let names = key.split_first_chunk().and_then(|(id, number)| {
+        let number = <[u8; 2]>::try_from(number).ok()?;
+        Some((IntentId(*id), usize::from(u16::from_le_bytes(number))))
+    });
+    let why = || format!("a key of {} bytes does not name a replica", key.len());
+    names.ok_or_else(|| RecordError { table: Table::Ended.name(), why: why() })
+}

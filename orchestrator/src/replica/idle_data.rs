@@ -1,0 +1,173 @@
+//! Data that no replica uses: that of ended, removed and deleted ones. The intent keeps its key for as long as it may exist.
+//!
+//! ```text
+//!  a replica stops ──► idle ──┬─ a replica of the same workload and number claims it ──► in use
+//!                             ├─ its owner deletes it, and the provider confirms that ──► forgotten
+//!                             └─ its time is over ──► forgotten, unless it is wanted or overdue
+//! ```
+
+use kernel::Span;
+use manager_messages::Keep;
+use rear_proto::{Code, Refusal};
+
+use super::{
+    data::RESULT_RETRIES,
+    idle::{IdleData, Notice, service_of},
+    keep::Stop,
+    placer::Placer,
+    set::{ReplicaSet, TargetState},
+    state::{Replica, ReplicaData},
+};
+use crate::{context::Context, view::Phase};
+
+impl ReplicaSet {
+    /// Takes the data from a replica that stops with `keep`, and won't use it for now.
+    pub(crate) fn set_aside(&mut self, cx: &mut Context<'_>, index: usize, keep: Keep) {
+        let Some(&data) = self.replicas[index].data_to_leave() else { return };
+        let silent = self.replaced.iter().find(|it| it.by == index && it.left.is_some()).map(|it| it.on);
+        let stopping = self.releases.iter().filter(|it| it.replica == index && it.stopping).find_map(|it| it.on);
+        let replica = &mut self.replicas[index];
+        // An earlier stop has left everything.
+        let earlier = silent.or(stopping).map(|on| Notice::Stopping(on, Keep::All));
+        let notice = replica.on().map(|on| Notice::Stopping(on, keep)).or(earlier).unwrap_or(Notice::Due);
+        replica.data = None;
+        replica.is_changing = false;
+        self.custody.idle.extend((data.kept_for > Span::ZERO).then(|| IdleData {
+            component: replica.component.clone(),
+            number: replica.number,
+            name: replica.workload.name.clone(),
+            service: service_of(replica),
+            data: ReplicaData { is_written: true, until: data.until.or(Some(cx.now + data.kept_for)), ..data },
+            keep,
+            notice,
+            next_order: cx.now,
+            failures: 0,
+            is_late: false,
+        }));
+        cx.mark_changed();
+    }
+
+    /// Gives a replica that has yet to look for a place the latest volumes or account that it has left.
+    pub(super) fn claim_data(&mut self, cx: &mut Context<'_>, index: usize) {
+        let replica = &self.replicas[index];
+        let latest = self.custody.idle.iter().rposition(|it| it.suits(replica) && !it.is_of_containers());
+        let Some(at) = latest.filter(|_| replica.own_data().is_none()) else { return };
+        let IdleData { name, data, .. } = self.custody.take_idle(cx, at);
+        let replica = &mut self.replicas[index];
+        replica.workload.name = name;
+        replica.data = Some(ReplicaData { is_claimed: true, ..data });
+        replica.result_retries = RESULT_RETRIES;
+    }
+
+    /// Hands the volumes that a new intent would use over to it.
+    pub(crate) fn bequeath(&mut self, cx: &mut Context<'_>, heir: &mut Self) {
+        for index in 0..heir.replicas.len() {
+            let replica = &heir.replicas[index];
+            let is_moved = self.intent.place.moves(&heir.intent.place, !replica.workload.resources.gpu.is_zero());
+            if is_moved || replica.data.is_some() || replica.is_service() || replica.is_slot() {
+                continue;
+            }
+            // A schedule goes on after the time for which its claim was promised.
+            let has_expired = |it: &IdleData| heir.intent.run.is_some() && it.is_late && !it.becomes_overdue();
+            if let Some(at) = self.custody.idle.iter().rposition(|it| it.suits(replica) && !has_expired(it)) {
+                heir.custody.idle.push(self.custody.take_idle(cx, at));
+                heir.claim_data(cx, index);
+                heir.replicas[index].renews_images = true;
+            }
+        }
+    }
+
+    /// Forgets the idle data in the places to which replicas have returned.
+    pub(super) fn note_returns(&mut self) {
+        let is_used = |idle: &IdleData| {
+            self.replicas.iter().any(|it| idle.is_of(it) && it.data.is_some_and(|data| data.place == idle.data.place))
+        };
+        self.custody.idle.retain(|idle| !is_used(idle));
+    }
+
+    /// Applies the reason for a stop to all idle data.
+    pub(super) fn give_up_idle(&mut self, cx: &mut Context<'_>, stop: Stop) {
+        let keep = self.keep(usize::MAX, stop);
+        self.custody.idle.iter_mut().for_each(|idle| idle.lower(keep));
+        cx.mark_changed();
+    }
+
+    /// Deletes the idle volumes of images that a single replica of the changed intent would have to start without.
+    ///
+    /// # Errors
+    /// If there are any, and their owner hasn't asked for that.
+    pub(crate) fn part_from_idle(&mut self, new: &Self, deletes_data: bool) -> Result<(), Refusal> {
+        let keep = self.keep(usize::MAX, Stop::DeleteData);
+        for idle in self.custody.idle.iter_mut().filter(|idle| idle.is_kept() && idle.data.began_in_image) {
+            let Some(next) = new.replicas.iter().find(|it| idle.is_of(it) && !it.has_siblings) else { continue };
+            let is_superseded = self.replicas.iter().any(|it| idle.is_of(it) && it.exit.is_none() && !idle.awaits(it));
+            let is_moved = self.intent.place.moves(&new.intent.place, !next.workload.resources.gpu.is_zero());
+            if is_superseded || idle.suits(next) && !is_moved {
+                continue;
+            }
+            if !deletes_data {
+                let text = format!(
+                    "cannot change '{}': it would start without the data in its image's volume. Leave `where` and `ephemeral` \
+                     as they were, or submit it with --delete-data to start empty",
+                    idle.component
+                );
+                return Err(Refusal::new(Code::Malformed, text));
+            }
+            idle.lower(keep);
+        }
+        Ok(())
+    }
+
+    /// Gives up the data that no replica can return to after a change of the intent.
+    pub(super) fn give_up_unawaited(&mut self) {
+        let keep = self.keep(usize::MAX, Stop::Removal);
+        for idle in self.custody.idle.iter_mut().filter(|idle| !self.replicas.iter().any(|it| idle.awaits(it))) {
+            idle.lower(keep);
+        }
+    }
+
+    pub(crate) fn tend_idle_data(&mut self, cx: &mut Context<'_>) {
+        self.custody.tend(cx, &self.intent, self.is_deleting());
+    }
+}
+
+impl Placer {
+    /// Starts an ended or deleted intent again, with the data that its providers keep.
+    ///
+    /// # Errors
+    /// If it has no such data, or is live.
+    pub(crate) fn return_to_data(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        phase: Phase,
+    ) -> Result<(), Refusal> {
+        let refusal = |text| Err(Refusal::new(Code::Closed, text));
+        if set.is_live() && !phase.has_ended() {
+            return refusal(format!("intent '{}' is live", set.intent.name));
+        }
+        if set.custody.kept_data().is_empty() {
+            return refusal(format!("no provider has data for intent '{}': submit it again", set.intent.name));
+        }
+        if set.is_releasing() {
+            let text = format!("intent '{}' is still being stopped", set.intent.name);
+            return Err(Refusal::new(Code::Unavailable, text).retry_after(Span::secs(1)));
+        }
+        let repeats_all = set.intent.job().is_none() && set.replicas.iter().all(Replica::has_succeeded);
+        set.target = TargetState::Live;
+        set.reason = None;
+        set.restart_reason = None;
+        for index in 0..set.replicas.len() {
+            let replica = &mut set.replicas[index];
+            replica.losses = 0;
+            replica.data = None;
+            // The volumes of a service that has ended would expire otherwise.
+            let has_volumes = replica.policy.data.resumes && set.custody.idle.iter().any(|idle| idle.suits(replica));
+            if !replica.is_slot() && (repeats_all || has_volumes || !replica.has_succeeded()) {
+                self.run_again(cx, set, index);
+            }
+        }
+        cx.mark_changed();
+        Ok(())
+    }
+}

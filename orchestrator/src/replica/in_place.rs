@@ -1,0 +1,101 @@
+//! Changes a replica that has persistent volumes. It keeps its contract if it can: without one, its provider may sell the capacity.
+//!
+//! ```text
+//!  old version ── Undeploy, with its data ──► the provider confirms the stop ── Deploy ──► on trial ── steady ──► as any other
+//!                    ▲                                                                        │
+//!                    └──────── it has ended, this node has restarted, or another change ◄─────┘
+//! ```
+//! The row lists a replica on trial among the unstarted ones. After a restart, either version may run, so it is stopped again.
+
+use kernel::Span;
+use rear_proto::workload::{Reason, Status, Workload};
+
+use super::{
+    set::ReplicaSet,
+    state::{Run, State, Volumes},
+};
+use crate::context::{Context, TimerKind};
+
+/// Pause before a stop that the provider has not confirmed is ordered again.
+const STOP_PAUSE: Span = Span::secs(1);
+
+impl ReplicaSet {
+    /// Returns whether a replica goes on, and may have written to persistent volumes. A pod that is not ready writes, too.
+    pub(crate) fn may_have_volumes(&self, index: usize) -> bool {
+        let replica = &self.replicas[index];
+        let may_have_run = match replica.state {
+            State::Deployed { .. } | State::Restarting { .. } => true,
+            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
+            _ => false,
+        };
+        replica.has_volumes()
+            && replica.exit.is_none()
+            && (may_have_run || replica.own_data().is_some() || self.is_silent(index))
+    }
+
+    /// Returns whether a replica has a copy at a provider that does not respond.
+    pub(crate) fn is_silent(&self, index: usize) -> bool {
+        self.replicas[index].silence.is_some() || self.replaced.iter().any(|it| it.by == index && it.left.is_some())
+    }
+
+    /// Gives a replica its new version, and stops the old one.
+    pub(super) fn change_in_place(&mut self, cx: &mut Context<'_>, index: usize, workload: Workload) {
+        let replica = &mut self.replicas[index];
+        replica.workload = workload;
+        replica.is_changing = true;
+        replica.awaits_others = true;
+        if replica.on().is_some() {
+            replica.course.trouble = None;
+            self.replicas[index].note_written(cx, Volumes::Likely);
+        }
+        self.redeploy(cx, index);
+    }
+
+    /// Sets the timers of the replicas on trial again, after a change of the intent has cancelled them.
+    pub(super) fn resume_trials(&self, cx: &mut Context<'_>) {
+        for (index, replica) in self.replicas.iter().enumerate().filter(|(_, it)| it.is_changing) {
+            match replica.state {
+                State::Deployed { run: Run { status: Status::Running, since: Some(since), .. }, .. } => {
+                    cx.set_timer(TimerKind::Stable(index), since + cx.config.steady_after);
+                }
+                State::Deployed { .. } | State::Restarting { .. } => stop_later(cx, index),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns whether a replica keeps its place after a failure, so that its owner can go back.
+    pub(crate) fn stays_in_place(&self, index: usize) -> bool {
+        let replica = &self.replicas[index];
+
+        replica.is_changing && self.is_live() && replica.policy.retries_update(true)
+    }
+
+    /// Handles the failure of a version on trial.
+    pub(crate) fn failed_in_place(&mut self, cx: &mut Context<'_>, index: usize, reason: &Reason) {
+        let name = &self.replicas[index].workload.name;
+        let why =
+            format!("the new version of workload '{name}' failed, keeps its data, and will be tried again: {reason}");
+        self.reason = Some(why.into());
+        cx.set_timer(TimerKind::Replica(index), cx.now + cx.config.longest_retry);
+        cx.mark_changed();
+    }
+
+    /// Stops a replica on trial again, if it has failed or its stop is not confirmed.
+    pub(super) fn retry_in_place(&mut self, cx: &mut Context<'_>, index: usize) {
+        let Some(replica) = self.replicas.get_mut(index).filter(|replica| replica.is_changing) else { return };
+        match &replica.state {
+            State::Deployed { run, .. } if run.status.is_final() => {}
+            State::Restarting { request, place } => {
+                replica.state = State::Placed { request: *request, place: place.clone(), fresh: false };
+            }
+            _ => return,
+        }
+        self.redeploy(cx, index);
+    }
+}
+
+/// Plans another order to stop a replica.
+pub(super) fn stop_later(cx: &mut Context<'_>, index: usize) {
+    cx.set_timer(TimerKind::Replica(index), cx.now + STOP_PAUSE);
+}

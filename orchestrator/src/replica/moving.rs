@@ -1,0 +1,106 @@
+//! Replicas that move although they leave something behind: their containers' files, or their own copy of an image's volume.
+//!
+//! ```text
+//!  it loses its place ──► it searches everywhere, and its data is idle ──┬─ it runs elsewhere ──► the data expires
+//!                                                                        └─ its provider is back first ──► it returns to the data
+//! ```
+
+use kernel::Span;
+use manager_messages::{DataPlace, Keep};
+
+use super::{
+    data::RESULT_RETRIES,
+    idle::IdleData,
+    keep::Stop,
+    placer::Placer,
+    set::ReplicaSet,
+    state::{Provider, Replica, ReplicaData, State, Volumes},
+};
+use crate::{context::Context, view::Change};
+
+impl Replica {
+    /// Returns its data if it has no volumes, but containers that keep their files.
+    pub(super) fn container_files(&self) -> Option<&ReplicaData> {
+        let keeps_files = self.policy.data.keeps_files() && self.provider != Provider::Outdated && !self.is_slot();
+        let was_deployed =
+            matches!(self.state, State::Deployed { .. } | State::Restarting { .. } | State::Reclaiming { .. });
+        self.data.as_ref().filter(|data| {
+            keeps_files
+                && data.volumes == Volumes::None
+                && data.kept_for > Span::ZERO
+                && (data.is_written || was_deployed)
+        })
+    }
+
+    /// Returns the data that stays at its provider when it leaves.
+    pub(super) fn data_to_leave(&self) -> Option<&ReplicaData> {
+        self.own_data().or_else(|| self.container_files())
+    }
+}
+
+impl ReplicaSet {
+    /// Lets a replica that doesn't depend on its data start anywhere.
+    pub(super) fn leave_data(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.set_aside(cx, index, Keep::Wanted);
+        self.replicas[index].data = None;
+    }
+
+    /// Lets such a replica start afresh, because its provider no longer has the data.
+    pub(crate) fn forget_data(&mut self, cx: &mut Context<'_>, index: usize) {
+        if self.replicas[index].data_to_leave().is_some() {
+            self.note_fresh_start(cx, index, "its provider no longer has");
+        }
+        self.replicas[index].data = None;
+    }
+
+    /// Lets the data that a replica has left expire, now that it has run elsewhere.
+    pub(super) fn note_move(&mut self, cx: &mut Context<'_>, index: usize) {
+        while let Some(at) = self.custody.idle.iter().position(|idle| idle.awaits(&self.replicas[index])) {
+            let keep = self.keep(index, Stop::Removal);
+            self.custody.idle[at].lower(keep);
+            self.note_fresh_start(cx, index, "remained with its previous provider");
+        }
+    }
+
+    pub(crate) fn note_fresh_start(&mut self, cx: &mut Context<'_>, index: usize, which: &str) {
+        let text =
+            format!("{} starts from its image, without the files that {which}", self.replicas[index].workload.name);
+        self.note_event(cx.now, index, Change::Lost(text));
+        cx.mark_changed();
+    }
+}
+
+impl Placer {
+    /// Gives up a new place for the one with the data that the replica has left, if both are of the same offer or the replica can
+    /// no longer do without the data. Returns whether it has.
+    pub(super) fn goes_back(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        place: Option<DataPlace>,
+    ) -> bool {
+        let replica = &set.replicas[index];
+        let is_meant = |idle: &IdleData| {
+            let is_same_offer = match (idle.data.place, place) {
+                (DataPlace::Remote(old), Some(DataPlace::Remote(new))) => old.origin == new.origin,
+                (old, new) => matches!((old, new), (DataPlace::Local(_), Some(DataPlace::Local(_)))),
+            };
+            let is_needed = idle.data.volumes != Volumes::None && !replica.has_siblings;
+            idle.awaits(replica) && (is_needed || is_same_offer && !replica.course.has_gone_back)
+        };
+        let Some(at) = set.custody.idle.iter().rposition(is_meant).filter(|_| replica.needed_data().is_none()) else {
+            return false;
+        };
+        set.release(cx, index);
+        let IdleData { name, data, .. } = set.custody.take_idle(cx, at);
+        let replica = &mut set.replicas[index];
+        replica.workload.name = name;
+        replica.data = Some(data);
+        replica.losses = 0;
+        replica.result_retries = RESULT_RETRIES;
+        replica.course.has_gone_back = true;
+        self.start_attempt(cx, set, index);
+        true
+    }
+}

@@ -1,0 +1,79 @@
+//! What the owner should know about the terms on which a replica runs.
+
+use kernel::{Span, Time};
+
+use super::{
+    placer::Placer,
+    set::ReplicaSet,
+    state::{Provider, Replica},
+};
+use crate::{intent::Image, view::DataRisk};
+
+impl Replica {
+    /// Returns whether it has volumes that would end with its contract.
+    fn is_unprotected(&self) -> bool {
+        self.provider != Provider::Unknown
+            && self.on().is_some()
+            && self.own_data().is_some_and(|data| data.kept_for == Span::ZERO)
+    }
+
+    /// Returns the setting that gives it the lifetimes of Kubernetes.
+    pub(crate) const fn ephemeral_key(&self) -> &'static str {
+        if self.policy.data.resumes { "'x-tombolo: { ephemeral: true }'" } else { "--ephemeral" }
+    }
+}
+
+impl ReplicaSet {
+    /// Returns why data of the intent may be lost without its owner's command.
+    pub(crate) fn data_risk(&self, now: Time) -> Option<DataRisk> {
+        let waiting = self.replicas.iter().filter(|it| it.on().is_none()).filter_map(Replica::own_data);
+        let idle = self.custody.idle.iter().filter(|it| it.keep == manager_messages::Keep::Wanted).map(|it| &it.data);
+        if waiting.chain(idle).any(|data| data.is_overdue(now)) {
+            return Some(DataRisk::Overdue);
+        }
+        self.replicas.iter().any(Replica::is_unprotected).then_some(DataRisk::NotKept)
+    }
+}
+
+impl Placer {
+    /// Returns sentences about the data and the grace period of a replica.
+    pub(crate) fn notes(&self, set: &ReplicaSet, replica: &Replica) -> Vec<String> {
+        let is_live = set.is_live() && replica.exit.is_none();
+        let Some(component) = set.intent.component(&replica.component).filter(|_| is_live) else { return Vec::new() };
+        let mut notes = Vec::new();
+        if self.queue.has_dropped_worker() && replica.is_slot() {
+            notes.push(crate::survey::WITHOUT_WORKER.to_owned());
+        }
+        if replica.has_only_image_volumes() {
+            notes.push(if replica.has_siblings {
+                "it has its own copy of its image's volume, and starts empty elsewhere if its provider fails".to_owned()
+            } else {
+                let key = replica.ephemeral_key();
+                format!(
+                    "its image has a volume, so it stays with its provider; set {key} to let it move, at the \
+                     cost of losing its files"
+                )
+            });
+        } else if replica.own_data().is_some_and(|data| data.began_in_image) {
+            notes.push(
+                "if you have added a volume at the same path as the image's own volume, the earlier files are \
+             hidden until you resubmit the workload without volumes"
+                    .to_owned(),
+            );
+        }
+        if replica.is_unprotected() {
+            notes.push("its provider deletes its volumes when the contract ends: ask for an upgrade or for rear.keep-data, and save the files with `tombolo cp`".to_owned());
+        }
+        let seconds = if let Image::Pod(pod) = &component.workload.image { pod.grace_seconds } else { None };
+        match (replica.provider, seconds.map(|seconds| Span::secs(seconds.into()))) {
+            (Provider::Outdated, _) if replica.policy.data.keeps_files() => notes.push(
+                "its provider's version is too old to keep files outside of named volumes, or to grant more disk and long grace periods: ask for an upgrade".to_owned(),
+            ),
+            (Provider::Current { longest_grace }, Some(grace)) if grace > longest_grace => notes.push(format!(
+                "its provider cuts its grace period from {grace} to {longest_grace}: ask for a higher vfabric.grace"
+            )),
+            (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => {}
+        }
+        notes
+    }
+}

@@ -1,0 +1,80 @@
+//! Replicas that start after other workloads. They hold their places meanwhile. The order applies to the first start of a
+//! replica only: after a loss or a restart, it starts at once.
+
+use rear_proto::workload::{Cause, Reason, Status};
+
+use super::{
+    placer::Placer,
+    set::ReplicaSet,
+    state::{Replica, State},
+};
+use crate::{context::Context, intent::Condition};
+
+impl Replica {
+    fn meets(&self, condition: Condition) -> bool {
+        match (&self.exit, &self.state) {
+            (Some(exit), _) => exit.status == Status::Succeeded,
+            (None, State::Deployed { run, .. }) => condition == Condition::Ready && run.status == Status::Running,
+            (None, _) => false,
+        }
+    }
+
+    /// Returns whether only other workloads may keep it from its start.
+    const fn is_placed_early(&self) -> bool {
+        self.awaits_others && matches!(self.state, State::Placed { .. })
+    }
+}
+
+impl ReplicaSet {
+    /// Returns the replicas that one still waits for, each with the state that it lacks.
+    pub(super) fn awaited(&self, replica: &Replica) -> impl Iterator<Item = (&Replica, Condition)> + use<'_> {
+        let component = replica.awaits_others.then(|| self.intent.component(&replica.component)).flatten();
+        component.into_iter().flat_map(|component| &component.after).flat_map(move |(name, &condition)| {
+            let lacking = self.replicas.iter().filter(move |first| first.component == *name && !first.meets(condition));
+            lacking.map(move |first| (first, condition))
+        })
+    }
+
+    /// Returns whether a replica has its place, and waits for other workloads.
+    pub(super) fn awaits_turn(&self, replica: &Replica) -> bool {
+        replica.is_placed_early() && self.awaited(replica).next().is_some()
+    }
+
+    /// Returns a replica that waits for a failed one, and that failure.
+    fn waiting_in_vain(&self) -> Option<(usize, String)> {
+        let mut early =
+            self.replicas.iter().enumerate().filter(|(index, it)| it.is_placed_early() && !self.stays_in_place(*index));
+        early.find_map(|(index, replica)| Some((index, self.awaited(replica).find_map(|(first, _)| first.failure())?)))
+    }
+
+    /// Returns why a replica with a place doesn't start yet, as a text that follows its name.
+    pub(crate) fn order_wait(&self, replica: &Replica) -> Option<String> {
+        let (first, condition) = self.awaited(replica).next().filter(|_| replica.is_placed_early())?;
+        let state = match condition {
+            Condition::Ready => "is ready",
+            Condition::Succeeded => "has succeeded",
+        };
+        Some(format!("starts when '{}' {state}", first.workload.name))
+    }
+}
+
+impl Placer {
+    /// Deploys the replicas whose wait is over, and ends those that would wait for ever.
+    pub(crate) fn follow_order(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        if set.order_reason.is_none() && set.intent.workloads.iter().all(|component| component.after.is_empty()) {
+            return;
+        }
+        if set.is_live() && set.replicas.iter().any(Replica::is_placed_early) {
+            while let Some((index, failure)) = set.waiting_in_vain() {
+                let reason = Reason::new(Cause::Lost, format!("it did not start, since {failure}"));
+                self.finish(cx, set, index, Status::Failed { reason }, Vec::new());
+            }
+            self.advance(cx, set);
+        }
+        // The first links of a chain explain the most.
+        let mut next = set.replicas.iter().filter(|it| set.awaited(it).any(|(first, _)| !first.awaits_others));
+        let reason = next.find_map(|it| Some(format!("workload '{}' {}", it.workload.name, set.order_wait(it)?)));
+        cx.changed |= reason != set.order_reason;
+        set.order_reason = reason;
+    }
+}

@@ -1,0 +1,28 @@
+//! Keeps the replicas that run a [`LocalBuild`] on this node.
+
+use kernel::RequestId;
+use manager_messages::ToRear;
+use rear_proto::{Code, Refusal};
+
+use super::{set::ReplicaSet, state::State};
+use crate::{context::Context, intent::LocalBuild, messages::Effect};
+
+impl ReplicaSet {
+    pub(crate) fn local_build(&self, index: usize) -> Option<LocalBuild> {
+        self.intent.local_build(&self.replicas.get(index)?.component)
+    }
+
+    /// Returns the refusal that ends the search of a pinned replica when this node has no room.
+    pub(crate) fn refusal_to_leave(&self, index: usize) -> Option<Refusal> {
+        let build =
+            self.local_build(index).filter(|_| matches!(self.replicas[index].state, State::LookingUp { .. }))?;
+        Some(Refusal::new(Code::Unavailable, build.explain("this node has no room")))
+    }
+
+    /// Makes the next search of a replica skip its present offer, unless it has nowhere else to go.
+    pub(crate) fn avoid_offer(&self, cx: &mut Context<'_>, index: usize, request: RequestId) {
+        if self.local_build(index).is_none() {
+            cx.emit(Effect::Rear(ToRear::Avoid { request }));
+        }
+    }
+}

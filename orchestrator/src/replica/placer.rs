@@ -1,0 +1,22 @@
+//! The state of the search for capacity. Its methods are beside those of the replicas that they act on.
+
+use rear_proto::local::Placement;
+
+use crate::queue::entry::QueueEntry;
+
+/// Finds capacity for the replicas of an intent, starts them, and replaces those that are lost.
+#[derive(Debug, Default)]
+pub(crate) struct Placer {
+    pub(crate) queue: QueueEntry,
+    /// Number of replicas whose provider was lost since the start of this node.
+    pub(super) lost_replicas: u32,
+    /// The places of the services whose accounts the workloads have, in the order of the used services.
+    pub(super) known_accounts: Vec<Placement>,
+}
+
+impl Placer {
+    /// Returns how many of its replicas have lost their provider since the start of this node.
+    pub(crate) const fn lost_replicas(&self) -> u32 {
+        self.lost_replicas
+    }
+}

@@ -1,0 +1,475 @@
+//! Finds a place for each replica, and releases it.
+
+use std::fmt::Display;
+
+use kernel::{
+    RequestId, Span, Time,
+    planted::{self, Bug},
+};
+use manager_messages::{DataPlace, Keep, ToRear, ToVfabric};
+use rear_proto::{Action, Mode, Refusal, local::Placement, price::Rate, workload::Status};
+
+use super::{
+    backoff::backoff,
+    keep::Stop,
+    placer::Placer,
+    set::{PendingRelease, ReplicaSet, Why},
+    state::{Assignment, PhaseTimes, Replica, Run, Stage, State, Trouble},
+};
+use crate::{
+    batch::slot::Slot,
+    context::{Context, TimerKind, trace},
+    messages::Effect,
+    queue::entry::longest_pause,
+    view::{Need, Obstacle},
+};
+
+impl Replica {
+    /// Returns whether it needs a place anywhere, and has none.
+    pub(crate) fn needs_place(&self) -> bool {
+        self.on().is_none() && self.exit.is_none() && !self.is_closed_slot() && self.needed_data().is_none()
+    }
+
+    /// Returns whether it waits for the intents ahead, without a search of its own.
+    pub(crate) fn is_held(&self) -> bool {
+        matches!(self.state, State::Waiting { until: Time::MAX }) && self.needs_place()
+    }
+}
+
+impl ReplicaSet {
+    /// Returns whether the data that a replica has claimed is still in use by its earlier copy.
+    pub(super) fn awaits_stop(&self, index: usize) -> bool {
+        let replica = &self.replicas[index];
+        let is_earlier = |release: &PendingRelease| release.origin == replica.origin && release.on.is_some();
+        replica.data.is_some_and(|data| data.is_claimed && !data.is_gone)
+            && replica.losses == 0
+            && replica.searches == 0
+            && self.releases.iter().any(is_earlier)
+    }
+
+    /// Requests capacity on other nodes.
+    pub(super) fn request_remote(&mut self, cx: &mut Context<'_>, index: usize, request: RequestId) {
+        // A single replica buys directly; several first hold capacity until all have some.
+        let mode =
+            if self.was_placed || self.replicas.len() - self.slots().count() == 1 { Mode::Direct } else { Mode::Hold };
+        let ceiling = self.ceiling(index);
+        let away = self.away(index);
+        let data = match self.replicas[index].needed_data().map(|data| data.place) {
+            Some(DataPlace::Remote(data)) => Some(data),
+            Some(DataPlace::Local(_)) | None => None,
+        };
+        let replica = &mut self.replicas[index];
+        replica.state = State::Acquiring { request, stage: Stage::Discovering };
+        cx.requests.mark_remote(request);
+        self.steps.mark_remote(index, replica.attempt);
+        cx.record_step(request, Action::PassedToRear);
+        cx.emit(Effect::Rear(ToRear::Acquire {
+            request,
+            selector: self.intent.selector(&replica.component, &replica.workload),
+            mode,
+            term: self.intent.term,
+            away,
+            data,
+            ceiling,
+            origin: replica.origin,
+            trace: trace(request),
+        }));
+        cx.changed = true;
+    }
+
+    /// Returns the highest price that a replica may have.
+    pub(crate) fn ceiling(&self, index: usize) -> Option<Rate> {
+        let component = &self.replicas[index].component;
+        let service = self.intent.uses.iter().find(|service| service.name == *component);
+        service
+            .and_then(|service| service.ceiling)
+            .or_else(|| self.intent.ceiling_with(self.replicas[index].workload.resources.gpu))
+    }
+
+    /// Returns the needs of each replica.
+    pub(crate) fn needs(&self) -> impl Iterator<Item = Need> {
+        self.shown().map(|(index, replica)| Need {
+            replica: replica.workload.name.clone(),
+            selector: self.intent.selector(&replica.component, &replica.workload),
+            ceiling: self.ceiling(index),
+            local_build: self.local_build(index),
+        })
+    }
+
+    /// Deploys a replica that has a place.
+    pub(crate) fn deploy(&mut self, cx: &mut Context<'_>, index: usize) {
+        let buys_capacity = self.buys_capacity();
+        let first_run = self.times.running.map(|after| self.arrived + after);
+        let replica = &mut self.replicas[index];
+        let State::Placed { request, place, fresh } = &replica.state else { return };
+        let request = *request;
+        let place = place.clone();
+        let fresh = *fresh || replica.awaits_others;
+        cx.is_dirty |= std::mem::take(&mut replica.awaits_others);
+        cx.changed = true;
+        if buys_capacity {
+            let run = Run { status: Status::Running, since: Some(cx.now), ..Run::starting() };
+            replica.state = State::Deployed { request, place, run };
+            return;
+        }
+        if fresh {
+            cx.record_step(request, Action::WorkloadDeployed);
+        }
+        let workload = Box::new(replica.workload.clone());
+        cx.emit(Effect::Vfabric(ToVfabric::Deploy {
+            request,
+            on: place.on,
+            workload,
+            options: replica.options(&self.intent),
+        }));
+        cx.is_dirty |= replica.data.as_mut().is_some_and(|data| std::mem::take(&mut data.is_claimed));
+        // A job from before a restart has run since then at most, which decides how long it waits for its provider.
+        let since = first_run.filter(|_| !fresh && replica.policy.ends_by_itself());
+        // It may have run before that restart.
+        let preparations = (fresh || replica.is_slot()).then_some(0);
+        let run = Run { is_first: replica.needed_data().is_none(), since, preparations, ..Run::starting() };
+        replica.state = State::Deployed { request, place, run };
+    }
+
+    /// Returns a reason that names the workload or the used service, if the intent has any.
+    pub(super) fn about(&self, index: usize, reason: &impl Display) -> String {
+        if self.buys_capacity() {
+            return reason.to_string();
+        }
+        let replica = &self.replicas[index];
+        let what = if replica.is_service() { "service" } else { "workload" };
+        format!("{what} '{}': {reason}", replica.workload.name)
+    }
+
+    pub(super) fn wait(&mut self, cx: &mut Context<'_>, index: usize, delay: Span) {
+        let until = cx.now + delay;
+        self.replicas[index].state = State::Waiting { until };
+        cx.set_timer(TimerKind::Replica(index), until);
+    }
+
+    /// Stops a replica's workload and releases its allocation.
+    pub(crate) fn stop_and_release(&mut self, cx: &mut Context<'_>, index: usize) {
+        let keep = self.keep(index, Stop::Release);
+        if !self.is_live() || self.replicas[index].exit.is_some() {
+            self.set_aside(cx, index, keep);
+        }
+        self.vacate(cx, index, keep);
+    }
+
+    /// Stops all copies of a replica, and parts it from its data.
+    pub(crate) fn stop_for_good(&mut self, cx: &mut Context<'_>, index: usize, stop: Stop) {
+        let keep = self.keep(index, stop);
+        self.set_aside(cx, index, keep);
+        self.vacate(cx, index, keep);
+        self.stop_replaced(cx, |replaced| replaced.by == index && replaced.left.is_some());
+    }
+
+    fn vacate(&mut self, cx: &mut Context<'_>, index: usize, keep: Keep) {
+        self.replicas[index].is_queued = false;
+        if matches!(self.replicas[index].state, State::Waiting { .. }) {
+            cx.cancel_timer(TimerKind::Replica(index));
+            self.replicas[index].state = State::Empty;
+        }
+        match self.stop(cx, index, keep) {
+            Some((request, on)) => self.track_release(cx, index, request, Some(on), true),
+            None => self.release(cx, index),
+        }
+    }
+
+    /// Stops a replica's workload if it runs or may run; returns the request and place that it had.
+    fn stop(&self, cx: &mut Context<'_>, index: usize, keep: Keep) -> Option<(RequestId, Placement)> {
+        let replica = &self.replicas[index];
+        let (State::Reclaiming { request, on }
+        | State::Deployed { request, place: Assignment { on, .. }, .. }
+        | State::Restarting { request, place: Assignment { on, .. } }) = &replica.state
+        else {
+            return None;
+        };
+        if self.buys_capacity() {
+            return None;
+        }
+        cx.emit(Effect::Vfabric(ToVfabric::Undeploy {
+            request: *request,
+            on: *on,
+            workload: replica.workload.name.clone(),
+            keep,
+        }));
+        Some((*request, *on))
+    }
+
+    /// Releases a replica's allocation without waiting for the workload to stop.
+    pub(super) fn release(&mut self, cx: &mut Context<'_>, index: usize) {
+        let replica = &self.replicas[index];
+        if let Some(request) = replica.request() {
+            cx.emit(Effect::Rear(ToRear::Release { request }));
+            self.track_release(cx, index, request, replica.on(), false);
+        }
+    }
+
+    fn track_release(
+        &mut self,
+        cx: &mut Context<'_>,
+        index: usize,
+        request: RequestId,
+        on: Option<Placement>,
+        stopping: bool,
+    ) {
+        let replica = &mut self.replicas[index];
+        replica.state = State::Empty;
+        self.releases.push(PendingRelease::new(request, index, replica.origin, on, stopping));
+        cx.changed = true;
+    }
+}
+
+impl Placer {
+    /// Requests capacity for a replica: on this node first, or on the contract that the user named.
+    pub(crate) fn request_capacity(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        if self.wait_in_line(cx, set, index) {
+            return;
+        }
+        if set.awaits_stop(index) {
+            return set.wait(cx, index, cx.config.longest_retry);
+        }
+        let buys_capacity = set.buys_capacity();
+        let data = set.replicas[index].needed_data().map(|data| data.place);
+        let replica = &mut set.replicas[index];
+        let request = cx.open(index, replica.attempt);
+        replica.phase_times = PhaseTimes::default();
+        replica.is_queued = false;
+        if index == 0 && replica.attempt == 0 {
+            // Recorded once for the whole intent, at the start of the first replica's story.
+            cx.record_step(request, Action::IntentArrived);
+            cx.record_step(request, Action::IntentTranslated);
+        }
+        if set.intent.within.is_some() {
+            // Until the other intent has its contract.
+            replica.state = State::LookingUp { request };
+        } else if buys_capacity || matches!(data, Some(DataPlace::Remote(_))) {
+            set.request_remote(cx, index, request);
+        } else if let Some(contract) = set.contract {
+            replica.state = State::Acquiring { request, stage: Stage::Discovering };
+            cx.requests.mark_remote(request);
+            set.steps.mark_remote(index, replica.attempt);
+            cx.emit(Effect::Rear(ToRear::Use { request, contract, trace: trace(request) }));
+        } else {
+            replica.state = State::LookingUp { request };
+            let selector = set.intent.selector(&replica.component, &replica.workload);
+            cx.emit(Effect::Rear(ToRear::LookUp {
+                request,
+                selector,
+                data: match data {
+                    Some(DataPlace::Local(allocation)) => Some(allocation),
+                    Some(DataPlace::Remote(_)) | None => None,
+                },
+                origin: replica.origin,
+                trace: trace(request),
+            }));
+        }
+        cx.changed = true;
+    }
+
+    /// Starts another attempt under a new number. The story keeps the steps of the attempt before it.
+    pub(crate) fn start_attempt(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        let replica = &mut set.replicas[index];
+        let before = replica.attempt;
+        replica.attempt = before.saturating_add(1);
+        if set.was_placed || set.has_run {
+            set.steps.remove_before(index, before);
+        } else {
+            set.steps.start_over(index, replica.attempt);
+        }
+        self.request_capacity(cx, set, index);
+    }
+
+    /// Records that a replica has a place. `fresh` is `false` if it claimed its old place after a restart.
+    pub(crate) fn place(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        request: RequestId,
+        place: Assignment,
+        fresh: bool,
+    ) {
+        if fresh {
+            set.note_placement(cx.now, index, place.node);
+        }
+        let replica = &mut set.replicas[index];
+        replica.course.end_search();
+        replica.course.node = Some(place.node);
+        replica.course.has_gone_back = false;
+        replica.mark_placed(cx.now.since(set.arrived));
+        replica.state = State::Placed { request, place, fresh };
+        replica.silence = None;
+        cx.mark_changed();
+        if fresh {
+            cx.line.note_start(set.id, cx.now);
+            set.slot(index).into_iter().for_each(Slot::note_placement);
+        }
+        // The provider may still have another version, or the result of the run that has left the data.
+        if !fresh && set.replicas[index].is_changing || set.replicas[index].data.is_some_and(|data| data.is_claimed) {
+            set.redeploy(cx, index);
+        }
+        self.advance(cx, set);
+        self.begin_next_portion(cx, set);
+    }
+
+    /// Requests capacity for the queued replicas once all others have their places.
+    fn begin_next_portion(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        let is_settled = |replica: &Replica| replica.is_queued || replica.on().is_some() || replica.is_slot();
+        if set.was_placed || !set.is_live() || !set.replicas.iter().all(is_settled) {
+            return;
+        }
+        for index in 0..set.replicas.len() {
+            if matches!(set.replicas[index].state, State::Waiting { .. }) {
+                cx.cancel_timer(TimerKind::Replica(index));
+                self.start_attempt(cx, set, index);
+            }
+        }
+    }
+
+    /// Takes the steps that need all replicas: purchases once all are held, deploys once all have a place.
+    ///
+    /// Queued replicas count as held: their provider accepts them only after the others, so they are bought in
+    /// portions.
+    pub(crate) fn advance(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        if !set.is_live() {
+            return;
+        }
+        if !set.was_placed {
+            let has_or_may_get_capacity = |replica: &Replica| match replica.state {
+                State::Held { .. }
+                | State::Buying { .. }
+                | State::Placed { .. }
+                | State::Deployed { .. }
+                | State::Restarting { .. } => true,
+                State::Waiting { .. } => replica.is_queued,
+                State::Empty | State::LookingUp { .. } | State::Acquiring { .. } | State::Reclaiming { .. } => false,
+            };
+            // Slots open afterwards.
+            if !set.replicas.iter().filter(|replica| !replica.is_slot()).all(has_or_may_get_capacity) {
+                return;
+            }
+            for replica in &mut set.replicas {
+                if let State::Held { request } = replica.state {
+                    replica.state = State::Buying { request, stage: Stage::Reserving };
+                    cx.emit(Effect::Rear(ToRear::Purchase { request }));
+                    cx.changed = true;
+                }
+            }
+            if !set.replicas.iter().all(|replica| replica.on().is_some() || replica.is_slot()) {
+                return;
+            }
+            set.was_placed = true;
+            // The search is over, and with it the reason for the wait.
+            set.reason = None;
+            cx.is_dirty = true;
+            cx.cancel_timer(TimerKind::EndOfWait);
+        }
+        let accounts = set.accounts();
+        if let Some(accounts) = &accounts {
+            self.renew_accounts(cx, set, accounts);
+        }
+        for index in 0..set.replicas.len() {
+            let replica = &set.replicas[index];
+            let is_due = set.awaited(replica).next().is_none();
+            if !replica.is_slot() && is_due && (accounts.is_some() || replica.is_service()) {
+                set.deploy(cx, index);
+            }
+        }
+        set.note_running(cx);
+    }
+
+    /// Handles the loss of a replica's place or reservation: releases the rest of it, and looks for a new place.
+    pub(crate) fn replace(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+        let is_late = self.queue.is_out_of_time(set, cx.now) && !set.replicas[index].is_slot();
+        let replica = &mut set.replicas[index];
+        let was_adopted = matches!(replica.state, State::Reclaiming { .. });
+        if let State::Deployed { run, .. } = &replica.state
+            && run.since.is_some_and(|since| cx.now.since(since) >= cx.config.steady_after)
+        {
+            replica.losses = 0;
+        }
+        replica.losses = replica.losses.saturating_add(1);
+        replica.silence = None;
+        let losses = replica.losses;
+        self.lost_replicas += u32::from(set.replicas[index].on().is_some());
+        set.note_interruption(cx.now);
+        set.replicas[index].note_custody(cx);
+        self.note_trouble(set, cx.now, index, Trouble::Lost(why.clone()));
+        let why = Why { text: set.about(index, &why), obstacle: Some(Obstacle::Lost) };
+        // Nothing depends any more on whether the old workload could be stopped, so don't wait for it.
+        let has_result = set.replicas[index].awaits_result();
+        if !has_result {
+            set.stop(cx, index, set.keep(index, Stop::Loss));
+        }
+        set.release(cx, index);
+        if is_late && (was_adopted || losses > cx.config.losses_before_running) {
+            return self.fail(cx, set, why);
+        }
+        set.reason = Some(why);
+        // The user's contract has ended, and nobody makes another one by hand.
+        set.contract = None;
+        if planted::is(Bug::LeaveLost) {
+            set.replicas[index].losses = 0;
+        } else if set.replicas[index].needed_data().is_some_and(|data| data.kept_for == Span::ZERO) {
+            self.lose_data(cx, set, index);
+        } else if losses == 1 {
+            self.start_attempt(cx, set, index);
+        } else {
+            let delay = backoff(cx.config, losses - 1, set.replicas[index].origin.0[0]);
+            let longest = if set.has_run { cx.config.longest_retry } else { longest_pause(set, cx.config) };
+            set.wait(cx, index, delay.min(longest));
+        }
+        cx.mark_changed();
+    }
+
+    /// Handles a refusal for lack of capacity: retries until the intent's wait is over if it has never run, and as long
+    /// as the intent lives if it has.
+    pub(super) fn refused(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, refusal: &Refusal) {
+        let replica = &mut set.replicas[index];
+        replica.course.has_gone_back &= replica.needed_data().is_some();
+        if self.refused_at_data(cx, set, index, refusal) {
+            return;
+        }
+        let why = Why { text: set.about(index, refusal), obstacle: Some(Obstacle::Refused(refusal.code())) };
+        let replica = &mut set.replicas[index];
+        if let Some(request) = replica.request() {
+            // REAR has released everything already.
+            cx.requests.close(request);
+            replica.state = State::Waiting { until: cx.now };
+        }
+        self.queue.enter_line(cx, set, index, refusal);
+        if self.refused_further_slot(cx, set, index, refusal) {
+            return;
+        }
+        self.note_trouble(set, cx.now, index, Trouble::Refused(refusal.clone()));
+        if !set.has_run {
+            return self.refused_before_first_run(cx, set, index, refusal, why);
+        }
+        let replica = &mut set.replicas[index];
+        replica.losses = replica.losses.saturating_add(1);
+        let delay = backoff(cx.config, replica.losses, replica.origin.0[0]);
+        self.queue.note_pause(cx.now, delay);
+        self.make_room(cx, set, index);
+        let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(cx.config.longest_retry);
+        set.reason = Some(why);
+        set.note_interruption(cx.now);
+        set.wait(cx, index, delay.max(requested));
+        cx.mark_changed();
+    }
+
+    /// Retries a replica if its pause is over.
+    pub(crate) fn retry(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        set.retry_in_place(cx, index);
+        let is_due = |replica: &Replica| matches!(replica.state, State::Waiting { until } if until <= cx.now);
+        if !set.replicas.get(index).is_some_and(is_due) || !set.is_live() {
+            return;
+        }
+        if self.queue.is_done_waiting(set, cx.now) && set.placed_slots() == 0 {
+            self.fail_wait(cx, set);
+        } else {
+            self.start_attempt(cx, set, index);
+        }
+    }
+}

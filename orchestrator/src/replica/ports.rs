@@ -1,0 +1,103 @@
+//! The local ports of a replica. During an update, the old replica keeps its ports until the new one is ready.
+
+use kernel::RequestId;
+use manager_messages::ToVfabric;
+use rear_proto::workload::Status;
+
+use super::{
+    set::ReplicaSet,
+    state::{Replica, State, Trouble},
+};
+use crate::{context::Context, messages::Effect, view::Endpoint};
+
+impl Replica {
+    /// Asks for other local ports in place of these.
+    pub(crate) fn reopen_ports(&mut self, cx: &mut Context<'_>, ports: Vec<String>) {
+        if let State::Deployed { request, run, .. } = &mut self.state
+            && !ports.is_empty()
+        {
+            run.endpoints.retain(|endpoint| !ports.contains(&endpoint.name));
+            cx.emit(Effect::Vfabric(ToVfabric::Expose { request: *request, ports }));
+            cx.changed = true;
+        }
+    }
+
+    /// Remembers the local port in `url`, so that the replica's next run uses the same one.
+    fn remember_port(&mut self, cx: &mut Context<'_>, name: &str, url: &str) {
+        let Some(number) = port_of(url) else { return };
+        let last = &mut self.last_ports;
+        if last.get(name) != Some(&number) {
+            last.insert(name.to_owned(), number);
+            cx.is_dirty = true;
+        }
+    }
+
+    /// Records the URL of a port, and returns whether it is new.
+    pub(crate) fn port_opened(&mut self, cx: &mut Context<'_>, name: &str, url: String) -> bool {
+        if !matches!(self.state, State::Deployed { .. }) {
+            return false;
+        }
+        self.remember_port(cx, name, &url);
+        self.course.trouble.take_if(|trouble| matches!(trouble, Trouble::Port(of, _) if of == name));
+        let State::Deployed { run, .. } = &mut self.state else { return false };
+        let endpoint = Endpoint { name: name.to_owned(), url };
+        match run.endpoints.iter_mut().find(|known| known.name == endpoint.name) {
+            Some(known) if *known == endpoint => return false,
+            Some(known) => *known = endpoint,
+            None => run.endpoints.push(endpoint),
+        }
+
+        cx.changed = true;
+        true
+    }
+}
+
+impl ReplicaSet {
+    /// Returns the number of replicas of a workload, if the request is that of one of them, or of one that they replace. A
+    /// replacement with early ports counts only once it is ready.
+    pub(crate) fn replicas_with(&self, workload: &str, request: RequestId) -> Option<u16> {
+        let mut own = (0..self.replicas.len()).filter(|index| self.replicas[*index].component == workload);
+        let is_present = |index| self.is_current(index, request) && !self.is_open_early(index);
+        let is_own = own.any(|index| is_present(index) || self.has_replaced(index, request));
+        self.intent.component(workload).filter(|_| is_own).map(|component| component.replicas)
+    }
+
+    /// Returns whether a replica asks for its ports while the one that it replaces must still serve them.
+    pub(crate) fn is_open_early(&self, index: usize) -> bool {
+        let runs = |state: &State| matches!(state, State::Deployed { run, .. } if run.status == Status::Running);
+        self.replaces(index)
+            && self.replicas.get(index).is_some_and(|it| !runs(&it.state) && it.workload.image.is_open_unready())
+    }
+
+    /// Asks again for the ports that such a replica lacks, now that it is ready: they pass to it before the old one closes them.
+    pub(super) fn take_ports_late(&self, cx: &mut Context<'_>, index: usize) {
+        let replica = &self.replicas[index];
+        let State::Deployed { request, run, .. } = &replica.state else { return };
+        if !self.replaces(index) || !replica.workload.image.is_open_unready() {
+            return;
+        }
+        let names = replica.workload.ports.iter().map(|port| port.name.clone());
+        let ports = names.filter(|name| run.endpoints.iter().all(|endpoint| endpoint.name != *name)).collect();
+        cx.emit(Effect::Vfabric(ToVfabric::Expose { request: *request, ports }));
+    }
+
+    /// Shows as the intent's reason that a replica's port can't be opened on this machine yet.
+    pub(crate) fn not_exposed(&mut self, cx: &mut Context<'_>, index: usize, name: &str, why: &str) {
+        let replica = &self.replicas[index];
+        // An old replica may have the port until this one runs.
+        if matches!(replica.state, State::Deployed { .. }) && !self.replaces(index) {
+            self.reason = Some(
+                format!("workload '{}': cannot open port '{name}' on this machine: {why}", replica.workload.name)
+                    .into(),
+            );
+            let text = format!("this machine cannot open the port '{name}' of {}: {why}", replica.workload.name);
+            self.replicas[index].course.trouble = Some(Trouble::Port(name.to_owned(), text));
+            cx.changed = true;
+        }
+    }
+}
+
+/// Returns the port in a URL like `http://127.0.0.1:4711/`.
+pub(crate) fn port_of(url: &str) -> Option<u16> {
+    url.trim_end_matches('/').rsplit_once(':')?.1.parse().ok()
+}

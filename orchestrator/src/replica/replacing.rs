@@ -1,0 +1,161 @@
+//! Lets a changed or removed replica serve until it is no longer needed. If there is no capacity for both copies, the old one
+//! stops first. One with persistent volumes changes [in its place](super::in_place).
+
+use kernel::{RequestId, Span};
+use manager_messages::{ToRear, ToVfabric};
+use rear_proto::{local::Placement, workload::Status};
+
+use super::{
+    keep::Stop,
+    placer::Placer,
+    replaced::Replaced,
+    set::{PendingRelease, ReplicaSet},
+    state::State,
+};
+use crate::{
+    context::{Context, TimerKind},
+    messages::Effect,
+    view::Endpoint,
+};
+
+/// Time between the last new connection to a removed replica and its stop. A server that stops closes the connections whose
+/// requests are still on their way, which takes a round trip.
+const DRAIN_GRACE: Span = Span::secs(2);
+
+/// Refusals for lack of capacity after which an old replica makes room for its replacement.
+const REFUSALS: u32 = 3;
+
+impl ReplicaSet {
+    /// Lets the removed replicas that have ports run for a moment, without new connections.
+    pub(crate) fn drain(&mut self, cx: &mut Context<'_>, is_removed: impl Fn(usize) -> bool) {
+        for index in (0..self.replicas.len()).filter(|index| is_removed(*index)) {
+            if !self.replicas[index].workload.ports.is_empty() {
+                self.replace_by(cx, index, usize::MAX);
+                cx.set_timer(TimerKind::Drained, cx.now + DRAIN_GRACE);
+            }
+        }
+    }
+
+    /// Stops the old replicas that nothing replaces.
+    pub(crate) fn stop_removed(&mut self, cx: &mut Context<'_>) {
+        cx.cancel_timer(TimerKind::Drained);
+        self.stop_replaced(cx, |replaced| replaced.by == usize::MAX);
+    }
+
+    /// Lets a running replica serve until the one with the index `by` runs. If it is a replacement that doesn't run yet,
+    /// the replica before it goes on instead.
+    pub(crate) fn replace_by(&mut self, cx: &mut Context<'_>, index: usize, by: usize) {
+        if self.replicas[index].container_files().is_some() {
+            self.set_aside(cx, index, self.keep(index, Stop::Removal));
+        }
+        let replica = &mut self.replicas[index];
+        if let State::Deployed { request, place, run } = &replica.state
+            && run.status == Status::Running
+        {
+            let services = self.intent.services();
+            let ports = services.iter().flat_map(|it| {
+                it.ports.iter().map(|port| ((it.name.clone(), (port.protocol, port.port)), port.target))
+            });
+            self.replaced.push(Replaced {
+                request: *request,
+                on: place.on,
+                workload: replica.workload.name.clone(),
+                origin: replica.origin,
+                by,
+                is_slot: false,
+                architectures: self.intent.architectures(&replica.component).to_vec(),
+                targets: ports.collect(),
+                ports: self
+                    .intent
+                    .component(&replica.component)
+                    .map(|it| it.workload.ports.clone())
+                    .unwrap_or_default(),
+                endpoints: run.endpoints.clone(),
+                left: None,
+            });
+            replica.state = State::Empty;
+        }
+    }
+
+    /// Returns the addresses of the old replica that serves until the one with this index does.
+    pub(crate) fn old_endpoints(&self, index: usize) -> Option<&[Endpoint]> {
+        self.replaced.iter().find(|replaced| replaced.by == index).map(|replaced| &*replaced.endpoints)
+    }
+
+    /// Handles the end of an old replica's place: its replacement is needed at once.
+    pub(super) fn replaced_ended(&mut self, cx: &mut Context<'_>, request: RequestId) {
+        let Some(at) = self.replaced.iter().position(|replaced| replaced.request == request) else { return };
+        let Replaced { on, origin, by, .. } = self.replaced.remove(at);
+        cx.emit(Effect::Rear(ToRear::Release { request }));
+        self.releases.push(PendingRelease::new(request, by, origin, Some(on), false));
+        if self.replicas.get(by).is_some_and(|replica| matches!(replica.state, State::Waiting { .. })) {
+            self.wait(cx, by, Span::ZERO);
+        }
+        cx.mark_changed();
+    }
+
+    /// Returns whether a replica replaces that of an older request, which may be stopping already.
+    pub(crate) fn has_replaced(&self, index: usize, older: RequestId) -> bool {
+        self.replaced.iter().any(|replaced| replaced.request == older && replaced.by == index)
+            || self.releases.iter().any(|release| release.request == older && release.replica == index)
+    }
+
+    /// Returns whether an old replica runs until the one with this index does.
+    pub(crate) fn replaces(&self, index: usize) -> bool {
+        self.replaced.iter().any(|replaced| replaced.by == index && replaced.left.is_none())
+    }
+
+    /// Stops the old replicas that `is_over` selects.
+    pub(crate) fn stop_replaced(&mut self, cx: &mut Context<'_>, is_over: impl Fn(&Replaced) -> bool) {
+        let (over, left) = std::mem::take(&mut self.replaced).into_iter().partition(is_over);
+        self.replaced = left;
+        let over: Vec<Replaced> = over;
+        for Replaced { request, on, workload, origin, by, left, .. } in over {
+            // A silent provider learns of the end of its contract as soon as it responds.
+            let stopping = left.is_none();
+            cx.emit(if stopping {
+                Effect::Vfabric(ToVfabric::Undeploy { request, on, workload, keep: self.keep(by, Stop::Removal) })
+            } else if self.replicas.get(by).is_some_and(|it| matches!(it.on(), Some(Placement::Remote(_)))) {
+                // Another node has responded, so the silence was not that of this node's network.
+                Effect::Rear(ToRear::GiveUp { request })
+            } else {
+                Effect::Rear(ToRear::Release { request })
+            });
+            self.releases.push(PendingRelease::new(request, by, origin, Some(on), stopping));
+            cx.mark_changed();
+        }
+    }
+
+    /// Returns whether the failure of a replica doesn't concern the others, which ran before the intent changed.
+    pub(super) fn is_trial(&self, index: usize) -> bool {
+        let replica = &self.replicas[index];
+        let may_repeat = self.is_live() && replica.policy.retries_update(false);
+        may_repeat && (replica.is_trial || self.replaces(index))
+    }
+
+    /// Handles the failure of a replacement: the old replica goes on, and the replacement is tried again later.
+    pub(super) fn replacement_failed(&mut self, cx: &mut Context<'_>, index: usize, reason: &str) {
+        let name = &self.replicas[index].workload.name;
+        let why = if self.replaces(index) {
+            format!("the new version of workload '{name}' failed, and the old one still runs: {reason}")
+        } else {
+            format!("workload '{name}' failed, and will be tried again: {reason}")
+        };
+        self.stop_and_release(cx, index);
+        self.reason = Some(why.into());
+        self.wait(cx, index, cx.config.longest_retry);
+        cx.mark_changed();
+    }
+}
+
+impl Placer {
+    /// Makes room for a replacement that has found no capacity several times.
+    pub(super) fn make_room(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
+        if set.replicas[index].losses.max(self.queue.refusals()) >= REFUSALS {
+            let needed = set.intent.architectures(&set.replicas[index].component).to_vec();
+            let may_suit =
+                |old: &[String]| needed.is_empty() || old.is_empty() || old.iter().any(|it| needed.contains(it));
+            set.stop_replaced(cx, |it| it.by == index && it.left.is_none() && may_suit(&it.architectures));
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! Handles messages from REAR and the Virtual Fabric about a request. Duplicate and late messages change nothing.
+
+use kernel::{AllocationId, NodeId, RequestId, Span};
+use manager_messages::{DataPlace, DataTerms, ToRear};
+use rear_proto::{
+    Action, Refusal,
+    local::Placement,
+    message::EndReason,
+    workload::{Cause, Reason, Status},
+};
+
+use super::{
+    data::{RESULT_RETRIES, SLOT_RETRIES},
+    placer::Placer,
+    set::ReplicaSet,
+    state::{Assignment, Replica, Run, State, Volumes},
+};
+use crate::{
+    context::{Context, TimerKind},
+    messages::Effect,
+    view::Times,
+};
+
+/// A replica leaves a provider that has failed this often to prepare it; each further provider gets one more try, since the
+/// cause may be the same everywhere.
+const PREPARATIONS: u32 = 3;
+
+impl ReplicaSet {
+    /// Returns whether a replica waits for or depends on this request.
+    pub(crate) fn is_current(&self, index: usize, request: RequestId) -> bool {
+        self.replicas.get(index).is_some_and(|replica| replica.request() == Some(request))
+    }
+
+    /// Counts a failed preparation of a replica, such as of its image; returns whether it should try another provider.
+    fn gives_up_preparing(&mut self, index: usize) -> bool {
+        let is_bound = self.intent.within.is_some() || self.contract.is_some();
+        let replica = &mut self.replicas[index];
+        let volumes = replica.needed_data().map(|data| data.volumes);
+        let State::Deployed { run: Run { preparations: Some(failed), is_first, .. }, .. } = &mut replica.state else {
+            return false;
+        };
+        *failed += 1;
+        let is_free = !is_bound && volumes.is_none_or(|volumes| *is_first && volumes == Volumes::Likely);
+        let gives_up = is_free && *failed >= PREPARATIONS + replica.unprepared;
+        if gives_up {
+            // The provider's pauses take the place of this node's, and the intent doesn't fail for it.
+            replica.unprepared += 1;
+            replica.losses = 0;
+            replica.forget_written();
+        }
+        gives_up
+    }
+
+    /// If all replicas run, have ended or wait for their turn in the order, records that and clears the reason.
+    pub(crate) fn note_running(&mut self, cx: &mut Context<'_>) {
+        let is_settled = |it: &Replica| it.is_running() || it.is_ended_pod() || self.awaits_turn(it);
+        let has_slots = self.intent.job().is_none() || self.slots().any(|index| is_settled(&self.replicas[index]));
+        let mut others = self.replicas.iter().filter(|replica| !replica.is_slot());
+        if self.is_live() && has_slots && others.all(is_settled) {
+            // Only failed pods still need an explanation.
+            let failure = self.failure().map(Into::into);
+            cx.is_dirty |= self.reason != failure || !self.has_run;
+            self.reason = failure;
+            self.interrupted = None;
+            self.has_run = true;
+            if self.times.running.is_none() && !self.replicas.iter().any(|replica| self.awaits_turn(replica)) {
+                cx.is_dirty = true;
+                self.times = Times { running: Some(cx.now.since(self.arrived)), ..self.times() };
+            }
+        }
+    }
+
+    /// Releases a request's allocation, now that its workload has stopped or its place has ended.
+    pub(crate) fn release_stopped(&mut self, cx: &mut Context<'_>, request: RequestId, is_confirmed: bool) {
+        let release = self.releases.iter_mut().find(|release| release.request == request && release.stopping);
+        if let Some(release) = release {
+            release.stopping = false;
+            release.is_confirmed = is_confirmed;
+            cx.emit(Effect::Rear(ToRear::Release { request }));
+        } else {
+            self.replaced_ended(cx, request);
+        }
+    }
+
+    /// Forgets a request whose allocation REAR has released; returns whether its workload has stopped there.
+    pub(crate) fn released(&mut self, cx: &mut Context<'_>, request: RequestId) -> bool {
+        let Some(index) = self.releases.iter().position(|release| release.request == request && !release.stopping)
+        else {
+            return false;
+        };
+        let waits = |it: &usize| matches!(self.replicas[*it].state, State::Waiting { .. }) && self.awaits_stop(*it);
+        for heir in (0..self.replicas.len()).filter(waits).collect::<Vec<_>>() {
+            self.wait(cx, heir, Span::ZERO);
+        }
+        let release = self.releases.remove(index);
+        cx.requests.close(request);
+        self.custody.data_released(cx, release.on, release.is_confirmed);
+        cx.is_dirty |= release.on.is_some() || self.is_over();
+        cx.changed |= self.is_over();
+        release.is_confirmed
+    }
+
+    /// Returns the reason to try another provider, if a new status gives one.
+    pub(crate) fn reason_to_leave(&mut self, index: usize, status: &Status) -> Option<Reason> {
+        let is_elsewhere = matches!(self.replicas[index].on(), Some(Placement::Remote(_)));
+        let reason = match status {
+            _ if self.replicas[index].is_changing => None,
+            Status::Failed { reason } if self.replicas[index].is_service() => Some(reason),
+            Status::BackingOff { reason, .. } if is_elsewhere && reason.cause == Some(Cause::TooLarge) => Some(reason),
+            Status::BackingOff { reason, .. }
+                if reason.cause == Some(Cause::NotStarted) && self.gives_up_preparing(index) =>
+            {
+                Some(reason)
+            }
+            _ => None,
+        };
+        reason.cloned()
+    }
+
+    pub(crate) fn apply_status(&mut self, cx: &mut Context<'_>, index: usize, status: Status) {
+        let is_changing = self.replicas[index].is_changing;
+        let has_run = match &status {
+            Status::Running | Status::Succeeded | Status::BackingOff { .. } => true,
+            Status::Failed { .. } => status.cause() != Some(Cause::NotStarted),
+            Status::Starting | Status::Stopped => false,
+        };
+        let State::Deployed { run, .. } = &mut self.replicas[index].state else { return };
+        run.preparations = run.preparations.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
+        run.start_checks = run.start_checks.filter(|_| !has_run || status.cause() == Some(Cause::NotStarted));
+        // Nothing of it has run there, so it has written nothing.
+        let has_run = has_run && run.preparations.is_none();
+        let volumes = if status.cause() == Some(Cause::NotStarted) { Volumes::Likely } else { Volumes::Certain };
+        run.lacks_data &= status != Status::Running;
+        run.status = status;
+        cx.changed = true;
+        match &run.status {
+            Status::Running => {
+                run.since.get_or_insert(cx.now);
+                if run.restart_reason.is_some() || is_changing {
+                    cx.set_timer(TimerKind::Stable(index), cx.now + cx.config.steady_after);
+                }
+            }
+            Status::BackingOff { reason, .. } => {
+                run.failures +=
+                    u32::from(!matches!(run.status.cause(), Some(Cause::NotStarted | Cause::Lost | Cause::Exited(0))));
+                run.since = None;
+                run.restart_reason = Some(reason.to_string());
+                if !self.replicas[index].is_slot() {
+                    self.limit_retries(cx, index);
+                }
+            }
+            Status::Starting | Status::Stopped => run.since = None,
+            // The replica finishes when the last lines of its log arrive.
+            Status::Succeeded | Status::Failed { .. } => run.restart_reason = None,
+        }
+        if has_run {
+            self.replicas[index].unprepared = 0;
+            self.replicas[index].note_written(cx, volumes);
+            self.note_move(cx, index);
+        }
+
+        if matches!(&self.replicas[index].state, State::Deployed { run, .. } if run.status == Status::Running) {
+            let replica = &mut self.replicas[index];
+            replica.is_trial = false;
+            replica.renews_images = false;
+            if let Some(data) = replica.data.as_mut().filter(|data| data.volumes != Volumes::None && !data.is_in_engine)
+            {
+                data.is_in_engine = replica.workload.image.needs_compose();
+            }
+            self.take_ports_late(cx, index);
+            self.stop_replaced(cx, |replaced| replaced.by == index);
+        }
+    }
+
+    pub(crate) fn update_restart_reason(&mut self) {
+        self.restart_reason = self.replicas.iter().find_map(Replica::restart_reason);
+    }
+}
+
+impl Placer {
+    pub(crate) fn looked_up(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        request: RequestId,
+        local: Option<AllocationId>,
+    ) {
+        match (&set.replicas[index].state, local) {
+            (State::LookingUp { .. }, found) => {
+                cx.record_step(request, Action::ResourcesLookedUp);
+                match found {
+                    Some(allocation) => {
+                        if self.goes_back(cx, set, index, Some(DataPlace::Local(allocation))) {
+                            return;
+                        }
+                        set.note_place(cx, index, cx.me, Some(DataPlace::Local(allocation)), None);
+                        let place = here(cx.me, Placement::Local(allocation));
+                        self.place(cx, set, index, request, place, true);
+                    }
+                    None => set.request_remote(cx, index, request),
+                }
+            }
+            (State::Reclaiming { on: Placement::Local(_), .. }, Some(allocation)) => {
+                let place = here(cx.me, Placement::Local(allocation));
+                self.place(cx, set, index, request, place, false);
+            }
+            (State::Reclaiming { on: Placement::Local(_), .. }, None) => {
+                self.handle_loss(cx, set, index, "its allocation on this node is gone".to_owned());
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn held(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, request: RequestId) {
+        // REAR also holds another place when the purchased one turned out unusable.
+        if matches!(set.replicas[index].state, State::Acquiring { .. } | State::Buying { .. }) {
+            set.replicas[index].state = State::Held { request };
+            set.replicas[index].course.end_search();
+            set.replicas[index].phase_times.discovered.get_or_insert(cx.now.since(set.arrived));
+            cx.changed = true;
+            self.advance(cx, set);
+        }
+    }
+
+    pub(crate) fn acquired(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        request: RequestId,
+        place: Assignment,
+        data: (Option<DataPlace>, Option<DataTerms>),
+    ) {
+        match set.replicas[index].state {
+            State::Acquiring { .. } | State::Buying { .. } => {
+                if self.left_without_data(cx, set, index, data.1) || self.goes_back(cx, set, index, data.0) {
+                    return;
+                }
+                set.note_place(cx, index, place.node, data.0, data.1);
+                cx.record_step(request, Action::ManagementResumed);
+                self.place(cx, set, index, request, place, true);
+            }
+            State::Reclaiming { .. } => {
+                data.0.into_iter().for_each(|place| set.replicas[index].learn_place(cx, place));
+                self.place(cx, set, index, request, place, false);
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn request_failed(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        refusal: &Refusal,
+    ) {
+        match set.replicas[index].state {
+            State::LookingUp { .. } | State::Acquiring { .. } | State::Held { .. } | State::Buying { .. } => {
+                self.refused(cx, set, index, refusal);
+            }
+            State::Reclaiming { .. } | State::Placed { .. } | State::Deployed { .. } | State::Restarting { .. } => {
+                self.handle_loss(cx, set, index, refusal.to_string());
+            }
+            State::Empty | State::Waiting { .. } => {}
+        }
+    }
+
+    pub(crate) fn contract_ended(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        reason: EndReason,
+        text: String,
+    ) {
+        // A provider that has ended the contract on purpose won't sell another one soon.
+        let replica = &mut set.replicas[index];
+
+        let least = if replica.is_slot() { SLOT_RETRIES } else { 0 };
+        replica.result_retries = if reason == EndReason::Released { least } else { RESULT_RETRIES };
+        let has_results =
+            matches!(reason, EndReason::Released | EndReason::Forgotten) && replica.is_slot() && replica.data.is_some();
+        if reason != EndReason::Released {
+            set.note_lapse(index);
+        }
+        self.handle_loss(cx, set, index, if has_results { "fetching the remaining results".to_owned() } else { text });
+    }
+
+    /// Looks for another provider for a replica that its present one can't run.
+    pub(crate) fn move_on(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+        if let Some(request) = set.replicas[index].request() {
+            set.avoid_offer(cx, index, request);
+        }
+        self.replace(cx, set, index, why);
+    }
+}
+
+/// Returns the place of a replica that runs on this node.
+const fn here(me: NodeId, on: Placement) -> Assignment {
+    Assignment { on, node: me, price: None }
+}

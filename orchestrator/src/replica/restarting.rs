@@ -1,0 +1,94 @@
+//! Replicas that stop and start again in their places: at their user's command, with other accounts, or for the next task.
+
+use manager_messages::ToVfabric;
+use rear_proto::{Code, Refusal};
+
+use super::{
+    in_place::stop_later,
+    keep::Stop,
+    placer::Placer,
+    set::ReplicaSet,
+    state::{Replica, State},
+};
+use crate::{context::Context, messages::Effect};
+
+impl ReplicaSet {
+    /// Stops the workload of a replica, to deploy one again under the same contract.
+    pub(crate) fn redeploy(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.stop_in_place(cx, index, Stop::Restart);
+    }
+
+    pub(super) fn stop_in_place(&mut self, cx: &mut Context<'_>, index: usize, stop: Stop) {
+        let keep = self.keep(index, stop);
+        let replica = &mut self.replicas[index];
+        let (State::Deployed { request, place, .. } | State::Placed { request, place, .. }) = &replica.state else {
+            return;
+        };
+        let request = *request;
+        let place = place.clone();
+        let workload = replica.workload.name.clone();
+        cx.emit(Effect::Vfabric(ToVfabric::Undeploy { request, on: place.on, workload, keep }));
+        replica.state = State::Restarting { request, place };
+        cx.changed = true;
+    }
+
+    /// Handles the stop of a replica that restarts, and returns whether it can be deployed again.
+    pub(crate) fn restart(&mut self, cx: &mut Context<'_>, index: usize, is_confirmed: bool) -> bool {
+        let State::Restarting { request, ref place } = self.replicas[index].state else { return false };
+        let place = place.clone();
+        // Its earlier version may still run.
+        if self.replicas[index].is_changing && !is_confirmed {
+            stop_later(cx, index);
+            return false;
+        }
+        // The row and the story of a job don't grow with its tasks.
+        let fresh = !self.replicas[index].is_slot();
+        self.replicas[index].state = State::Placed { request, place, fresh };
+        cx.is_dirty |= fresh;
+        cx.changed = true;
+
+        true
+    }
+}
+
+impl Placer {
+    /// Restarts the running replicas, or those of the named workload or replica. Their persistent volumes stay. A named
+    /// service of a compose file also runs again after its end.
+    ///
+    /// # Errors
+    /// If none runs, or one may run only once.
+    pub(crate) fn restart_replicas(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        name: Option<&str>,
+    ) -> Result<(), Refusal> {
+        let runs = |replica: &Replica| matches!(&replica.state, State::Deployed { run, .. } if !run.status.is_final());
+        let is_named =
+            |replica: &Replica| name.is_none_or(|name| replica.workload.name == name || replica.component == name);
+        let is_meant = |index: &usize| {
+            let replica = &set.replicas[*index];
+            (runs(replica) || name.is_some() && replica.policy.data.resumes && replica.exit.is_some())
+                && is_named(replica)
+                && !replica.is_service()
+        };
+        let meant: Vec<_> = (0..set.replicas.len()).filter(is_meant).collect();
+        if meant.is_empty() || !set.is_live() || set.buys_capacity() {
+            let which = name.map_or_else(String::new, |name| format!(" '{}'", name.escape_debug()));
+            return Err(Refusal::new(
+                Code::NotFound,
+                format!("intent '{}' has no running workload{which}", set.intent.name),
+            ));
+        }
+        if let Some(once) = meant.iter().map(|index| &set.replicas[*index]).find(|it| !it.policy.may_repeat()) {
+            let text = format!("workload '{}' has 'restart: never': submit it again instead", once.workload.name);
+            return Err(Refusal::new(Code::Closed, text));
+        }
+
+        for index in meant {
+            set.replicas[index].renews_images = true;
+            if set.replicas[index].exit.is_some() { self.run_again(cx, set, index) } else { set.redeploy(cx, index) }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,183 @@
+//! Silent providers: which replicas wait for theirs, and which move.
+//!
+//! Nobody can know whether a silent provider still runs a workload, so a replica that must not run twice stays where it is. The
+//! old copy of any other one goes on until the new copy runs, and wins if its provider responds before that.
+//!
+//! The [policy](crate::intent::Policy) says how long each replica waits. Only the time in which this node was awake counts.
+
+use kernel::{
+    RequestId, Span, Time,
+    planted::{self, Bug},
+};
+use manager_messages::{ToRear, ToVfabric};
+use rear_proto::local::Placement;
+
+use super::{
+    keep::Stop,
+    placer::Placer,
+    replaced::{Replaced, SilentPlace},
+    set::{PendingRelease, ReplicaSet},
+    state::{ReplicaData, State},
+};
+use crate::{
+    context::Context,
+    messages::Effect,
+    view::{Change, Silence},
+};
+
+kernel::rebase!(Silence: since, until);
+
+impl Silence {
+    /// Returns for how long the provider has not responded.
+    pub fn lasts(&self, now: Time) -> Span {
+        now.since(self.since)
+    }
+}
+
+impl ReplicaSet {
+    /// Returns how long the contract of a replica should last without contact.
+    pub(crate) fn away(&self, index: usize) -> Span {
+        let replica = &self.replicas[index];
+        // The workloads need a service for as long as they keep running.
+        let longest = replica.is_service().then(|| self.replicas.iter().map(|it| it.policy.away()).max());
+        self.intent.away.or(longest.flatten()).unwrap_or(replica.policy.away())
+    }
+
+    /// Returns how long a replica waits for a provider that has been silent `since`; `None` if it stays until its contract ends.
+    fn patience(&self, lease: Span, index: usize, since: Time) -> Option<Span> {
+        let replica = &self.replicas[index];
+        let has_data = replica.has_data_to_find();
+        // No other contract can replace one that the user named, or one whose data ends with it.
+        if self.contract.is_some() && !self.buys_capacity()
+            || has_data && replica.data.is_some_and(|data| data.kept_for == Span::ZERO)
+        {
+            return None;
+        }
+        let began = match (&replica.slot, &replica.state) {
+            (Some(slot), _) => slot.working_since(since),
+            _ if replica.policy.runs_once() && planted::is(Bug::RunAgain) => None,
+            (None, State::Deployed { run, .. }) => run.since.or(Some(since)),
+            (None, _) => Some(since),
+        };
+        replica.policy.failover(lease, began.map(|began| since.since(began)), has_data)
+    }
+
+    /// Handles a response of a provider that was silent. If another place was not found yet, the replica stays there.
+    pub(crate) fn heard(&mut self, cx: &mut Context<'_>, index: usize, request: RequestId) {
+        if self.is_current(index, request) {
+            if self.replicas[index].silence.take().is_some() {
+                self.note_event(cx.now, index, Change::Heard);
+                cx.changed = true;
+            }
+            return;
+        }
+        let is_meant = |replaced: &Replaced| replaced.request == request && replaced.left.is_some();
+        let Some(at) = self.replaced.iter().position(is_meant).filter(|_| self.is_live()) else {
+            return;
+        };
+        let Replaced { by, workload, left, .. } = self.replaced.remove(at);
+        let Some(SilentPlace { place, run, data }) = left else { return };
+        // Its task has gone to another slot, and a pod can't report whether that is still needed.
+        if self.replicas[by].is_slot() && !self.replicas[by].workload.image.has_worker() {
+            return self.drop_silent_place(cx, request, by, place.on);
+        }
+        if self.replicas[by].data_to_leave().is_some_and(|new| data.is_none_or(|old| old.place != new.place)) {
+            self.stop_for_good(cx, by, Stop::Removal);
+        } else {
+            self.stop_and_release(cx, by);
+        }
+        self.stop_replaced(cx, |replaced| replaced.by == by);
+        let replica = &mut self.replicas[by];
+        debug_assert_eq!(replica.workload.name, workload);
+        replica.data = data;
+        // It may have ended meanwhile, so the Virtual Fabric reports its status again.
+        let again = ToVfabric::Deploy {
+            request,
+            on: place.on,
+            options: replica.options(&self.intent),
+            workload: Box::new(replica.workload.clone()),
+        };
+        replica.state = State::Deployed { request, place, run };
+        replica.silence = None;
+        replica.losses = 0;
+        replica.course.end_search();
+        self.note_returns();
+        self.note_event(cx.now, by, Change::Heard);
+        cx.emit(Effect::Vfabric(again));
+        self.reason = None;
+        cx.mark_changed();
+        self.note_running(cx);
+    }
+
+    /// Releases a place that a replica has left while its provider was silent.
+    fn drop_silent_place(&mut self, cx: &mut Context<'_>, request: RequestId, replica: usize, on: Placement) {
+        cx.emit(Effect::Rear(ToRear::Release { request }));
+        let origin = self.replicas[replica].origin;
+        self.releases.push(PendingRelease::new(request, replica, origin, Some(on), false));
+        cx.is_dirty = true;
+    }
+}
+
+impl Placer {
+    /// Handles the silence of a provider, which has lasted for this time.
+    pub(crate) fn silent(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        request: RequestId,
+        lasts: Span,
+    ) {
+        // With no time away, the contract ends by itself.
+        let is_meant = set.is_current(index, request) && set.is_live() && set.away(index) > Span::ZERO;
+        if !is_meant || lasts < cx.config.lease {
+            return;
+        }
+        let patience = set.patience(cx.config.lease, index, cx.now - lasts);
+        let replica = &mut set.replicas[index];
+        if let (None, Some(place)) = (&replica.silence, replica.place()) {
+            let since = cx.now - lasts;
+            // A replica with data only looks for another path to it.
+            let until = patience.filter(|_| !replica.has_data_to_find()).map(|after| since + after);
+            let node = place.node;
+            replica.silence = Some(Silence { node, since, until });
+            set.note_event(cx.now, index, Change::Silent(node));
+            cx.changed = true;
+        }
+        if patience.is_some_and(|after| after <= lasts) {
+            self.leave_silent(cx, set, index, lasts);
+        }
+    }
+
+    /// Looks for another place for a replica. Its old copy may still run, and goes on until the new one does.
+    fn leave_silent(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, lasts: Span) {
+        let why = format!("its provider has not responded for {lasts}");
+        if set.buys_capacity() {
+            return set.lose_capacity(cx, index, why);
+        }
+        let replica = &mut set.replicas[index];
+        if replica.is_slot() && matches!(replica.state, State::Restarting { .. }) {
+            return self.replace(cx, set, index, why);
+        }
+        let files = replica.container_files().map(|data| ReplicaData { is_written: true, ..*data });
+        match std::mem::replace(&mut replica.state, State::Empty) {
+            State::Deployed { request, place, run } if !run.status.is_final() => {
+                set.replaced.push(Replaced::silent(request, place, run, replica, index));
+                replica.data = files.or(replica.data);
+            }
+            other => {
+                replica.state = other;
+                return;
+            }
+        }
+        if !replica.has_data_to_find() {
+            // It begins again, so the result of this run no longer matters.
+            set.leave_data(cx, index);
+        }
+        self.lost_replicas += 1;
+        set.note_interruption(cx.now);
+        set.reason = Some(set.about(index, &why).into());
+        self.start_attempt(cx, set, index);
+        cx.mark_changed();
+    }
+}

@@ -1,0 +1,155 @@
+//! What a batch may do with the replicas that are its slots.
+
+use kernel::{Quantity, Resources, Span, Time};
+use rear_proto::{
+    Refusal,
+    tasks::Attempt,
+    workload::{Status, Workload},
+};
+
+use super::{
+    backoff::backoff,
+    exit::ReplicaExit,
+    placer::Placer,
+    set::{ReplicaSet, TargetState},
+    state::{Replica, State},
+};
+use crate::{batch::slot::Slot, context::Context};
+
+/// The processor time and the memory with which a worker hands over its results.
+const COLLECTOR: (u64, u64) = (100, 128 << 20);
+
+impl Replica {
+    /// Returns whether it is a slot that has no place, and looks for none.
+    pub(crate) const fn is_closed_slot(&self) -> bool {
+        self.is_slot() && matches!(self.state, State::Empty)
+    }
+
+    /// Lets a slot ask for just enough capacity to hand over its results: others may have bought the rest.
+    pub(crate) fn only_collect(&mut self) {
+        let Some(slot) = &mut self.slot else { return };
+        let need = self.workload.resources;
+        let cpu = Quantity::millis(COLLECTOR.0).min(need.cpu);
+        let memory = Quantity::bytes(COLLECTOR.1).min(need.memory);
+        self.workload.resources = Resources { cpu, memory, gpu: Quantity::ZERO, ..need };
+        slot.collect_only();
+    }
+
+    pub(crate) const fn slot_mut(&mut self) -> Option<&mut Slot> {
+        self.slot.as_mut()
+    }
+
+    /// Gives a slot without capacity the workload of a new one.
+    pub(crate) fn reopen(&mut self, workload: Workload) {
+        self.workload = workload;
+        self.silence = None;
+        // An ended job remembers where results are left.
+        self.data = self.data.filter(|_| self.exit.is_some());
+    }
+
+    /// Makes a slot count as ended with its job's status, or as live again.
+    pub(crate) fn follow_job(&mut self, status: Option<Status>) {
+        let node = self.place().map(|place| place.node);
+        self.exit = status.map(|status| ReplicaExit { status, node, lines: Vec::new() });
+    }
+
+    /// Lets a slot ask its previous provider this often before it gives up the results there.
+    pub(crate) const fn seek_results(&mut self, retries: u8) {
+        self.result_retries = retries;
+    }
+
+    pub(crate) const fn forget_results(&mut self) {
+        self.data = None;
+    }
+
+    pub(crate) const fn reset_backoff(&mut self) {
+        self.losses = 0;
+    }
+}
+
+impl ReplicaSet {
+    /// Returns the indexes of the slots.
+    pub(crate) fn slots(&self) -> impl Iterator<Item = usize> + use<> {
+        let first = self.replicas.iter().position(|replica| replica.is_slot()).unwrap_or(0);
+        first..first + self.replicas[first..].iter().take_while(|replica| replica.is_slot()).count()
+    }
+
+    /// Returns the number of slots that have a place.
+    pub(crate) fn placed_slots(&self) -> usize {
+        self.slots().filter(|index| self.replicas[*index].on().is_some()).count()
+    }
+
+    pub(crate) fn slot(&mut self, index: usize) -> Option<&mut Slot> {
+        self.replicas.get_mut(index)?.slot.as_mut()
+    }
+
+    /// Stops a slot, and releases its place.
+    pub(crate) fn close_slot(&mut self, cx: &mut Context<'_>, index: usize) {
+        cx.is_dirty |= self.replicas[index].on().is_some() || self.replicas[index].data.is_some();
+        // Nothing of it stays at the provider.
+        self.replicas[index].forget_results();
+        self.release_slot(cx, index);
+    }
+
+    /// Stops a slot, and releases its capacity. Its provider keeps any results.
+    pub(crate) fn release_slot(&mut self, cx: &mut Context<'_>, index: usize) {
+        self.stop_and_release(cx, index);
+        self.stop_replaced(cx, |replaced| replaced.by == index);
+    }
+
+    pub(crate) fn slots_with(&self, is_meant: impl Fn(&Slot) -> bool) -> Vec<usize> {
+        let is_open = |replica: &Replica| !replica.is_closed_slot() && replica.slot.as_ref().is_some_and(&is_meant);
+        self.slots().filter(|index| is_open(&self.replicas[*index])).collect()
+    }
+
+    pub(crate) fn slots_mut(&mut self) -> impl Iterator<Item = &mut Slot> {
+        self.replicas.iter_mut().filter_map(Replica::slot_mut)
+    }
+
+    pub(crate) fn assign_task(&mut self, index: usize, attempt: Attempt) {
+        if let Some((component, tasks)) = self.intent.job() {
+            self.replicas[index].workload = component.task(tasks, attempt);
+        }
+    }
+}
+
+impl Placer {
+    /// Looks for another provider for a slot. The present one keeps any results for its usual time.
+    pub(crate) fn move_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+        set.replicas[index].forget_results();
+        self.move_on(cx, set, index, why);
+    }
+
+    /// Handles a refusal for a further slot, which is no reason to report; returns whether it was one.
+    pub(super) fn refused_further_slot(
+        &mut self,
+        cx: &mut Context<'_>,
+        set: &mut ReplicaSet,
+        index: usize,
+        refusal: &Refusal,
+    ) -> bool {
+        if !set.replicas[index].is_slot() || set.placed_slots() == 0 {
+            return false;
+        }
+        self.pause_slot(cx, set, index, refusal.retry_after.unwrap_or(Span::ZERO));
+        true
+    }
+
+    /// Delays the next search of a slot, for longer each time.
+    pub(crate) fn pause_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, requested: Span) {
+        let replica = &mut set.replicas[index];
+        replica.losses = replica.losses.saturating_add(1);
+        let pause = backoff(cx.config, replica.losses, replica.origin.0[0]);
+        self.queue.note_pause(cx.now, pause);
+        set.wait(cx, index, pause.max(requested.min(cx.config.longest_retry)));
+    }
+
+    /// Makes the intent live for a retry, and returns whether it had failed.
+    pub(crate) fn revive(&mut self, set: &mut ReplicaSet, now: Time) -> bool {
+        let had_failed = std::mem::replace(&mut set.target, TargetState::Live) == TargetState::Failed;
+        if had_failed {
+            self.wait_anew(set, now);
+        }
+        had_failed
+    }
+}

@@ -1,0 +1,215 @@
+//! The states of an intent and its replicas as people say them, each with a sentence about its problem.
+
+use kernel::{Resource, Resources, Span};
+use rear_proto::{
+    Code,
+    workload::{Cause, Image, Reason, Status},
+};
+
+use super::{
+    placer::Placer,
+    set::{ReplicaSet, TargetState},
+    state::{Replica, State, Trouble},
+};
+use crate::{
+    intent::Constraints,
+    survey::amount,
+    view::{Condition, Standing},
+};
+
+/// The most bytes of a provider's text in a sentence, since each event keeps one.
+const MAX_TEXT: usize = 240;
+
+/// Follows the name of a replica whose data is missing.
+pub(super) const DATA_GONE: &str = "can't start, because its provider no longer has its data";
+
+/// Tells how to give up the data of a replica that waits.
+pub(super) const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
+
+impl Replica {
+    /// Returns its name; people don't know the slots of a job.
+    fn name_for_people(&self) -> &str {
+        if self.is_slot() { &self.component } else { &self.workload.name }
+    }
+
+    /// Returns a sentence about the end of its program, with the time until the next try if there is one.
+    pub(super) fn ending(&self, reason: &Reason, next: Option<Span>) -> String {
+        let name = self.name_for_people();
+        let text = cut(reason.text());
+        let cause = match reason.cause {
+            _ if self.is_slot() => format!("{name} failed: {text}"),
+            Some(Cause::NotStarted | Cause::TooLarge) => format!("{text}; {name} can't start"),
+            Some(Cause::Exited(code)) => format!("{name} ended with code {code}"),
+            Some(Cause::OutOfMemory) => {
+                format!("{name} ran out of its {} of memory", self.workload.resources.memory)
+            }
+            Some(Cause::Crashed) => format!("{name} crashed: {text}"),
+            Some(Cause::TimeLimit | Cause::DiskLimit | Cause::Unhealthy | Cause::Lost) | None => {
+                format!("{name} ended: {text}")
+            }
+        };
+        next.map_or_else(|| cause.clone(), |next| format!("{cause}; next try in {}", spoken(next)))
+    }
+}
+
+impl ReplicaSet {
+    pub(crate) fn condition_of(&self, replica: &Replica, works: bool) -> Condition {
+        let trouble = replica.course.trouble.as_ref();
+        match (self.target, &replica.exit) {
+            (TargetState::Deleting { .. }, _) if !self.is_releasing() => return Condition::Deleted,
+            (TargetState::Deleting { .. }, _) => return Condition::Stopped,
+            (_, Some(exit)) if exit.status == Status::Succeeded => return Condition::Done,
+            (_, Some(_)) => return Condition::Failed,
+            (TargetState::Failed, None) if trouble.is_some() => return Condition::Failed,
+            (TargetState::Failed, None) => return Condition::Stopped,
+            (TargetState::Live, None) => {}
+        }
+        if replica.silence.is_some() {
+            return Condition::Silent;
+        }
+        if replica.lacks_data() {
+            return Condition::Waiting;
+        }
+        // A slot goes on after the end of each task.
+        if replica.is_slot() && works {
+            return if replica.on().is_some() { Condition::Running } else { Condition::Waiting };
+        }
+        let on_its_way = match trouble {
+            Some(Trouble::Ended(_)) => Condition::Restarting,
+            Some(Trouble::Refused(_) | Trouble::Data(_)) => Condition::Waiting,
+            None | Some(Trouble::Lost(_)) if matches!(replica.state, State::Waiting { .. }) => Condition::Waiting,
+            None | Some(Trouble::Lost(_) | Trouble::Port(..)) => Condition::Starting,
+        };
+        let State::Deployed { run, .. } = &replica.state else { return on_its_way };
+        match run.status {
+            Status::Running if replica.is_running() => Condition::Running,
+            Status::Succeeded => Condition::Done,
+            Status::Failed { .. } if !replica.is_trial && !replica.is_changing => Condition::Failed,
+            Status::BackingOff { .. } => Condition::Restarting,
+            Status::Stopped => Condition::Stopped,
+            Status::Running | Status::Starting | Status::Failed { .. } => on_its_way,
+        }
+    }
+
+    pub(crate) fn restarts(&self) -> u32 {
+        self.replicas.iter().fold(0, |sum, it| it.course.restarts.saturating_add(sum))
+    }
+}
+
+impl Placer {
+    /// Returns the state of a replica; `works` says whether the intent's job has begun.
+    pub(crate) fn standing_of(&self, set: &ReplicaSet, replica: &Replica, works: bool) -> Standing {
+        let condition = set.condition_of(replica, works);
+        let problem = self.problem_of(set, replica, condition);
+        Standing { condition, restarts: replica.course.restarts, problem, deadline: None }
+    }
+
+    fn problem_of(&self, set: &ReplicaSet, replica: &Replica, condition: Condition) -> Option<String> {
+        match condition {
+            Condition::Deleted | Condition::Stopped | Condition::Done | Condition::Running => return None,
+            Condition::Silent => return Some(format!("the provider of {} does not respond", replica.workload.name)),
+            Condition::Starting | Condition::Waiting | Condition::Restarting | Condition::Failed => {}
+        }
+        let run = if let State::Deployed { run, .. } = &replica.state { Some(&run.status) } else { None };
+        match (replica.exit.as_ref().map(|exit| &exit.status).or(run), replica.course.trouble.as_ref()) {
+            _ if replica.lacks_data() => Some(format!("{} {DATA_GONE}. {EMPTY_START}", replica.workload.name)),
+            (Some(Status::Failed { reason }), _) => Some(replica.ending(reason, None)),
+            (Some(Status::BackingOff { reason, delay }), _) => Some(replica.ending(reason, Some(*delay))),
+            (_, Some(trouble @ Trouble::Refused(_))) if condition == Condition::Failed => {
+                let limit =
+                    Some(self.queue.wait_limit(set)).filter(|limit| *limit > Span::ZERO && set.contract.is_none());
+                let end = limit.map_or_else(String::new, |limit| format!("; gave up after {}", spoken(limit)));
+                Some(self.sentence(set, replica, trouble) + &end)
+            }
+            (_, Some(trouble)) => Some(self.sentence(set, replica, trouble)),
+            (_, None) => set.order_wait(replica).map(|wait| format!("{} {wait}", replica.workload.name)),
+        }
+    }
+
+    pub(crate) fn sentence(&self, set: &ReplicaSet, replica: &Replica, trouble: &Trouble) -> String {
+        let name = replica.name_for_people();
+        if let (Trouble::Refused(_), Some(_), Some(survey)) = (trouble, &replica.slot, self.queue.survey()) {
+            match survey {
+                Some(diagnosis) => return diagnosis.to_string(),
+                None if replica.is_held() => return "earlier intents in the queue go first".to_owned(),
+                None => {}
+            }
+        }
+        match trouble {
+            Trouble::Ended(reason) => replica.ending(reason, None),
+            Trouble::Lost(why) => format!("{name} lost its provider: {}", cut(why)),
+            Trouble::Data(text) => format!("{name} {text}"),
+            Trouble::Port(_, text) => text.clone(),
+            Trouble::Refused(refusal) if replica.is_service() || set.contract.is_some() => cut(&refusal.text()),
+            Trouble::Refused(refusal) => match refusal.code() {
+                Code::Unavailable => {
+                    if let Some(build) = set.intent.local_build(&replica.component) {
+                        let need = amounts(&replica.workload.resources);
+                        return build.explain(format!("this node has no suitable offer with {need} free for {name}"));
+                    }
+                    let kind = match (&replica.workload.image, set.intent.place == Constraints::default()) {
+                        (Image::Oci(_) | Image::Pod(_), true) => " for containers",
+                        (Image::Oci(_) | Image::Pod(_), false) => " for containers that fits `where`",
+                        (_, true) => "",
+                        (_, false) => " that fits `where`",
+                    };
+                    let image = match set.intent.architectures(&replica.component) {
+                        [] => String::new(),
+                        needed => format!(", whose image needs {}", needed.join(" or ")),
+                    };
+                    format!("no node{kind} has {} free for {name}{image}", amounts(&replica.workload.resources))
+                }
+                Code::PriceTooLow => format!("the offers for {name} cost more than its maximum price"),
+                Code::QuotaExceeded => {
+                    format!("the quota at the provider is used up, so {name} can't be placed: {}", cut(&refusal.text()))
+                }
+                Code::Timeout => format!("the providers that have room for {name} do not respond"),
+                code => format!("{name} can't be placed: {}", code.sentence()),
+            },
+        }
+    }
+
+    /// Returns the most urgent problem of the replicas.
+    pub(crate) fn problem(&self, set: &ReplicaSet, works: bool) -> Option<String> {
+        // One that has failed by itself explains more than one that was stopped for it.
+        let is_cause = |it: &Replica| it.exit.as_ref().is_none_or(|exit| exit.status.cause() != Some(Cause::Lost));
+        let problems = set.replicas.iter().rev().filter_map(|replica| {
+            let condition = set.condition_of(replica, works);
+            let is_spare = replica.is_slot() && works && condition == Condition::Waiting;
+            let rank = (condition, replica.exit.is_some(), is_cause(replica));
+            Some((rank, self.problem_of(set, replica, condition).filter(|_| !is_spare)?))
+        });
+        problems.max_by_key(|(rank, _)| *rank).map(|(_, problem)| problem)
+    }
+}
+
+/// Returns whether nothing of a replica has run.
+pub(super) const fn never_started(reason: &Reason) -> bool {
+    matches!(reason.cause, Some(Cause::NotStarted | Cause::TooLarge))
+}
+
+/// Returns a provider's text as one line of limited length.
+fn cut(text: &str) -> String {
+    let kept = &text[..text.floor_char_boundary(MAX_TEXT)];
+    kept.replace(char::is_control, " ") + if kept.len() < text.len() { "…" } else { "" }
+}
+
+/// Returns a span in whole seconds, minutes or hours, rounded up.
+fn spoken(span: Span) -> String {
+    match span.0.div_ceil(1000) {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds.div_ceil(60)),
+        seconds => format!("{} h", seconds.div_ceil(3600)),
+    }
+}
+
+/// Returns the resources of a replica as a part of a sentence.
+fn amounts(need: &Resources) -> String {
+    let all = [Resource::Gpu, Resource::Cpu, Resource::Memory, Resource::Storage].into_iter();
+    let parts: Vec<_> = all.filter(|it| !need.of(*it).is_zero()).map(|it| amount(it, need.of(it))).collect();
+    match parts.split_last() {
+        None => "a place".to_owned(),
+        Some((last, [])) => last.clone(),
+        Some((last, others)) => format!("{} and {last}", others.join(", ")),
+    }
+}

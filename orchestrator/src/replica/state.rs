@@ -1,0 +1,560 @@
+//! One replica of an intent: its pending request, its place, and its status.
+
+use std::collections::BTreeMap;
+
+use kernel::{ClockCorrection, ContractId, FlavourId, Key, NodeId, Rebase, RequestId, Span, Time};
+use manager_messages::{DataPlace, RemoteData};
+use rear_proto::{
+    Action, Refusal,
+    local::Placement,
+    price::Rate,
+    workload::{Reason, Status, Workload},
+};
+use serde::{Deserialize, Serialize};
+
+use super::exit::ReplicaExit;
+use crate::{
+    batch::slot::Slot,
+    intent::{Kind, Policy},
+    view::{Endpoint, Phase, Silence, Standing, WorkloadView},
+};
+
+/// Stands for the place of data that an earlier version has not stored, until REAR names it.
+pub(super) const NOWHERE: DataPlace =
+    DataPlace::Remote(RemoteData { origin: FlavourId([0; 16]), channel: Key([0; 16]) });
+
+#[derive(Debug)]
+pub(crate) struct Replica {
+    /// The workload, under the replica's own name.
+    pub(super) workload: Workload,
+    /// Name of the workload in the intent.
+    pub(super) component: String,
+    /// Its number among the replicas of that workload, from 1.
+    pub(super) number: u16,
+    /// Whether that workload has further replicas.
+    pub(super) has_siblings: bool,
+    pub(super) policy: Policy,
+    pub(super) provider: Provider,
+    /// Whether its next start looks for newer images.
+    pub(super) renews_images: bool,
+    /// Number of searches in a row that have not found its data.
+    pub(super) searches: u32,
+    /// Whether the intent has it as a pod, which ends independently of the others.
+    pub(super) is_pod: bool,
+    /// Identifies the replica across restarts.
+    pub(super) origin: Key,
+    /// Number of the latest attempt to find a place, from 0.
+    pub(super) attempt: u32,
+    /// Number of consecutive times that the replica lost its place or found none.
+    pub(super) losses: u32,
+    pub(super) state: State,
+    /// Whether a provider refused it because this node had too many orders there at once. It then waits until the
+    /// intent's other replicas have their places.
+    pub(super) is_queued: bool,
+    /// Whether it is new in an intent that ran before, and has not run yet.
+    pub(super) is_trial: bool,
+    /// Whether it has got a new version in its place, which has not run steadily yet.
+    pub(super) is_changing: bool,
+    /// Whether it starts after other workloads, and was never deployed.
+    pub(super) awaits_others: bool,
+    /// Local ports on which its ports were last reachable, by name.
+    pub(super) last_ports: BTreeMap<String, u16>,
+    /// When each phase of the latest attempt ended, counted from the intent's arrival.
+    pub(super) phase_times: PhaseTimes,
+    /// How it ended, once it has; it never runs again then.
+    pub(super) exit: Option<ReplicaExit>,
+    /// Set while its provider does not respond.
+    pub(super) silence: Option<Silence>,
+    /// Its data, once it has a place.
+    pub(super) data: Option<ReplicaData>,
+    /// How often it still asks its provider in vain for the result of a job, before it runs again elsewhere.
+    pub(super) result_retries: u8,
+    /// Number of providers in a row that could not prepare it.
+    pub(super) unprepared: u32,
+    pub(super) course: Course,
+    /// Set if it runs the tasks of a job.
+    pub(super) slot: Option<Slot>,
+}
+
+kernel::rebase!(Replica: state, silence, data, slot);
+
+/// What the latest provider of a replica can do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Provider {
+    Unknown,
+    /// It ignores the rules for data, and reports no volumes.
+    Outdated,
+    Current {
+        longest_grace: Span,
+    },
+}
+
+/// Whether a replica has persistent volumes in its place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Volumes {
+    /// None are known.
+    None,
+    /// It declares some, and may have started.
+    Likely,
+    /// It has run with them, or its provider has reported them.
+    Certain,
+}
+
+/// The data of a replica. It is stored under these names, so a new field needs `#[serde(default)]`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReplicaData {
+    /// Where its provider keeps it.
+    pub(crate) place: DataPlace,
+    /// The provider, for people.
+    pub(crate) node: NodeId,
+    /// How long the provider keeps it after the contract; zero if it is an earlier version.
+    pub(crate) kept_for: Span,
+    /// Whether the replica has run there, so that there is data.
+    pub(crate) is_written: bool,
+    /// When the provider removes it, once the replica has lost its place.
+    pub(crate) until: Option<Time>,
+    /// Whether the provider no longer has it.
+    pub(crate) is_gone: bool,
+    pub(crate) volumes: Volumes,
+    /// Whether the provider keeps wanted data beyond its time.
+    pub(crate) becomes_overdue: bool,
+    /// Whether the replica has taken it over from an earlier one, and has not been deployed since.
+    pub(crate) is_claimed: bool,
+    /// Whether it is certainly at a container engine, and not in a cluster.
+    pub(crate) is_in_engine: bool,
+    /// Whether the replica had its image's volumes here before it declared any.
+    pub(crate) began_in_image: bool,
+}
+
+kernel::rebase!(ReplicaData: until);
+
+/// When each phase of one attempt ended.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct PhaseTimes {
+    pub(crate) discovered: Option<Span>,
+    pub(crate) reserved: Option<Span>,
+    pub(crate) peered: Option<Span>,
+}
+
+/// State of a replica's request and place.
+#[derive(Debug)]
+pub(crate) enum State {
+    /// Has nothing and requests nothing.
+    Empty,
+    /// Has nothing; looks for a place again at `until`.
+    Waiting { until: Time },
+    /// REAR looks for capacity on this node.
+    LookingUp { request: RequestId },
+    /// REAR looks for capacity on other nodes, and has reached `stage`.
+    Acquiring { request: RequestId, stage: Stage },
+    /// REAR holds a reservation.
+    Held { request: RequestId },
+    /// REAR purchases the reservation.
+    Buying { request: RequestId, stage: Stage },
+    /// After a restart: waits for REAR to confirm that the place still exists.
+    Reclaiming { request: RequestId, on: Placement },
+    /// Has a place.
+    Placed { request: RequestId, place: Assignment, fresh: bool },
+    /// The workload was deployed there.
+    Deployed { request: RequestId, place: Assignment, run: Run },
+    /// The workload is being stopped there, to be deployed again with other accounts.
+    Restarting { request: RequestId, place: Assignment },
+}
+
+/// How far REAR has come with a request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Stage {
+    Discovering,
+    Reserving,
+    Peering,
+}
+
+/// Place of a replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Assignment {
+    pub(crate) on: Placement,
+    pub(crate) node: NodeId,
+    /// Price, if the place belongs to another node.
+    pub(crate) price: Option<Rate>,
+}
+
+/// State of a deployed workload.
+#[derive(Debug)]
+pub(crate) struct Run {
+    pub(crate) status: Status,
+    /// Why it last ended; cleared once it has run long enough again.
+    pub(crate) restart_reason: Option<String>,
+    /// How often it has failed.
+    pub(crate) failures: u32,
+    /// How often its provider has failed to prepare it; `None` once it has run.
+    pub(crate) preparations: Option<u32>,
+    /// How many checks have found it unstarted; `None` once it has run.
+    pub(crate) start_checks: Option<u64>,
+    /// Whether its provider doesn't start it because a volume is missing.
+    pub(crate) lacks_data: bool,
+    /// Whether nothing of it had run in this place before, and all its volumes are new.
+    pub(crate) is_first: bool,
+    /// Since when it has run without a restart.
+    pub(crate) since: Option<Time>,
+    pub(crate) endpoints: Vec<Endpoint>,
+    /// The ports of a used service, once this node has its account.
+    pub(crate) ports: Option<Vec<u16>>,
+}
+
+/// The past of a replica, as far as people ask for it. It is in memory only.
+#[derive(Debug, Default)]
+pub(crate) struct Course {
+    pub(super) restarts: u32,
+    /// The latest cause that has kept it from running.
+    pub(super) trouble: Option<Trouble>,
+    /// The node of its latest place.
+    pub(super) node: Option<NodeId>,
+    /// Whether it has given up the last place that it has found, to ask for the data that it has left.
+    pub(super) has_gone_back: bool,
+}
+
+/// A cause that keeps a replica from running.
+#[derive(Debug)]
+pub(crate) enum Trouble {
+    /// Its program has ended, or its provider could not start it.
+    Ended(Reason),
+    /// It has found no place.
+    Refused(Refusal),
+    /// It has lost its place, for this reason.
+    Lost(String),
+    /// Its data is out of reach; the text follows its name.
+    Data(String),
+    /// This machine can't open its port with this name, as the text says.
+    Port(String, String),
+}
+
+impl ReplicaData {
+    /// Makes the entry of a replica that gets a place.
+    pub(crate) const fn new(place: DataPlace, node: NodeId, kept_for: Span) -> Self {
+        Self {
+            place,
+            node,
+            kept_for,
+            is_written: false,
+            until: None,
+            is_gone: false,
+            volumes: Volumes::None,
+            becomes_overdue: false,
+            is_claimed: false,
+            is_in_engine: false,
+            began_in_image: false,
+        }
+    }
+
+    pub(super) fn is_overdue(&self, now: Time) -> bool {
+        self.becomes_overdue && !self.is_gone && self.until.is_some_and(|until| until <= now)
+    }
+}
+
+impl Run {
+    pub(super) const fn starting() -> Self {
+        Self {
+            status: Status::Starting,
+            restart_reason: None,
+            failures: 0,
+            preparations: Some(0),
+            start_checks: Some(0),
+            lacks_data: false,
+            is_first: false,
+            since: None,
+            endpoints: Vec::new(),
+            ports: None,
+        }
+    }
+}
+
+impl Stage {
+    pub(crate) const fn phase(self) -> Phase {
+        match self {
+            Self::Discovering => Phase::Discovering,
+            Self::Reserving => Phase::Reserving,
+            Self::Peering => Phase::Peering,
+        }
+    }
+}
+
+impl Course {
+    /// Notes that the replica has found capacity.
+    pub(super) fn end_search(&mut self) {
+        self.trouble.take_if(|trouble| !matches!(trouble, Trouble::Ended(_)));
+    }
+}
+
+impl Replica {
+    /// Returns the request that this replica waits for or depends on.
+    pub(crate) const fn request(&self) -> Option<RequestId> {
+        match self.state {
+            State::Empty | State::Waiting { .. } => None,
+            State::LookingUp { request }
+            | State::Acquiring { request, .. }
+            | State::Held { request }
+            | State::Buying { request, .. }
+            | State::Reclaiming { request, .. }
+            | State::Placed { request, .. }
+            | State::Deployed { request, .. }
+            | State::Restarting { request, .. } => Some(request),
+        }
+    }
+
+    /// Returns where it has capacity.
+    pub(crate) const fn on(&self) -> Option<Placement> {
+        match &self.state {
+            State::Empty
+            | State::Waiting { .. }
+            | State::LookingUp { .. }
+            | State::Acquiring { .. }
+            | State::Held { .. }
+            | State::Buying { .. } => None,
+            State::Reclaiming { on, .. } => Some(*on),
+            State::Placed { place, .. } | State::Deployed { place, .. } | State::Restarting { place, .. } => {
+                Some(place.on)
+            }
+        }
+    }
+
+    /// Returns whether it has capacity, a reservation, or an open request that may yield some.
+    pub(crate) const fn may_get_capacity(&self) -> bool {
+        match self.state {
+            State::Empty | State::Waiting { .. } => false,
+            State::LookingUp { .. }
+            | State::Acquiring { .. }
+            | State::Held { .. }
+            | State::Buying { .. }
+            | State::Reclaiming { .. }
+            | State::Placed { .. }
+            | State::Deployed { .. }
+            | State::Restarting { .. } => true,
+        }
+    }
+
+    /// Returns whether it runs with all ports reachable, or has succeeded.
+    pub(crate) const fn is_running(&self) -> bool {
+        if let Some(exit) = &self.exit {
+            return matches!(exit.status, Status::Succeeded);
+        }
+        match &self.state {
+            State::Deployed { run, .. } => match run.status {
+                Status::Running if self.is_service() => run.ports.is_some(),
+                Status::Running => run.endpoints.len() >= self.workload.ports.len(),
+                Status::Succeeded => true,
+                Status::Starting | Status::Failed { .. } | Status::BackingOff { .. } | Status::Stopped => false,
+            },
+            State::Empty
+            | State::Waiting { .. }
+            | State::LookingUp { .. }
+            | State::Acquiring { .. }
+            | State::Held { .. }
+            | State::Buying { .. }
+            | State::Reclaiming { .. }
+            | State::Placed { .. }
+            | State::Restarting { .. } => false,
+        }
+    }
+
+    /// Returns its place, once REAR has named it.
+    pub(crate) const fn place(&self) -> Option<&Assignment> {
+        match &self.state {
+            State::Placed { place, .. } | State::Deployed { place, .. } | State::Restarting { place, .. } => {
+                Some(place)
+            }
+            State::Empty
+            | State::Waiting { .. }
+            | State::LookingUp { .. }
+            | State::Acquiring { .. }
+            | State::Held { .. }
+            | State::Buying { .. }
+            | State::Reclaiming { .. } => None,
+        }
+    }
+
+    /// Returns its phase; `again` if it has run before.
+    pub(crate) const fn phase(&self, again: bool) -> Phase {
+        if let Some(exit) = &self.exit {
+            return exit.phase();
+        }
+        match &self.state {
+            State::LookingUp { .. } | State::Empty if !again && self.attempt == 0 => Phase::Pending,
+            State::Empty | State::Waiting { .. } | State::LookingUp { .. } => Phase::Discovering,
+            State::Acquiring { stage, .. } => stage.phase(),
+            State::Buying { stage: Stage::Peering, .. } => Phase::Peering,
+            State::Held { .. } | State::Buying { .. } => Phase::Reserving,
+            State::Deployed { .. } if self.is_running() => Phase::Running,
+            State::Reclaiming { .. } | State::Placed { .. } | State::Deployed { .. } | State::Restarting { .. } => {
+                Phase::Deploying
+            }
+        }
+    }
+
+    /// Updates the stage from a step of the latest attempt.
+    pub(super) fn update_stage(&mut self, action: Action, at: Span) {
+        let reached = match action {
+            Action::CandidateFound | Action::ReservationStarted => {
+                self.phase_times.discovered.get_or_insert(at);
+                Stage::Reserving
+            }
+            Action::ContractStored => {
+                self.phase_times.reserved = Some(at);
+                Stage::Peering
+            }
+            Action::VirtualNodeAllocated | Action::PeeringStarted => Stage::Peering,
+            _ => return,
+        };
+        if let State::Acquiring { stage, .. } | State::Buying { stage, .. } = &mut self.state {
+            *stage = reached;
+        }
+    }
+
+    /// Records that it has a place. Phases without a recorded end are over now too.
+    pub(super) fn mark_placed(&mut self, at: Span) {
+        self.phase_times.discovered.get_or_insert(at);
+        self.phase_times.reserved.get_or_insert(at);
+        self.phase_times.peered.get_or_insert(at);
+    }
+
+    pub(crate) fn view(&self, standing: Standing, notes: Vec<String>) -> WorkloadView {
+        let place = self.place();
+        let run = if let State::Deployed { run, .. } = &self.state { Some(run) } else { None };
+        let status = self.exit.as_ref().map(|exit| &exit.status).or_else(|| run.map(|run| &run.status));
+        WorkloadView {
+            name: self.workload.name.clone(),
+            component: self.component.clone(),
+            standing,
+            node: self.exit.as_ref().and_then(|exit| exit.node).or_else(|| place.map(|place| place.node)),
+            status: self.status().to_owned(),
+            reason: status.and_then(|status| match status {
+                Status::Failed { reason } | Status::BackingOff { reason, .. } => Some(reason.to_string()),
+                Status::Starting | Status::Running | Status::Succeeded | Status::Stopped => None,
+            }),
+            cause: status.and_then(Status::cause),
+            contract: self.on().and_then(contract),
+            price: place.and_then(|place| place.price),
+            endpoints: run.map_or_else(Vec::new, |run| run.endpoints.clone()),
+            silence: self.silence,
+            notes,
+        }
+    }
+
+    /// Returns its status as one word.
+    pub(crate) const fn status(&self) -> &'static str {
+        if let Some(exit) = &self.exit {
+            return word(&exit.status);
+        }
+        match &self.state {
+            State::Empty => "Gone",
+            State::Waiting { .. } => "Waiting",
+            State::LookingUp { .. } => "Pending",
+            State::Acquiring { stage, .. } => stage.phase().name(),
+            State::Held { .. } => "Held",
+            State::Buying { stage: Stage::Peering, .. } => "Peering",
+            State::Buying { .. } => "Reserving",
+            State::Reclaiming { .. } => "Adopting",
+            State::Placed { .. } => "Placed",
+            State::Restarting { .. } => "Starting",
+            State::Deployed { run, .. } => word(&run.status),
+        }
+    }
+
+    pub(crate) const fn is_slot(&self) -> bool {
+        matches!(self.policy.kind, Kind::Tasks)
+    }
+
+    /// Returns how its program has ended, while it still holds its capacity.
+    pub(crate) fn final_status(&self) -> Option<&Status> {
+        let State::Deployed { run, .. } = &self.state else { return None };
+        run.status.is_final().then_some(&run.status)
+    }
+
+    /// Chooses the workload for its next deployment.
+    pub(crate) fn assign(&mut self, workload: Workload) {
+        self.workload = workload;
+    }
+}
+
+impl Rebase for State {
+    fn rebase(&mut self, set: &ClockCorrection) {
+        match self {
+            Self::Waiting { until } => until.rebase(set),
+            Self::Deployed { run, .. } => run.since.rebase(set),
+            Self::Empty
+            | Self::LookingUp { .. }
+            | Self::Acquiring { .. }
+            | Self::Held { .. }
+            | Self::Buying { .. }
+            | Self::Reclaiming { .. }
+            | Self::Placed { .. }
+            | Self::Restarting { .. } => {}
+        }
+    }
+}
+
+/// Returns the JSON name of a status.
+const fn word(status: &Status) -> &'static str {
+    match status {
+        Status::Starting => "Starting",
+        Status::Running => "Running",
+        Status::Succeeded => "Succeeded",
+        Status::Failed { .. } => "Failed",
+        Status::BackingOff { .. } => "BackingOff",
+        Status::Stopped => "Stopped",
+    }
+}
+
+/// Returns the contract of a place on another node.
+const fn contract(on: Placement) -> Option<ContractId> {
+    match on {
+        Placement::Remote(contract) => Some(contract),
+        Placement::Local(_) => None,
+    }
+}
+
+/// Read access for the other parts of the intent.
+impl Replica {
+    pub(crate) fn workload(&self) -> &Workload {
+        &self.workload
+    }
+
+    pub(crate) fn component(&self) -> &str {
+        &self.component
+    }
+
+    pub(crate) fn number(&self) -> u16 {
+        self.number
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        self.policy
+    }
+
+    pub(crate) fn origin(&self) -> Key {
+        self.origin
+    }
+
+    pub(crate) fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub(crate) fn last_ports(&self) -> &BTreeMap<String, u16> {
+        &self.last_ports
+    }
+
+    pub(crate) fn exit(&self) -> Option<&ReplicaExit> {
+        self.exit.as_ref()
+    }
+
+    pub(crate) fn silence(&self) -> Option<&Silence> {
+        self.silence.as_ref()
+    }
+
+    pub(crate) fn data(&self) -> Option<&ReplicaData> {
+        self.data.as_ref()
+    }
+
+    pub(crate) fn slot(&self) -> Option<&Slot> {
+        self.slot.as_ref()
+    }
+}

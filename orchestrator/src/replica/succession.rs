@@ -1,0 +1,144 @@
+//! Hands the replicas over to a changed intent.
+
+use std::collections::BTreeMap;
+
+use kernel::Time;
+use manager_messages::ToVfabric;
+use rear_proto::{Row, Table};
+
+use super::{
+    finished::key,
+    placer::Placer,
+    set::ReplicaSet,
+    state::{Replica, Run, State},
+};
+use crate::{
+    context::{Context, TimerKind},
+    messages::Effect,
+    story::Steps,
+};
+
+/// What an update does with a replica that has a successor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fate {
+    Unchanged,
+    /// It gets its new version under the same contract.
+    ChangedInPlace,
+    Replaced,
+}
+
+impl ReplicaSet {
+    /// Gives the replicas the rules of their workloads, without a restart.
+    pub(crate) fn apply_rules(&mut self, cx: &mut Context<'_>) {
+        for replica in &mut self.replicas {
+            let policy = self.intent.policy(&replica.component);
+            if std::mem::replace(&mut replica.policy, policy).data != policy.data
+                && let State::Deployed { request, place, .. } = &replica.state
+            {
+                let workload = Box::new(replica.workload.clone());
+                let options = replica.options(&self.intent);
+                cx.emit(Effect::Vfabric(ToVfabric::Deploy { request: *request, on: place.on, workload, options }));
+                cx.changed = true;
+            }
+        }
+    }
+
+    /// Removes or renumbers whatever refers to the replicas by their indexes before an update.
+    pub(crate) fn prepare_update(&mut self, cx: &mut Context<'_>, successors: &BTreeMap<usize, usize>) {
+        cx.cancel_timer(TimerKind::EndOfWait);
+        for (index, replica) in self.replicas.iter().enumerate() {
+            cx.cancel_timer(TimerKind::Replica(index));
+            cx.cancel_timer(TimerKind::Stable(index));
+            if replica.exit.is_some() {
+                cx.emit(Effect::Keep(Row::drop(Table::Ended, key(&self.id, index))));
+            }
+        }
+        let successor = |before: usize| successors.get(&before).copied().unwrap_or(usize::MAX);
+        for replaced in &mut self.replaced {
+            // A provider that was silent may come back to a workload that has changed.
+            replaced.by = successor(replaced.by);
+            replaced.left = None;
+        }
+        self.stop_removed(cx);
+    }
+
+    /// Takes the intent and the replicas of `new`, except for the replicas that continue.
+    pub(crate) fn adopt(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut new: Self,
+        successors: &BTreeMap<usize, usize>,
+        fates: &BTreeMap<usize, Fate>,
+        renews_images: bool,
+    ) {
+        for release in &mut self.releases {
+            release.replica = successors.get(&release.replica).copied().unwrap_or(usize::MAX);
+        }
+        for replica in &mut new.replicas {
+            replica.is_trial = self.has_run && !replica.is_slot();
+            replica.renews_images = renews_images;
+        }
+        let mut in_place = Vec::new();
+        for (before, mut replica) in std::mem::take(&mut self.replicas).into_iter().enumerate() {
+            let Some((&index, fate)) = successors.get(&before).zip(fates.get(&before)) else { continue };
+            let next = &mut new.replicas[index];
+            match fate {
+                Fate::Unchanged => {}
+                Fate::ChangedInPlace => {
+                    in_place.push((index, next.workload.clone()));
+                    replica.renews_images |= renews_images;
+                }
+                Fate::Replaced => {
+                    next.last_ports = replica.last_ports;
+                    continue;
+                }
+            }
+            if let Some(request) = replica.request() {
+                cx.requests.move_to(request, index);
+            }
+            match &replica.state {
+                // It leaves the queue, because its need may have changed.
+                State::Waiting { until: Time::MAX } if replica.needed_data().is_none() => replica.state = State::Empty,
+                State::Waiting { until } => cx.set_timer(TimerKind::Replica(index), *until),
+                State::Deployed { run: Run { since: Some(since), restart_reason: Some(_), .. }, .. } => {
+                    cx.set_timer(TimerKind::Stable(index), *since + cx.config.steady_after);
+                }
+                _ => {}
+            }
+            let awaits_others = if self.was_placed { replica.awaits_others } else { next.awaits_others };
+            *next = Replica { is_pod: next.is_pod, has_siblings: next.has_siblings, awaits_others, ..replica };
+        }
+        self.replicas = new.replicas;
+        self.resume_trials(cx);
+        in_place.into_iter().for_each(|(index, workload)| self.change_in_place(cx, index, workload));
+        self.intent = new.intent;
+        self.apply_rules(cx);
+        self.steps = Steps::default();
+        self.events.add(cx.now, None, crate::view::Change::Changed);
+        self.unsaved_exits = (0..self.replicas.len()).filter(|index| self.replicas[*index].exit.is_some()).collect();
+        self.reason = None;
+        self.update_restart_reason();
+        cx.mark_changed();
+    }
+}
+
+impl Placer {
+    /// Requests capacity for the replicas that an update has added or replaced.
+    pub(crate) fn start_new(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, claimants: &[usize]) {
+        self.queue.forget_need();
+        self.wait_anew(set, cx.now);
+        for index in 0..set.replicas.len() {
+            let replica = &set.replicas[index];
+            if matches!(replica.state, State::Empty) && replica.exit.is_none() && !replica.is_slot() {
+                if claimants.contains(&index) {
+                    set.claim_data(cx, index);
+                }
+                self.request_capacity(cx, set, index);
+            }
+        }
+        set.give_up_unawaited();
+        self.end_services(cx, set);
+        self.advance(cx, set);
+        set.note_running(cx);
+    }
+}

@@ -1,0 +1,99 @@
+//! Replicas that their provider has accepted and doesn't start: they move after `start-within`.
+//!
+//! Nobody can tell such a provider from a slow one, so each further provider gets twice the time. A replica with `restart: never` may
+//! have begun, so it fails instead. One with data or on a given contract can't move, so its owner is told. The time is counted in
+//! checks, so that a night in which this node sleeps counts as one.
+
+use kernel::Span;
+use manager_messages::{ToRear, ToVfabric};
+use rear_proto::{
+    local::Placement,
+    workload::{Cause, Image, Reason},
+};
+
+use super::{
+    placer::Placer,
+    set::ReplicaSet,
+    state::{Replica, Run, State, Trouble},
+};
+use crate::{
+    context::{Context, TimerKind},
+    messages::Effect,
+};
+
+/// Number of checks within `start-within`.
+const CHECKS: u64 = 60;
+
+/// A component has no image to pull, and starts after a tenth of them.
+const COMPONENT_CHECKS: u64 = CHECKS / 10;
+
+/// How often the time doubles at most; by then it is days.
+const MAX_DOUBLINGS: u32 = 6;
+
+impl ReplicaSet {
+    /// Plans the next check while a replica waits for its start.
+    pub(crate) fn watch_starts(&self, cx: &mut Context<'_>) {
+        let timer = cx.timer(TimerKind::Starts);
+        let interval = cx.config.start_within.divided(CHECKS);
+        if interval.0 > 0 && self.replicas.iter().any(|replica| self.awaits_start(replica)) {
+            cx.timers.set_earlier(timer, cx.now + interval);
+        } else {
+            cx.timers.cancel(&timer);
+        }
+    }
+
+    /// Counts a check of a replica that has yet to start, and returns the time that it had once that is over.
+    pub(crate) fn count_start_check(&mut self, cx: &Context<'_>, index: usize) -> Option<Span> {
+        if !self.awaits_start(&self.replicas[index]) {
+            return None;
+        }
+        let replica = &mut self.replicas[index];
+        let is_component = matches!(replica.workload.image, Image::Wasm { .. } | Image::Component { .. });
+        let most = if is_component { COMPONENT_CHECKS } else { CHECKS } << replica.unprepared.min(MAX_DOUBLINGS);
+        let State::Deployed { run, .. } = &mut replica.state else { return None };
+        *run.start_checks.as_mut()? += 1;
+        // The first check may have come at once.
+        run.start_checks.take_if(|checks| *checks > most)?;
+        replica.unprepared += u32::from(replica.is_slot());
+        Some(cx.config.start_within.divided(CHECKS).times(most))
+    }
+
+    fn awaits_start(&self, replica: &Replica) -> bool {
+        let State::Deployed { place, run: Run { start_checks: Some(_), .. }, .. } = &replica.state else {
+            return false;
+        };
+        // A cluster watches the pods of its virtual node itself.
+        let is_of_cluster = self.intent.within.is_some() || self.buys_capacity();
+        self.is_live()
+            && (matches!(place.on, Placement::Remote(_)) || replica.is_slot())
+            && !is_of_cluster
+            && replica.silence.is_none()
+            && !replica.lacks_data()
+    }
+}
+
+impl Placer {
+    pub(crate) fn start_overdue(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
+        let replica = &mut set.replicas[index];
+        let Some(request) = replica.request() else { return };
+        if set.contract.is_some() || replica.has_volumes() || replica.needed_data().is_some() {
+            let tie = if set.contract.is_some() { "contract" } else { "data" };
+            let text = format!(
+                "is overdue: {why}. It can't move because of its {tie}: check 'tombolo logs', or ask the provider"
+            );
+            set.reason = Some(format!("workload '{}' {text}", replica.workload.name).into());
+            self.note_trouble(set, cx.now, index, Trouble::Data(text));
+            cx.changed = true;
+        } else if replica.policy.runs_once() {
+            let reason = Reason::new(Cause::Lost, format!("{why}, and 'restart: never' prevents another attempt"));
+            cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request, reason }));
+        } else {
+            // The intent doesn't fail for it.
+            replica.unprepared += 1;
+            replica.losses = 0;
+            set.avoid_offer(cx, index, request);
+            cx.emit(Effect::Rear(ToRear::GiveUp { request }));
+            self.replace(cx, set, index, why);
+        }
+    }
+}

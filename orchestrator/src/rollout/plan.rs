@@ -1,0 +1,209 @@
+//! Decides what an update does with each replica.
+//!
+//! A single replica is called `web`, and the first of several `web-1`. Its provider knows it by that name, so it keeps the name
+//! until another version replaces it.
+
+use std::collections::BTreeMap;
+
+use rear_proto::{
+    Code, Refusal,
+    workload::{self as message, Workload},
+};
+
+use super::parting::{Parting, has_newer_image, parting};
+use crate::{
+    context::Context,
+    intent::Intent,
+    replica::{keep::Stop, set::ReplicaSet, state::Replica, succession::Fate},
+};
+
+/// The kind of a change of an intent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UpdateKind {
+    /// The user has submitted another version.
+    Submission { deletes_data: bool },
+    /// Only the numbers of replicas differ.
+    Scaling,
+}
+
+/// An update of an intent, from its checks until its new replicas have taken over.
+pub(crate) struct Rollout {
+    new: ReplicaSet,
+    kind: UpdateKind,
+    /// The index of each old replica's successor.
+    successors: BTreeMap<usize, usize>,
+    partings: BTreeMap<usize, Parting>,
+    fates: BTreeMap<usize, Fate>,
+    keeps_job: bool,
+}
+
+impl Rollout {
+    /// Checks an update, and decides what becomes of the data of each replica.
+    ///
+    /// # Errors
+    /// If the intent is ending, runs on a contract made by hand, or would lose the data of a workload.
+    pub(crate) fn plan(set: &mut ReplicaSet, intent: Intent, kind: UpdateKind) -> Result<Self, Refusal> {
+        if !set.is_live() {
+            return Err(Refusal::new(Code::Closed, format!("intent '{}' has ended or is ending", set.intent().name)));
+        }
+        if set.contract().is_some() {
+            let text = "an intent on a manually created contract can't be changed: delete it, and submit it again";
+            return Err(Refusal::new(Code::Malformed, text));
+        }
+        if set.intent().within.is_some() || set.buys_capacity() || intent.within.is_some() {
+            return Err(Refusal::new(
+                Code::Malformed,
+                "capacity and the intents that use it can't be changed: submit new ones",
+            ));
+        }
+        let mut new = ReplicaSet::new(set.id(), intent, set.arrived(), None);
+        keep_names(set, &mut new, kind);
+        let successors = successors(set, &new);
+        let deletes_data = kind == UpdateKind::Submission { deletes_data: true };
+        let mut partings = BTreeMap::new();
+        for index in 0..set.replicas().len() {
+            let next = successors.get(&index).map(|next| &new[*next]);
+            partings.extend(parting(set, index, &new, next, deletes_data)?.map(|parting| (index, parting)));
+        }
+        set.part_from_idle(&new, deletes_data)?;
+        let has_failed = kind != UpdateKind::Scaling && set.slots().any(|index| set[index].failure().is_some());
+        let keeps_job =
+            set.intent().job() == new.intent().job() && set.intent().place == new.intent().place && !has_failed;
+        Ok(Self { new, kind, successors, partings, fates: BTreeMap::new(), keeps_job })
+    }
+
+    pub(crate) fn intent(&self) -> &Intent {
+        self.new.intent()
+    }
+
+    /// Returns whether the job continues. If anything about it has changed, all its tasks run again.
+    pub(crate) const fn keeps_job(&self) -> bool {
+        self.keeps_job
+    }
+
+    /// Stops the old replicas that are no longer needed, and lets the changed ones serve until their successors run.
+    pub(crate) fn stop_old(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet) {
+        for (&index, parting) in &self.partings {
+            match parting {
+                Parting::Returns => set.stop_for_good(cx, index, Stop::Release),
+                Parting::Deletes => set.stop_for_good(cx, index, Stop::DeleteData),
+                // It serves for a while, as one without data does.
+                Parting::Leaves => {
+                    if self.successors.contains_key(&index) {
+                        set.note_fresh_start(cx, index, "it had in its image's volume");
+                    }
+                    set.set_aside(cx, index, set.keep(index, Stop::Removal));
+                }
+            }
+        }
+        set.prepare_update(cx, &self.successors);
+        if self.kind == UpdateKind::Scaling {
+            set.drain(cx, |index| !self.successors.contains_key(&index));
+        }
+        for (&before, &index) in &self.successors {
+            let Some(fate) = self.fate(set, before, &self.new[index]) else { continue };
+            self.fates.insert(before, fate);
+            if fate == Fate::Replaced {
+                set.replace_by(cx, before, index);
+            }
+        }
+        for index in
+            (0..set.replicas().len()).filter(|index| self.fates.get(index).is_none_or(|it| *it == Fate::Replaced))
+        {
+            set.stop_for_good(cx, index, if set[index].is_slot() { Stop::Release } else { Stop::Removal });
+        }
+    }
+
+    /// Returns `None` for a slot of a job that is discarded.
+    fn fate(&self, set: &ReplicaSet, before: usize, replacement: &Replica) -> Option<Fate> {
+        let old = &set[before];
+        let new = &self.new;
+        if old.is_slot() || replacement.is_slot() {
+            return self.keeps_job.then_some(Fate::Unchanged);
+        }
+        // A workload that had no names to follow doesn't learn the first ones.
+        let follows = |intent: &Intent, workload: &str| intent.has_names() || !intent.networks_of(workload).is_empty();
+        // The providers of its containers may lack an ability that they need now.
+        let had = set.intent().port_words();
+        let needs_more = new.intent().port_words().iter().any(|word| !had.contains(word));
+        // Scaling gives only a single workload its first name, its own, which is not worth a restart.
+        let needs_names = self.kind != UpdateKind::Scaling;
+        let is_container = matches!(old.workload().image, message::Image::Oci(_) | message::Image::Pod(_));
+        let learns_names = !follows(set.intent(), old.component()) && follows(new.intent(), old.component());
+        let learns_names =
+            (learns_names && needs_names || needs_more && is_container) && !old.workload().image.keeps_data();
+        let has_ended = old.is_service() && old.exit().is_some();
+        let has_images = !has_newer_image(set, new.intent(), old);
+        let has_protocols = old.workload().ports.iter().all(|port| {
+            set.intent().protocol(old.component(), &port.name) == new.intent().protocol(old.component(), &port.name)
+        });
+        let same_place = !set.intent().place.moves(&new.intent().place, !old.workload().resources.gpu.is_zero());
+        let is_same =
+            old.workload() == replacement.workload() && has_protocols && has_images && same_place && !learns_names;
+        // A submission gives a failed replica another try, and the others may need an ended service again.
+        let tries_again = self.kind != UpdateKind::Scaling && old.failure().is_some();
+        Some(if self.partings.contains_key(&before) {
+            Fate::Replaced
+        } else if is_same && !tries_again && !has_ended {
+            Fate::Unchanged
+        } else if set.may_have_volumes(before) {
+            Fate::ChangedInPlace
+        } else {
+            Fate::Replaced
+        })
+    }
+
+    /// Makes the new intent the current one. Returns the replicas that may claim the data that they have left.
+    pub(crate) fn switch(self, cx: &mut Context<'_>, set: &mut ReplicaSet) -> Vec<usize> {
+        let may_claim = |index: &usize| {
+            let has_gpus = !self.new[*index].workload().resources.gpu.is_zero();
+            let parting = self.partings.iter().find(|(old, _)| self.successors.get(old) == Some(index));
+            !set.intent().place.moves(&self.intent().place, has_gpus)
+                && parting.is_none_or(|(_, it)| *it == Parting::Returns)
+        };
+        let claimants = (0..self.new.replicas().len()).filter(may_claim).collect();
+        set.adopt(cx, self.new, &self.successors, &self.fates, self.kind != UpdateKind::Scaling);
+        claimants
+    }
+}
+
+/// Gives the first replica of each workload in a changed intent the name under which it runs, if it differs in nothing else.
+fn keep_names(set: &ReplicaSet, new: &mut ReplicaSet, kind: UpdateKind) {
+    for component in &new.intent().workloads.clone() {
+        let name = &component.workload.name;
+        let is_first = |replica: &Replica| replica.component() == *name && !replica.is_slot();
+        let (Some(before), Some(old), Some(first)) = (
+            set.intent().component(name),
+            set.replicas().iter().find(|replica| is_first(replica)),
+            new.replicas().iter().position(is_first),
+        ) else {
+            continue;
+        };
+        // The replicas of a workload with all ports reach each other by their names.
+        let may_keep = !component.workload.all_ports
+            && (kind == UpdateKind::Scaling || before.replica_name(1) == component.replica_name(1));
+        let renamed = Workload { name: old.workload().name.clone(), ..new[first].workload().clone() };
+        // Its provider finds its volumes by that name.
+        if old.own_data().is_some()
+            || may_keep && (old.on().is_some() || old.exit().is_some()) && renamed == *old.workload()
+        {
+            new[first].assign(renamed);
+        }
+    }
+}
+
+/// Returns the replicas of a changed intent that take the places of the present ones, by index.
+fn successors(set: &ReplicaSet, new: &ReplicaSet) -> BTreeMap<usize, usize> {
+    let mut numbers = BTreeMap::<&str, usize>::new();
+    let mut successors = BTreeMap::new();
+    for (index, replacement) in new.replicas().iter().enumerate() {
+        // By number, since a single replica has another name than the first of several.
+        let number = numbers.entry(replacement.component()).or_default();
+        let same = |(_, replica): &(usize, &Replica)| replica.component() == replacement.component();
+        if let Some((before, _)) = set.replicas().iter().enumerate().filter(same).nth(*number) {
+            successors.insert(before, index);
+        }
+        *number += 1;
+    }
+    successors
+}
