@@ -22,6 +22,19 @@
 //!  offers that partners may see ──► digests ── CAPACITY_DIGEST ──► partner supernodes, which then query only
 //!                                                                   domains that may have a match
 //! ```
+//!
+//! | subject | files |
+//! |---|---|
+//! | domain border: visible offers, their ids and prices | `visibility.rs` |
+//! | queries to other nodes, and their receivers | `manager/querying.rs`, `manager/query_targets.rs` |
+//! | how a supernode chooses between direct and relayed paths | `addresses.rs` |
+//! | how a consumer chooses a path | `manager/paths.rs` |
+//! | next hop for the flavour id of an order | `manager/resolving.rs` |
+//! | feeds to and from other nodes | `feeds.rs`, `inbox.rs` |
+//! | offers at a catalogue, and signed offers for it | `catalogue.rs`, `publishing.rs` |
+//! | capacity digests: summaries of offers for partners | `digests.rs` |
+//! | subscriptions that use a feed | `subscriptions.rs` |
+//! | subscriptions that poll | `pulls.rs` |
 
 mod addresses;
 mod answering;

@@ -20,6 +20,26 @@
 //!  a new or changed record ──► Partners to the other managers; Ask{Partners} to this domain's nodes
 //!                        └──► KeepConnected to its supernodes ──► HELLO ──► MemberUp{realm: Partner}
 //! ```
+//!
+//! | subject | files |
+//! |---|---|
+//! | founding and joining a domain | `genesis.rs` |
+//! | certificates | `domain_trust.rs`, `manager/issuing.rs` |
+//! | partners by invitation, and by request | `manager/partnerships.rs`, `manager/partner_requests.rs`, `manager/http_requests.rs` |
+//! | loans, which are invitations that include a shared zone | `manager/loans.rs` |
+//! | automatic registration of a lender's zones | `interconnect/borrowing.rs` |
+//! | nodes of other domains | `manager/foreign_nodes.rs` |
+//! | the addresses revealed to other domains | `manager/outer_addresses.rs` |
+//! | operator commands, and reasons to refuse them | `manager/zone_commands.rs`, `interconnect/changes.rs` |
+//! | state of the link to each partner | `interconnect/partner_link.rs` |
+//! | replication between supernodes (KEEPING), and take-over | `manager/replication.rs` |
+//! | proposals and votes | `governance/state.rs` |
+//! | counting votes | `rear-proto/src/governance/tally.rs` |
+//! | decisions, and the resulting members | `governance/decision_log.rs`, `governance/membership.rs` |
+//! | the members of a network | `governance/network.rs` |
+//! | proposals that conflict with existing networks | `governance/state/networks.rs` |
+//! | zones for all members of a federation | `manager/federation_zones.rs`, `interconnect/federation_zones.rs` |
+//! | MINUTES, and business that a federation forbids | `manager/federations.rs` (`Manager::business_ban`) |
 
 mod authorise;
 mod catalogues;

@@ -2,6 +2,17 @@
 //!
 //! This crate reads no clock, opens no file or socket, and asks the system for no randomness: callers pass in the time
 //! and the seeded generator.
+//!
+//! | subject | files |
+//! |---|---|
+//! | managers and their settings | `manager.rs`, `settings.rs` |
+//! | ids | `id.rs` |
+//! | amounts | `quantity.rs`, `resources.rs` |
+//! | time | `time.rs`, `timers.rs`, `backoff.rs`, `rate.rs` |
+//! | changes of the system clock | `jump.rs`, `rebase.rs` |
+//! | seeded randomness | `random.rs` |
+//! | where an address can be reached from | `reach.rs` |
+//! | bugs that the simulator must find | `planted.rs` |
 #![warn(missing_docs)]
 
 mod backoff;

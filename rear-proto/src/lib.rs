@@ -3,6 +3,22 @@
 //! This crate decides nothing and has no clock, socket or disk. Rules that both parties must compute alike are plain
 //! functions here: the price of a partition, the partition that covers a need, whether a selector matches, whose
 //! signatures make a contract valid.
+//!
+//! | subject | files |
+//! |---|---|
+//! | requests and responses between nodes | `message.rs`, `refusal.rs` |
+//! | a contract's channel, and the messages in it | `tunnel.rs`, `fabric.rs` |
+//! | the extensions of all messages | `extensions/list.rs` |
+//! | encoding, and limits on everything that other nodes send | `wire.rs`, `limits.rs` |
+//! | signatures | `signed.rs` |
+//! | offers | `flavour.rs`, `partition.rs`, `price.rs`, `selector.rs`, `published.rs`, `capacity.rs` |
+//! | GPUs | `gpu.rs`, `gpu/filter.rs`, `gpu/price.rs`, `gpu/mig.rs` |
+//! | contracts | `contract.rs`, `unused.rs`, `away.rs`, `account.rs` |
+//! | workloads | `workload.rs`, `pod.rs`, `tasks.rs`, `data.rs`, `cause.rs` |
+//! | domains and federations | `membership.rs`, `operator.rs`, `partner.rs`, `governance.rs` |
+//! | shared models and files | `library.rs` |
+//! | stored records | `record.rs`, `record/stored.rs` |
+//! | types that the agent shares with its host | `local.rs`, `story.rs` |
 #![warn(missing_docs)]
 
 pub mod account;

@@ -18,6 +18,22 @@
 //!        └── Ready ──── │    ▼ Peered, Cleared ◄──────────────────────────────── │ ◄────
 //!                       └────────────────────────────────────────────────────────┘
 //! ```
+//!
+//! | subject | files |
+//! |---|---|
+//! | granting and freeing this node's capacity | `capacity.rs` |
+//! | from a selector to a signed contract and a virtual node | `manager/acquire.rs`, `manager/virtual_node.rs` |
+//! | keeping data after a contract ends | `manager/custody.rs` |
+//! | recovering data after an upgrade or a restore | `manager/recovery.rs` |
+//! | orders that reuse kept data | `manager/returning.rs` |
+//! | storage that is kept, or written beyond a reservation | `capacity/storage.rs` |
+//! | faulty GPUs | `manager/gpus.rs` |
+//! | a search's attempts, and why it found no capacity | `request.rs` |
+//! | ranking candidates, rating peers | `rank.rs`, `rating.rs` |
+//! | sellers that are tried last | `setbacks.rs` |
+//! | recording sellers' failures | `manager/faults.rs` |
+//! | the operator's offers | `offer.rs`, `offer/file.rs` |
+//! | endpoints of offered services | `offer/access.rs` |
 
 mod allocation;
 mod capacity;

@@ -14,6 +14,21 @@
 //!
 //! Noise or TLS has verified the key of each `peer` in this crate. The transport never retries a request; that is up to
 //! the caller.
+//!
+//! | subject | files |
+//! |---|---|
+//! | the application's interface | `start.rs`, `config.rs`, `handle.rs`, `event.rs` |
+//! | the task that polls libp2p, and its streams | `driver.rs`, `swarm.rs`, `streams.rs` |
+//! | requests | `request.rs`, `serve.rs`, `frame.rs` |
+//! | one stream for many requests | `session.rs` |
+//! | tunnels, with credit and budgets for unread data | `tunnel.rs` |
+//! | listening | `listen.rs`, `entrance.rs`, `reach.rs` |
+//! | dialling | `address_book.rs`, `redial.rs`, `named.rs`, `proxy.rs` |
+//! | QUIC, and its congestion control | `quic.rs`, `quic/congestion.rs` |
+//! | hole punching | `driver/introductions.rs`, `circuits.rs` |
+//! | changes of the public address | `driver/moves.rs` |
+//! | restarted and copied nodes | `node_instance.rs`, `driver/instances.rs` |
+//! | simulated networks | `carrier.rs` |
 #![warn(missing_docs)]
 
 mod address_book;

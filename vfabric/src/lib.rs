@@ -21,6 +21,13 @@
 //! as soon as they see the node again or receive its notice (`manager/restart_notice.rs`). The manager stores rows
 //! for one purpose: a workload that has ended, or that may run only once, must not start again after a restart
 //! (`record.rs`, `manager/ended.rs`).
+//!
+//! | subject | files |
+//! |---|---|
+//! | peerings and replicas at the consumer | `manager/peering.rs`, `manager/replica.rs` |
+//! | hosted workloads at the provider | `manager/serve.rs`, `manager/hosting.rs` |
+//! | workloads that must not run again | `manager/ended.rs` |
+//! | stopped workloads whose data is kept | `manager/dormant.rs` |
 
 mod check;
 pub mod config;
