@@ -12,7 +12,7 @@ use libp2p::{
 };
 use parking_lot::Mutex;
 
-use crate::{config::Limits, filtered::Filtered, id, listen, quic};
+use crate::{config::Limits, filtered::Filtered, id, listen, network::is_quic};
 
 /// Time after which the members close a circuit. The slowest holes take less than two seconds.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(4);
@@ -82,7 +82,7 @@ pub(crate) fn dcutr(me: PeerId, least: Reach) -> Filtered<dcutr::Behaviour> {
 
 /// Returns whether an address is one of QUIC, by number, with at least this reach.
 pub(crate) fn can_be_punched(address: &Multiaddr, least: Reach) -> bool {
-    quic::is_quic(address) && listen::ip(address).is_some_and(|ip| Reach::of(ip) >= least)
+    is_quic(address) && listen::ip(address).is_some_and(|ip| Reach::of(ip) >= least)
 }
 
 /// Returns the address on which a node waits for circuits through a connected supernode.

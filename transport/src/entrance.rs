@@ -15,7 +15,7 @@ use libp2p::{
         transport::{DialOpts, ListenerId, TransportError, TransportEvent},
     },
 };
-use places::{Patience, Places};
+use places::{ListenerPlaces, Patience};
 
 use crate::{listen, network::Network};
 
@@ -25,12 +25,15 @@ const SLOW_HANDSHAKE: Duration = Duration::from_secs(2);
 /// A network with a limited number of inbound handshakes.
 pub(crate) struct Entrance {
     network: Network,
-    places: Places,
+    places: ListenerPlaces,
 }
 
 impl Entrance {
     pub(crate) fn new(network: Network, handshakes: usize) -> Self {
-        Self { network, places: Places::new(handshakes, Patience { first: SLOW_HANDSHAKE, later: SLOW_HANDSHAKE }) }
+        Self {
+            network,
+            places: ListenerPlaces::new(handshakes, Patience { first: SLOW_HANDSHAKE, later: SLOW_HANDSHAKE }),
+        }
     }
 }
 

@@ -54,11 +54,6 @@ struct Listener {
     events: BoxStream<'static, Event>,
 }
 
-/// Returns whether an address is one of QUIC.
-pub(crate) fn is_quic(address: &Multiaddr) -> bool {
-    address.iter().any(|part| part == Protocol::QuicV1)
-}
-
 impl Quic {
     pub(crate) const fn new(endpoints: Endpoints) -> Self {
         Self { endpoints, listeners: Vec::new(), diallers: [None, None] }
@@ -238,7 +233,7 @@ mod tests {
             let dial = tokio::spawn(client.dial(address.clone(), DIAL).unwrap());
             let (_, mut inbound) = next(&mut server).await.into_incoming().unwrap().0.await.unwrap();
             let ((_, mut outbound), mut open) = (dial.await.unwrap().unwrap(), Vec::new());
-            for _ in 0..crate::swarm::MAX_STREAMS {
+            for _ in 0..crate::network::MAX_STREAMS {
                 let opening = tokio::time::timeout(PATIENCE, poll_fn(|cx| outbound.poll_outbound_unpin(cx)));
                 let mut stream = opening.await.unwrap().unwrap();
                 stream.write_all(&[7; 100]).await.unwrap();

@@ -31,9 +31,9 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::{
     id, listen,
+    network::is_quic,
     peer_stream::PeerStream,
-    quic,
-    tunnel::{Flow, Link, Turns},
+    tunnel::{Flow, Link, SendQueues},
 };
 
 /// Maximum number of inbound streams of one connection that wait for the driver; further ones are reset.
@@ -243,9 +243,9 @@ impl Behaviour {
         Ok(Handler {
             peer: node,
             is_circuit,
-            plain_flow: if quic::is_quic(address) { Flow::Quic } else { Flow::Yamux },
+            plain_flow: if is_quic(address) { Flow::Quic } else { Flow::Yamux },
             has_credit: None,
-            turns: quic::is_quic(address).then(Arc::default),
+            turns: is_quic(address).then(Arc::default),
             kept: !is_circuit && self.kept.contains(peer),
             orders: VecDeque::new(),
             incoming: VecDeque::new(),
@@ -316,7 +316,7 @@ pub(crate) struct Handler {
     plain_flow: Flow,
     /// Whether the peer's tunnels have credit; `None` until it has listed its protocols.
     has_credit: Option<bool>,
-    turns: Option<Arc<Turns>>,
+    turns: Option<Arc<SendQueues>>,
     kept: bool,
     orders: VecDeque<OpenRequest>,
     incoming: VecDeque<Incoming>,

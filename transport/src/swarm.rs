@@ -24,16 +24,11 @@ use crate::{
     filtered::Filtered,
     listen,
     named::Named,
-    network::Network,
+    network::{MAX_STREAMS, Network},
     proxy::WithProxy,
     quic::{Endpoints, Quic},
     streams,
 };
-
-/// Maximum number of streams on a connection. With Yamux, each may have 256 KiB unread. The windows of fast
-/// readers may grow within the rest of a connection's 1 GiB, which this number limits to 64 MiB: eight fast readers at a
-/// round-trip time of 200 ms. libp2p offers no setting for either window.
-pub(crate) const MAX_STREAMS: usize = ((1 << 30) - (64 << 20)) / (256 << 10);
 
 /// Maximum number of tunnels with one peer, in both directions together. Yamux closes a connection with more than
 /// `MAX_STREAMS`; the rest is for requests, and for libp2p itself.

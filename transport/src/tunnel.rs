@@ -39,14 +39,14 @@ use tokio::{
     sync::OwnedSemaphorePermit,
 };
 
-pub(crate) use self::turns::Turns;
+pub(crate) use self::turns::SendQueues;
 use self::{
     budget::Budget,
     inbound::{Inbound, Limit},
     outbound::Outbound,
     pump::Pump,
     stalls::{Lag, Stalls},
-    turns::Turn,
+    turns::SendTurn,
     window::Window,
 };
 use crate::carrier::ByteStream;
@@ -87,7 +87,7 @@ pub(crate) enum Flow {
 pub(crate) struct Link {
     pub(crate) flow: Flow,
     /// `None` if it needs none.
-    pub(crate) turns: Option<Arc<Turns>>,
+    pub(crate) turns: Option<Arc<SendQueues>>,
 }
 
 /// The limits on unread data in all tunnels of a node.
@@ -109,9 +109,10 @@ impl Tunnel {
         unread: &Unread,
     ) -> Self {
         let (limit, outbound) = match flow {
-            Flow::Credit => {
-                (Limit::Window(Window::new(unread.budget.account(peer))), Outbound::with_credit(turns.map(Turn::new)))
-            }
+            Flow::Credit => (
+                Limit::Window(Window::new(unread.budget.account(peer))),
+                Outbound::with_credit(turns.map(SendTurn::new)),
+            ),
             // A tunnel without a reader would keep its turn for ever.
             Flow::Quic | Flow::Yamux => {
                 (Limit::Lag(Lag::new(Arc::clone(&unread.stalls), peer, flow)), Outbound::default())

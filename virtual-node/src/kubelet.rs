@@ -29,7 +29,7 @@ use hyper::{
 use hyper_util::rt::{TokioIo, TokioTimer};
 use kube::Client;
 use kubernetes::Stream;
-use places::{Patience, Places, Seated};
+use places::{ListenerPlaces, Patience, Seated};
 use rear_proto::pod::{PodAction, PodAnswer, Upgrade};
 use tokio::{
     io::copy_bidirectional,
@@ -116,7 +116,7 @@ impl Kubelet {
     }
 
     async fn accept(&self, context: Arc<Context>) {
-        let places = Places::new(CONNECTIONS, PATIENCE);
+        let places = ListenerPlaces::new(CONNECTIONS, PATIENCE);
         loop {
             let (stream, from) = match self.listener.accept().await {
                 Ok(accepted) => accepted,

@@ -23,7 +23,7 @@ use kube::{
     runtime::watcher,
 };
 use kubernetes::{Stream, Watched, address_type, slice_labels, unless_missing};
-use places::{Patience, Places, Seated};
+use places::{ListenerPlaces, Patience, Seated};
 use serde_json::json;
 use tokio::{
     io::copy_bidirectional,
@@ -215,7 +215,7 @@ impl Published {
         let number = listener.local_addr()?.port();
         let (context, ready) = (Arc::clone(&self.context), self.ready.entry(key.0.clone()).or_default().subscribe());
         let serving = async move {
-            let places = Places::new(CONNECTIONS, PATIENCE);
+            let places = ListenerPlaces::new(CONNECTIONS, PATIENCE);
             loop {
                 let Ok((client, from)) = listener.accept().await else {
                     tokio::time::sleep(Duration::from_millis(100)).await;

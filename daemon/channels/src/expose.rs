@@ -31,7 +31,7 @@ use std::{
 use daemon_host::host::AgentHandle;
 use kernel::RequestId;
 use orchestrator::{intent::Protocol, services::Backend};
-use places::{Patience, Place, Seated};
+use places::{ListenerPlace, Patience, Seated};
 use rear_proto::local::{LocalPort, Placement};
 use runtime::Stream;
 use tokio::{io, net::TcpListener, sync::watch};
@@ -332,7 +332,7 @@ async fn carry(
     opener: &dyn Opener,
     destinations: watch::Receiver<Destination>,
     mut client: Client<Box<dyn Stream>>,
-    place: &Place,
+    place: &ListenerPlace,
 ) -> io::Result<()> {
     let mut connecting = std::pin::pin!(connect(opener, destinations.clone()));
     let connected = match tokio::time::timeout(DISPLACE_AFTER, &mut connecting).await {

@@ -12,7 +12,7 @@ use std::{
 };
 
 use axum::serve::Listener;
-use places::{Patience, Places, Seated};
+use places::{ListenerPlaces, Patience, Seated};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpStream},
@@ -32,7 +32,7 @@ const UPLOAD: usize = 1 << 20;
 /// A listener that limits its connections.
 pub struct Bounded {
     listener: TcpListener,
-    places: Places,
+    places: ListenerPlaces,
     idle_timeout: Duration,
 }
 
@@ -42,7 +42,7 @@ impl Bounded {
     }
 
     pub(crate) fn with(listener: TcpListener, connections: usize, idle_timeout: Duration) -> Self {
-        Self { listener, places: Places::new(connections, PATIENCE), idle_timeout }
+        Self { listener, places: ListenerPlaces::new(connections, PATIENCE), idle_timeout }
     }
 }
 

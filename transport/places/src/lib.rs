@@ -41,12 +41,12 @@ pub struct Patience {
 
 /// The places of one listener; cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Places(Arc<Shared>);
+pub struct ListenerPlaces(Arc<Shared>);
 
 /// The place of one connection, which is free again when this is dropped.
 #[derive(Debug)]
-pub struct Place {
-    places: Places,
+pub struct ListenerPlace {
+    places: ListenerPlaces,
     number: u64,
     occupant: Arc<Occupant>,
 }
@@ -72,14 +72,14 @@ struct Occupant {
     displaced: CancellationToken,
 }
 
-impl Places {
+impl ListenerPlaces {
     /// Creates `most` places.
     pub fn new(most: usize, patience: Patience) -> Self {
         Self(Arc::new(Shared { most, patience, taken: Mutex::default(), freed: Notify::new() }))
     }
 
     /// Takes a free place, or that of another connection. With `None`, the caller closes the new connection.
-    pub fn try_enter(&self, from: IpAddr) -> Option<Place> {
+    pub fn try_enter(&self, from: IpAddr) -> Option<ListenerPlace> {
         let (origin, mut taken) = (Origin::of(from), self.0.taken.lock());
         if taken.occupants.len() >= self.0.most && !taken.displace_for(origin, 0) {
             return None;
@@ -89,12 +89,12 @@ impl Places {
         taken.last_number += 1;
         let number = taken.last_number;
         taken.occupants.insert(number, Arc::clone(&occupant));
-        Some(Place { places: self.clone(), number, occupant })
+        Some(ListenerPlace { places: self.clone(), number, occupant })
     }
 
     /// Takes a place in the same way, but lets a program on this machine wait for one. Other clients can't wait: the listener accepts
     /// nobody meanwhile.
-    pub async fn enter(&self, from: IpAddr) -> Option<Place> {
+    pub async fn enter(&self, from: IpAddr) -> Option<ListenerPlace> {
         let is_local = from.to_canonical() == Ipv4Addr::LOCALHOST || from == Ipv6Addr::LOCALHOST;
         loop {
             let place = self.try_enter(from);
@@ -124,7 +124,7 @@ impl Taken {
     }
 }
 
-impl Place {
+impl ListenerPlace {
     /// Completes when a newcomer has taken this place. The connection must end then.
     pub fn displaced(&self) -> WaitForCancellationFutureOwned {
         self.occupant.displaced.clone().cancelled_owned()
@@ -146,7 +146,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ListenerPlace {
     fn drop(&mut self) {
         self.places.0.taken.lock().occupants.remove(&self.number);
         self.places.0.freed.notify_one();

@@ -10,19 +10,19 @@ use std::{
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 
-use crate::Place;
+use crate::ListenerPlace;
 
 /// A connection that reports its use to its place, and fails once it is displaced. That wakes only the task that polled it last.
 #[derive(Debug)]
 pub struct Seated<S> {
     stream: S,
-    place: Arc<Place>,
+    place: Arc<ListenerPlace>,
     displaced: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
 impl<S: Unpin> Seated<S> {
     /// Joins a connection and its place.
-    pub fn new(stream: S, place: impl Into<Arc<Place>>) -> Self {
+    pub fn new(stream: S, place: impl Into<Arc<ListenerPlace>>) -> Self {
         let place = place.into();
         Self { stream, displaced: Box::pin(place.displaced()), place }
     }

@@ -14,17 +14,17 @@ fn at(host: u8) -> IpAddr {
     [192, 0, 2, host].into()
 }
 
-fn fill(places: &Places, from: IpAddr) -> Vec<Place> {
+fn fill(places: &ListenerPlaces, from: IpAddr) -> Vec<ListenerPlace> {
     std::iter::from_fn(|| places.try_enter(from)).collect()
 }
 
-fn displaced(places: &[Place]) -> Vec<bool> {
+fn displaced(places: &[ListenerPlace]) -> Vec<bool> {
     places.iter().map(|place| place.occupant.displaced.is_cancelled()).collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_address_has_all_places_until_another_needs_its_share() {
-    let places = Places::new(4, PATIENCE);
+    let places = ListenerPlaces::new(4, PATIENCE);
     let first = fill(&places, at(1));
     let second = fill(&places, at(2));
     assert_eq!((displaced(&first), displaced(&second)), (vec![true, true, false, false], vec![false; 2]));
@@ -35,7 +35,7 @@ async fn an_address_has_all_places_until_another_needs_its_share() {
 
 #[tokio::test(start_paused = true)]
 async fn a_busy_address_does_not_displace_the_slow_connection_of_another() {
-    let places = Places::new(3, PATIENCE);
+    let places = ListenerPlaces::new(3, PATIENCE);
     let _slow = places.try_enter(at(1)).unwrap();
     advance(PATIENCE.first).await;
     assert_eq!(fill(&places, at(2)).len(), 2);
@@ -43,8 +43,8 @@ async fn a_busy_address_does_not_displace_the_slow_connection_of_another() {
 
 #[tokio::test(start_paused = true)]
 async fn a_local_program_waits_until_a_connection_is_idle() {
-    let (places, local, start) = (Places::new(2, PATIENCE), Ipv4Addr::LOCALHOST.into(), clock::now());
-    let seat = |place: Option<Place>| {
+    let (places, local, start) = (ListenerPlaces::new(2, PATIENCE), Ipv4Addr::LOCALHOST.into(), clock::now());
+    let seat = |place: Option<ListenerPlace>| {
         let (client, stream) = duplex(8);
         (client, Seated::new(stream, place.unwrap()))
     };
@@ -64,7 +64,7 @@ async fn a_local_program_waits_until_a_connection_is_idle() {
 
 #[tokio::test(start_paused = true)]
 async fn a_waiting_connection_displaces_one_of_an_address_above_its_share() {
-    let places = Places::new(100, PATIENCE);
+    let places = ListenerPlaces::new(100, PATIENCE);
     let many: Vec<_> = (0..4).filter_map(|_| places.try_enter(at(1))).collect();
     many[3].make_room(3);
     assert_eq!(displaced(&many), [false; 4]);

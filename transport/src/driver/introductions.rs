@@ -28,7 +28,8 @@ use tokio_util::time::DelayQueue;
 use super::{Connection, Driver};
 use crate::{
     circuits::{self, Members, Membership},
-    id, listen, quic,
+    id, listen,
+    network::is_quic,
 };
 
 /// The head start of a peer's own addresses.
@@ -233,7 +234,7 @@ impl Driver {
         let is_distant = |link: &Connection| link.has_relay && listen::reach(&link.address) == Reach::World;
         self.shared.config.hole_punching.is_some()
             && links().any(is_distant)
-            && !links().any(|link| quic::is_quic(&link.address))
+            && !links().any(|link| is_quic(&link.address))
     }
 
     fn dial_quic(&mut self, supernode: NodeId) {
@@ -243,7 +244,7 @@ impl Driver {
             (false, if lacks_quic { state.quic_dials.saturating_add(1) } else { 0 });
         if lacks_quic {
             let mut addresses = self.book.of(&supernode);
-            addresses.retain(|address| quic::is_quic(address) && listen::reach(address) == Reach::World);
+            addresses.retain(|address| is_quic(address) && listen::reach(address) == Reach::World);
             // Not among `dials`: where UDP is blocked, it would hold up a redial until its timeout.
             let options = DialOpts::peer_id(id::peer(&supernode)).addresses(addresses).condition(PeerCondition::Always);
             let _ = self.swarm.dial(options.allocate_new_port().build());

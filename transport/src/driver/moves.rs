@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     listen,
+    network::is_quic,
     node_instance::{Answer, Message},
-    quic::is_quic,
 };
 
 /// Time between two checks.

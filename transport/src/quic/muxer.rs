@@ -23,7 +23,7 @@ use quinn::{
     Connecting, Connection, ConnectionError, RecvStream, SendStream, VarInt, rustls::pki_types::CertificateDer,
 };
 
-use crate::swarm::MAX_STREAMS;
+use crate::network::MAX_STREAMS;
 
 /// The streams that a peer may open at first, and the factor by which that grows when half of them are open. quinn takes 90 bytes for each
 /// that it allows, and a supernode has thousands of quiet connections.

@@ -13,7 +13,7 @@ use tokio::time::{Sleep, sleep};
 use super::{
     Group,
     frames::{Frame, LEAST_WINDOW},
-    turns::Turn,
+    turns::SendTurn,
 };
 use crate::carrier::ByteStream;
 
@@ -27,7 +27,7 @@ pub(super) const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 pub(super) struct Outbound {
     /// `None` with a peer that knows no credit.
     credit: Option<usize>,
-    turn: Option<Turn>,
+    turn: Option<SendTurn>,
     /// Bytes for the stream below, and how many of them it has taken.
     bytes: Vec<u8>,
     start: usize,
@@ -57,7 +57,7 @@ enum State {
 }
 
 impl Outbound {
-    pub(super) fn with_credit(turn: Option<Turn>) -> Self {
+    pub(super) fn with_credit(turn: Option<SendTurn>) -> Self {
         Self { credit: Some(LEAST_WINDOW), turn, ..Self::default() }
     }
 
@@ -99,7 +99,7 @@ impl Outbound {
     pub(super) fn fail(&mut self, kind: io::ErrorKind) {
         self.failure.get_or_insert(kind);
         (self.bytes, self.start, self.idle) = (Vec::new(), 0, None);
-        self.turn.iter_mut().for_each(Turn::leave);
+        self.turn.iter_mut().for_each(SendTurn::leave);
     }
 
     /// Takes data of the writer; `None` if it has to wait.
@@ -143,7 +143,7 @@ impl Outbound {
             if self.start == self.bytes.len() {
                 // An idle tunnel keeps no buffer.
                 (self.bytes, self.start) = (Vec::new(), 0);
-                self.turn.iter_mut().for_each(Turn::end);
+                self.turn.iter_mut().for_each(SendTurn::end);
                 self.queue_frames();
                 if self.bytes.is_empty() {
                     break;

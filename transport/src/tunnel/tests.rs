@@ -102,7 +102,7 @@ async fn tunnels_without_readers_hold_only_the_budget_of_their_group() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_few_tunnels_of_a_group_wait_at_a_busy_connection() {
-    let (unread, turns) = (Unread::default(), Arc::<Turns>::default());
+    let (unread, turns) = (Unread::default(), Arc::<SendQueues>::default());
     // Nothing empties the pipes, so a tunnel that has begun to send a large piece keeps its turn.
     let send = async |group, bytes| {
         let (near, far) = duplex(1024);

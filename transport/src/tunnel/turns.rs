@@ -24,17 +24,17 @@ const LEAST_BULK: usize = 2048;
 
 /// The queues of one connection's groups.
 #[derive(Debug, Default)]
-pub(crate) struct Turns(Mutex<BTreeMap<Group, Weak<Semaphore>>>);
+pub(crate) struct SendQueues(Mutex<BTreeMap<Group, Weak<Semaphore>>>);
 
 /// The place of one tunnel in the queue of its group.
-pub(super) struct Turn {
-    turns: Arc<Turns>,
+pub(super) struct SendTurn {
+    turns: Arc<SendQueues>,
     pub(super) group: Group,
     queue: Option<PollSemaphore>,
     permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Turns {
+impl SendQueues {
     fn queue(&self, group: Group) -> Arc<Semaphore> {
         let mut queues = self.0.lock();
         queues.get(&group).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -46,8 +46,8 @@ impl Turns {
     }
 }
 
-impl Turn {
-    pub(super) fn new(turns: Arc<Turns>) -> Self {
+impl SendTurn {
+    pub(super) fn new(turns: Arc<SendQueues>) -> Self {
         Self { turns, group: Group::default(), queue: None, permit: None }
     }
 

@@ -12,7 +12,7 @@ use std::{
 
 use kernel::{IntentId, RequestId};
 use orchestrator::intent::Protocol;
-use places::Places;
+use places::ListenerPlaces;
 use runtime::Stream;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
@@ -78,7 +78,7 @@ pub(super) struct OpenPort {
     /// The replicas that get new connections.
     pub(super) destination: watch::Sender<Destination>,
     /// Limits the connections.
-    pub(super) places: Places,
+    pub(super) places: ListenerPlaces,
     /// A client that waits for a place, with its address.
     pub(super) waiting: Option<(Box<dyn Stream>, IpAddr)>,
     /// Cancelled when the port closes for good. Until then, connections to an old replica last as long as that.
@@ -102,7 +102,7 @@ pub(super) struct Destination {
 
 impl OpenPort {
     pub(super) fn new(listener: Box<dyn PortListener>, destination: Destination) -> Self {
-        let places = Places::new(MAX_CONNECTIONS, PATIENCE);
+        let places = ListenerPlaces::new(MAX_CONNECTIONS, PATIENCE);
         Self {
             listener,
             destination: watch::Sender::new(destination),

@@ -17,7 +17,7 @@ use hyper::header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, HeaderValue, RA
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use places::{Patience, Places, Seated};
+use places::{ListenerPlaces, Patience, Seated};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
@@ -91,7 +91,7 @@ fn compression(layer: &Path) -> io::Result<&'static str> {
 
 /// Answers requests for ever.
 pub(super) async fn serve(listener: TcpListener, images: Arc<Images>) {
-    let places = Places::new(MAX_CONNECTIONS, PATIENCE);
+    let places = ListenerPlaces::new(MAX_CONNECTIONS, PATIENCE);
     driver::links::serve(listener, Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)), move |stream| {
         let place = stream.peer_addr().ok().and_then(|from| places.try_enter(from.ip()));
         let images = Arc::clone(&images);
