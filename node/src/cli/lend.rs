@@ -245,7 +245,7 @@ impl LendArgs {
 }
 
 fn option(name: &str, value: Option<&str>) -> String {
-    value.map(|value| format!(" {name} {}", shell_words::quote(value))).unwrap_or_default()
+    value.map(|value| format!(" {name} {}", worker::command::quoted(value))).unwrap_or_default()
 }
 
 async fn stop(global: &Global, LendArgs { node, to, .. }: LendArgs) -> anyhow::Result<()> {
