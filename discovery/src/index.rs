@@ -38,15 +38,15 @@ pub(crate) use shortlist::shortlist;
 /// The key of an offer: the party to reserve with, and the flavour.
 pub(crate) type OfferKey = (NodeId, FlavourId);
 /// The number of an offer; never reused.
-type Slot = u64;
+type OfferNumber = u64;
 
 /// The index.
 #[derive(Debug)]
 pub(crate) struct Index {
     /// This node's domain.
     own_domain: DomainKey,
-    offers: BTreeMap<Slot, Offer>,
-    slots: BTreeMap<OfferKey, Slot>,
+    offers: BTreeMap<OfferNumber, Offer>,
+    slots: BTreeMap<OfferKey, OfferNumber>,
     /// Offers by flavour id, for look-ups by id alone.
     offering: BTreeSet<(FlavourId, NodeId)>,
     own: OfferIndex,
@@ -55,12 +55,12 @@ pub(crate) struct Index {
     alias_index: AliasIndex,
     pools: Pools,
     /// Candidates by expiry.
-    expiring: BTreeSet<(Time, Slot)>,
+    expiring: BTreeSet<(Time, OfferNumber)>,
     /// Candidates of each provider, by expiry.
-    providers: BTreeMap<NodeId, BTreeSet<(Time, Slot)>>,
+    providers: BTreeMap<NodeId, BTreeSet<(Time, OfferNumber)>>,
     /// Total size of each provider's candidates, in bytes.
     sizes: BTreeMap<NodeId, usize>,
-    next: Slot,
+    next: OfferNumber,
 }
 
 kernel::rebase!(Index: offers, expiring, providers);
@@ -247,7 +247,7 @@ impl Index {
     }
 
     /// Updates the expiry of a candidate; returns `false` for own and unknown offers.
-    fn update_expiry(&mut self, key: &OfferKey, slot: Slot, reception: Reception) -> bool {
+    fn update_expiry(&mut self, key: &OfferKey, slot: OfferNumber, reception: Reception) -> bool {
         let Some(Offer { reception: Some(before), .. }) = self.offers.get_mut(&slot) else { return false };
         let old = std::mem::replace(before, reception);
         if old.expires == reception.expires {
@@ -368,7 +368,10 @@ impl Index {
         self.expiring.iter().filter_map(|(at, slot)| Some((*at, self.offers.get(slot)?.key())))
     }
 
-    fn keys<'a>(&'a self, slots: impl Iterator<Item = &'a (Time, Slot)> + 'a) -> impl Iterator<Item = OfferKey> + 'a {
+    fn keys<'a>(
+        &'a self,
+        slots: impl Iterator<Item = &'a (Time, OfferNumber)> + 'a,
+    ) -> impl Iterator<Item = OfferKey> + 'a {
         slots.filter_map(|(_, slot)| self.offers.get(slot).map(Offer::key))
     }
 

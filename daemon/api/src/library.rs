@@ -41,7 +41,7 @@ const FETCH_TIME: std::time::Duration = std::time::Duration::from_secs(20);
 pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Revision>>, Problem> {
     let library = state.library()?.clone();
     let read = move |managers: &Managers, now: Time| {
-        let names = daemon_views::tables::partner_names(managers, now);
+        let names = daemon_views::providers::partner_names(managers, now);
         let items: Vec<_> = managers.library.items().map(|(name, item)| (name.clone(), item.clone())).collect();
         deferred(move || {
             let name = |domain: &DomainKey| names.get(domain).cloned().unwrap_or_else(|| domain.to_string());
@@ -173,7 +173,7 @@ pub(crate) async fn unshare(Extract(state): Extract<State>, Json(body): Json<Sha
 
 pub(crate) async fn subscriptions(Extract(state): Extract<State>) -> Result<Page<Vec<LibrarySubscription>>, Problem> {
     let read = |managers: &Managers, now: Time| {
-        let names = daemon_views::tables::partner_names(managers, now);
+        let names = daemon_views::providers::partner_names(managers, now);
         let rows: Vec<_> = managers.library.subscriptions().map(|(id, it)| shown(&names, now, id, it)).collect();
         daemon_views::page::small(rows)
     };

@@ -10,7 +10,7 @@ use kernel::{ContractId, DomainKey, FlavourId, IntentId, Key, NodeId, ParseIdErr
 use orchestrator::Phase;
 use rear_proto::{Code, Refusal, flavour::Domain};
 
-use daemon_views::tables::partner_names;
+use daemon_views::providers::partner_names;
 
 use super::State;
 

@@ -81,7 +81,7 @@ async fn read_for<T: Send + 'static>(
         managers.federation.interconnect().with_certificate(&fingerprint, now).map(|_| read(managers, now))
     };
     let read = agent.read(read).await.map_err(|error| Failed(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
-    read.ok_or_else(|| Failed(StatusCode::FORBIDDEN, super::served::unknown_certificate(caller)))
+    read.ok_or_else(|| Failed(StatusCode::FORBIDDEN, unknown_certificate(caller)))
 }
 
 /// Returns this domain's own record.
@@ -162,4 +162,13 @@ fn request(caller: &Caller, body: &[u8]) -> Result<HttpRequest, String> {
     id.parse::<FederatorId>().map_err(|error| error.to_string())?;
     let source = caller.stranger.as_ref().map(|stranger| stranger.address);
     Ok(HttpRequest { name, message, address: format!("https://{authority}{base}"), id, certificate, source })
+}
+
+/// Returns the message for a stranger. It is the same for all, so that nobody can probe for the names of partners.
+pub(super) fn unknown_certificate(caller: &Caller) -> String {
+    format!(
+        "this gateway does not know your certificate. If it is a renewed one, send it once with the certificate of its \
+         authority; or else give the operator its fingerprint, {}",
+        DomainKey(caller.fingerprint)
+    )
 }

@@ -73,19 +73,10 @@ async fn turn_away_strangers(ConnectInfo(caller): ConnectInfo<Caller>, request: 
     let mut response = if super::peers::PATHS.contains(&request.uri().path()) {
         next.run(request).await
     } else {
-        Problem::unknown_certificate(unknown_certificate(&caller)).into_response()
+        Problem::unknown_certificate(super::peers::unknown_certificate(&caller)).into_response()
     };
     response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     response
-}
-
-/// Returns the message for a stranger. It is the same for all, so that nobody can probe for the names of partners.
-pub(super) fn unknown_certificate(caller: &Caller) -> String {
-    format!(
-        "this gateway does not know your certificate. If it is a renewed one, send it once with the certificate of its \
-         authority; or else give the operator its fingerprint, {}",
-        DomainKey(caller.fingerprint)
-    )
 }
 
 /// Authenticates every call: returns the partner with the caller's certificate, if the call names the right parties. A

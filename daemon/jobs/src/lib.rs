@@ -48,7 +48,7 @@ pub use self::{
     calls::LiveOutput,
     store::{Entry, Page},
 };
-use self::{calls::Worker, job::Job, slot::Slot, store::Folder};
+use self::{calls::Worker, job::Job, slot::SlotSession, store::Folder};
 
 /// The files of an input that define its tasks, as opposed to their working folder.
 pub const TASK_FILES: [&str; 2] = [worker::values::VALUES_FILE, worker::values::STDIN_FILE];
@@ -136,7 +136,7 @@ impl Jobs {
         };
         let worker = Worker { opener: Arc::clone(&self.0.parts.opener), target, key: brief.key };
         let (plans, stop) = (watch::Sender::new(None), self.0.parts.stop.child_token());
-        let slot = Slot::new(self.job(intent), request, node, worker.clone(), brief, plans.subscribe());
+        let slot = SlotSession::new(self.job(intent), request, node, worker.clone(), brief, plans.subscribe());
         self.0.parts.tasks.spawn(stop.clone().run_until_cancelled_owned(Box::pin(slot.follow())));
         self.0.slots.lock().insert(request, Served { intent, workload, worker, plans, _task: stop.drop_guard() });
     }

@@ -61,7 +61,7 @@ impl<E: Into<io::Error>> From<E> for End {
     }
 }
 
-pub(crate) struct Slot {
+pub(crate) struct SlotSession {
     job: Arc<Job>,
     request: RequestId,
     node: NodeId,
@@ -78,7 +78,7 @@ pub(crate) struct Slot {
     saving: tokio::sync::Mutex<()>,
 }
 
-impl Slot {
+impl SlotSession {
     pub(crate) fn new(
         job: Arc<Job>,
         request: RequestId,

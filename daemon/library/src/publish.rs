@@ -7,7 +7,7 @@ use blob_store::{
     StoreError,
     manifest::{self, FileName},
 };
-use daemon_views::tables::partner_names;
+use daemon_views::providers::partner_names;
 use futures::{Stream, StreamExt as _};
 use kernel::{Digest, Time};
 use library::Command;

@@ -5,7 +5,7 @@ use federation::{Warning, WarningKind};
 use kernel::Time;
 use rear::{Allocation, Excess, Expiry, KeptData};
 
-use crate::{providers::Names, tables::partner_names};
+use crate::providers::{Names, partner_names};
 
 const LIST: &str = "`tombolo allocations --state kept`";
 

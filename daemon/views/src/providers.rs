@@ -39,7 +39,7 @@ impl<'a> Names<'a> {
             let supernodes = self.managers.federation.partners(self.now).flat_map(|partner| {
                 partner.supernodes.into_iter().map(move |(party, _)| (party.node, partner.domain.key))
             });
-            Partners { supernodes: supernodes.collect(), by_key: crate::tables::partner_names(self.managers, self.now) }
+            Partners { supernodes: supernodes.collect(), by_key: partner_names(self.managers, self.now) }
         })
     }
 
@@ -72,4 +72,11 @@ impl Providers {
         intent.workloads.iter_mut().for_each(|replica| replica.provider = self.names.get(&replica.name).cloned());
         intent
     }
+}
+
+/// Returns the local names of all partners, also of those that use HTTP.
+pub fn partner_names(managers: &Managers, now: Time) -> BTreeMap<DomainKey, String> {
+    let by_http = managers.federation.interconnect().links().filter(|(_, link)| link.web().is_some());
+    let by_http = by_http.map(|(domain, link)| (*domain, link.name().to_owned()));
+    by_http.chain(managers.federation.partners(now).map(|partner| (partner.domain.key, partner.name))).collect()
 }

@@ -28,7 +28,7 @@ pub fn providers(managers: &Managers, now: Time) -> Vec<Provider> {
 pub fn others(managers: &Managers, now: Time) -> Vec<Provider> {
     let Managers { federation, discovery, .. } = managers;
     let named = |name| Provider { name, ..Provider::default() };
-    let partners = crate::tables::partner_names(managers, now).into_iter();
+    let partners = crate::providers::partner_names(managers, now).into_iter();
     let mut all: BTreeMap<_, _> = partners.map(|(key, name)| (Seller::Domain(key), named(name))).collect();
     all.extend(federation.partners(now).map(|it| (Seller::Domain(it.domain.key), partner(managers, it))));
     for member in federation.members().filter(|member| !member.revoked && member.role != Role::Catalogue) {

@@ -13,7 +13,7 @@ use rear_proto::{
     operator::{Nodes, ZoneId},
 };
 
-use super::Slot;
+use super::OfferNumber;
 
 /// The zone of offers that the configuration exposes; no operator can create a zone with so short a name.
 const ZONE: &[u8] = b"default";
@@ -36,8 +36,8 @@ pub(super) struct AliasIndex {
     /// Whether foreign offers get outward ids too.
     resale: bool,
     zones: Vec<(ZoneId, Nodes)>,
-    inward: BTreeSet<(FlavourId, Slot)>,
-    outward: BTreeSet<(FlavourId, Slot)>,
+    inward: BTreeSet<(FlavourId, OfferNumber)>,
+    outward: BTreeSet<(FlavourId, OfferNumber)>,
 }
 
 impl AliasIndex {
@@ -61,7 +61,7 @@ impl AliasIndex {
         true
     }
 
-    pub(super) fn add(&mut self, slot: Slot, flavour: &Flavour, foreign: bool) -> Aliases {
+    pub(super) fn add(&mut self, slot: OfferNumber, flavour: &Flavour, foreign: bool) -> Aliases {
         let Some(secret) = &self.secret else { return Aliases::default() };
         let inward = foreign.then(|| secret.rename("in", &[flavour.domain.key.as_bytes(), flavour.id.as_bytes()]));
         // Owners choose their ids, so the alias includes the owner: otherwise two nodes of the domain with the same id
@@ -78,7 +78,7 @@ impl AliasIndex {
         Aliases { inward, outward, zoned }
     }
 
-    pub(super) fn remove(&mut self, slot: Slot, aliases: &Aliases) {
+    pub(super) fn remove(&mut self, slot: OfferNumber, aliases: &Aliases) {
         if let Some(id) = aliases.inward {
             self.inward.remove(&(id, slot));
         }
@@ -87,15 +87,15 @@ impl AliasIndex {
         }
     }
 
-    pub(super) fn inward(&self, id: FlavourId) -> impl Iterator<Item = Slot> {
+    pub(super) fn inward(&self, id: FlavourId) -> impl Iterator<Item = OfferNumber> {
         slots(&self.inward, id)
     }
 
-    pub(super) fn outward(&self, id: FlavourId) -> impl Iterator<Item = Slot> {
+    pub(super) fn outward(&self, id: FlavourId) -> impl Iterator<Item = OfferNumber> {
         slots(&self.outward, id)
     }
 }
 
-fn slots(aliases: &BTreeSet<(FlavourId, Slot)>, id: FlavourId) -> impl Iterator<Item = Slot> {
-    aliases.range((id, Slot::MIN)..=(id, Slot::MAX)).map(|(_, slot)| *slot)
+fn slots(aliases: &BTreeSet<(FlavourId, OfferNumber)>, id: FlavourId) -> impl Iterator<Item = OfferNumber> {
+    aliases.range((id, OfferNumber::MIN)..=(id, OfferNumber::MAX)).map(|(_, slot)| *slot)
 }

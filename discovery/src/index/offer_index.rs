@@ -15,19 +15,19 @@ use rear_proto::{
 };
 
 use super::{
-    Slot,
+    OfferNumber,
     scan_budget::{EXACT_LIMIT, SCAN_LIMIT},
 };
 
 /// Offers by the attributes that selectors use most.
 #[derive(Debug, Default)]
 pub(super) struct OfferIndex {
-    all: BTreeSet<Slot>,
+    all: BTreeSet<OfferNumber>,
     /// By each word of each field, in lower case.
-    words: BTreeMap<(Field, String), BTreeSet<Slot>>,
+    words: BTreeMap<(Field, String), BTreeSet<OfferNumber>>,
     /// By the available amount.
-    cpu: BTreeSet<(Quantity, Slot)>,
-    memory: BTreeSet<(Quantity, Slot)>,
+    cpu: BTreeSet<(Quantity, OfferNumber)>,
+    memory: BTreeSet<(Quantity, OfferNumber)>,
 }
 
 /// A set of offers that may match.
@@ -35,9 +35,9 @@ enum AccessPath<'a> {
     /// All of them.
     All,
     /// Offers with one of these words.
-    Words(Vec<&'a BTreeSet<Slot>>),
+    Words(Vec<&'a BTreeSet<OfferNumber>>),
     /// Offers within a range of cpu or memory.
-    Range(&'a BTreeSet<(Quantity, Slot)>, Bound),
+    Range(&'a BTreeSet<(Quantity, OfferNumber)>, Bound),
 }
 
 /// A range of a resource, both ends included.
@@ -48,7 +48,7 @@ struct Bound {
 }
 
 impl OfferIndex {
-    pub(super) fn add(&mut self, slot: Slot, flavour: &Flavour) {
+    pub(super) fn add(&mut self, slot: OfferNumber, flavour: &Flavour) {
         self.all.insert(slot);
         for word in words(flavour) {
             self.words.entry(word).or_default().insert(slot);
@@ -57,7 +57,7 @@ impl OfferIndex {
         self.memory.insert((flavour.available.memory, slot));
     }
 
-    pub(super) fn remove(&mut self, slot: Slot, flavour: &Flavour) {
+    pub(super) fn remove(&mut self, slot: OfferNumber, flavour: &Flavour) {
         self.all.remove(&slot);
         for word in words(flavour) {
             if let Some(slots) = self.words.get_mut(&word) {
@@ -71,7 +71,7 @@ impl OfferIndex {
         self.memory.remove(&(flavour.available.memory, slot));
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = Slot> {
+    pub(super) fn all(&self) -> impl Iterator<Item = OfferNumber> {
         self.all.iter().copied()
     }
 
@@ -81,9 +81,9 @@ impl OfferIndex {
 
     /// Returns every offer that may match, once, and as few others as the most selective filter allows; and how many these
     /// are at most.
-    pub(super) fn narrowed<'a>(&'a self, selector: &Selector) -> (usize, Box<dyn Iterator<Item = Slot> + 'a>) {
+    pub(super) fn narrowed<'a>(&'a self, selector: &Selector) -> (usize, Box<dyn Iterator<Item = OfferNumber> + 'a>) {
         let (path, width) = self.best_access_path(selector);
-        let slots: Box<dyn Iterator<Item = Slot> + 'a> = match path {
+        let slots: Box<dyn Iterator<Item = OfferNumber> + 'a> = match path {
             AccessPath::All => Box::new(self.all()),
             AccessPath::Range(range, bound) => Box::new(bound.of(range).map(|(_, slot)| *slot)),
             AccessPath::Words(sets) => match sets.as_slice() {
@@ -140,7 +140,7 @@ impl OfferIndex {
 }
 
 /// Merges sorted sets lazily, without duplicates.
-fn merged<'a>(sets: &[&'a BTreeSet<Slot>]) -> impl Iterator<Item = Slot> + use<'a> {
+fn merged<'a>(sets: &[&'a BTreeSet<OfferNumber>]) -> impl Iterator<Item = OfferNumber> + use<'a> {
     let mut walks: Vec<_> = sets.iter().map(|set| set.iter().copied().peekable()).collect();
     iter::from_fn(move || {
         let next = walks.iter_mut().filter_map(|walk| walk.peek().copied()).min()?;
@@ -170,21 +170,21 @@ impl Bound {
         (!low.is_zero() || high.is_some()).then_some(Self { low, high })
     }
 
-    fn of(self, set: &BTreeSet<(Quantity, Slot)>) -> Ranged<'_> {
+    fn of(self, set: &BTreeSet<(Quantity, OfferNumber)>) -> Ranged<'_> {
         match self.high {
             // An inverted range is empty; `BTreeSet::range` would panic.
             Some(high) if high < self.low => Ranged(None),
-            Some(high) => Ranged(Some(set.range((self.low, Slot::MIN)..=(high, Slot::MAX)))),
-            None => Ranged(Some(set.range((self.low, Slot::MIN)..))),
+            Some(high) => Ranged(Some(set.range((self.low, OfferNumber::MIN)..=(high, OfferNumber::MAX)))),
+            None => Ranged(Some(set.range((self.low, OfferNumber::MIN)..))),
         }
     }
 }
 
 /// An iterator over a range, which may be empty.
-struct Ranged<'a>(Option<btree_set::Range<'a, (Quantity, Slot)>>);
+struct Ranged<'a>(Option<btree_set::Range<'a, (Quantity, OfferNumber)>>);
 
 impl<'a> Iterator for Ranged<'a> {
-    type Item = &'a (Quantity, Slot);
+    type Item = &'a (Quantity, OfferNumber);
     fn next(&mut self) -> Option<Self::Item> {
         self.0.as_mut()?.next()
     }

@@ -3,12 +3,11 @@
 //!
 //! Requests are not stored on disk. Each is known by the fingerprint of its certificate, which a stranger can't choose.
 
-use kernel::{DomainKey, NodeId, Time};
-use rear_proto::{Code, Refusal, flavour::Domain, limits::MAX_TEXT};
+use kernel::{DomainKey, Time};
+use rear_proto::{Code, Refusal, limits::MAX_TEXT};
 
 use super::{
     Manager,
-    partner_requests::PartnerRequestView,
     request_places::{self, MAX_REQUESTS, Occupant},
 };
 use crate::{
@@ -19,25 +18,12 @@ use crate::{
 /// A request that waits for the operator, or that the operator has rejected.
 #[derive(Debug)]
 pub(super) struct WaitingPlatform {
-    request: HttpRequest,
-    since: Time,
+    pub(super) request: HttpRequest,
+    pub(super) since: Time,
     pub(super) is_rejected: bool,
 }
 
 kernel::rebase!(WaitingPlatform: since);
-
-impl WaitingPlatform {
-    pub(super) fn view(&self) -> PartnerRequestView {
-        let HttpRequest { name, message, address, id, certificate, source: _ } = &self.request;
-        PartnerRequestView {
-            domain: Domain { key: DomainKey(certificate.fingerprint), name: name.clone() },
-            message: format!("uses HTTP at {address}, with the id {id}. {message}").trim_end().to_owned(),
-            from: NodeId(certificate.fingerprint),
-            since: self.since,
-            is_rejected: self.is_rejected,
-        }
-    }
-}
 
 impl Manager {
     /// Returns whether others may ask to become partners.

@@ -32,7 +32,7 @@ use crate::{
     authorise::not_a_member,
     commands::CommandResult,
     domain_trust::DomainTrust,
-    interconnect::{PartnerContact, PartnerLink},
+    interconnect::{HttpRequest, PartnerContact, PartnerLink},
     messages::{CommandResponse, Context},
     timers::Timer,
     tokens::NO_SECRET,
@@ -85,6 +85,19 @@ pub struct PartnerRequestView {
     pub is_rejected: bool,
 }
 
+impl PartnerRequestView {
+    fn of_platform(waiting: &WaitingPlatform) -> Self {
+        let HttpRequest { name, message, address, id, certificate, source: _ } = &waiting.request;
+        Self {
+            domain: Domain { key: DomainKey(certificate.fingerprint), name: name.clone() },
+            message: format!("uses HTTP at {address}, with the id {id}. {message}").trim_end().to_owned(),
+            from: NodeId(certificate.fingerprint),
+            since: waiting.since,
+            is_rejected: waiting.is_rejected,
+        }
+    }
+}
+
 impl Manager {
     /// Returns the domains that ask to become partners.
     pub fn applications(&self) -> impl Iterator<Item = PartnerRequestView> {
@@ -95,7 +108,7 @@ impl Manager {
             since: it.since,
             is_rejected: it.is_rejected,
         });
-        domains.chain(self.partner_requests.platforms.values().map(WaitingPlatform::view))
+        domains.chain(self.partner_requests.platforms.values().map(PartnerRequestView::of_platform))
     }
 
     /// Returns why a domain has rejected this one, if it has.

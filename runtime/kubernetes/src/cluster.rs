@@ -77,7 +77,16 @@ pub(super) struct Cluster {
     pub(super) overhead: Resources,
     /// The capacity of contracts that Liqo's pods use.
     pub(super) liqo: watch::Sender<super::liqo::Usage>,
-    pub(super) holding: tokio::sync::Mutex<super::placeholders::Holding>,
+    pub(super) holding: tokio::sync::Mutex<Holding>,
+}
+
+/// The facts that stay between two changes of placeholders. Its lock keeps the changes apart.
+#[derive(Default)]
+pub(super) struct Holding {
+    /// Whether the cluster is known to have no placeholders.
+    pub(super) is_empty: bool,
+    /// The uids of the placeholders for which the log has a warning.
+    pub(super) without_room: BTreeSet<String>,
 }
 
 impl Cluster {

@@ -50,15 +50,6 @@ pub struct Placeholder {
     pub place: Place,
 }
 
-/// The facts that stay between two changes of placeholders. Its lock keeps the changes apart.
-#[derive(Default)]
-pub(super) struct Holding {
-    /// Whether the cluster is known to have no placeholders.
-    is_empty: bool,
-    /// The uids of the placeholders for which the log has a warning.
-    without_room: BTreeSet<String>,
-}
-
 impl Cluster {
     /// Creates and removes placeholders, so that these contracts have theirs. Contracts that are `starting` keep theirs. `waiting`
     /// has the pods of Liqo that wait for the room of each contract.

@@ -31,7 +31,7 @@ use self::loader::Loader;
 pub use self::process::CompilerProcess;
 use self::process::Failure;
 pub(crate) use self::ready::Limits;
-use self::ready::{Claim, Compiled, Ready, Slot};
+use self::ready::{Claim, Compilation, Compiled, Ready};
 use self::store::{Code, Outcome, Store};
 use crate::cache::{Cache, CacheError};
 use crate::customers::Part;
@@ -159,7 +159,7 @@ impl Compiler {
     }
 
     /// Works until the slot has its program; returns the error in case that it has none.
-    async fn fill(self: &Arc<Self>, slot: &Arc<Slot>, request: &Request<'_>) -> CompileError {
+    async fn fill(self: &Arc<Self>, slot: &Arc<Compilation>, request: &Request<'_>) -> CompileError {
         for _ in 0..MAX_STEPS {
             if slot.compiled.initialized() {
                 break;
@@ -172,7 +172,7 @@ impl Compiler {
     }
 
     /// Carries out the next step in the customer's turn.
-    async fn advance(self: &Arc<Self>, slot: &Arc<Slot>, request: &Request<'_>) -> Result<(), CompileError> {
+    async fn advance(self: &Arc<Self>, slot: &Arc<Compilation>, request: &Request<'_>) -> Result<(), CompileError> {
         let (step, turn, claim) = loop {
             // A workload claims the module only in its turn, so that it never makes other customers wait in its queue.
             slot.until_unclaimed().await;
@@ -198,7 +198,7 @@ impl Compiler {
         }
     }
 
-    fn next_step(&self, slot: &Slot, request: &Request<'_>) -> Result<Step, CompileError> {
+    fn next_step(&self, slot: &Compilation, request: &Request<'_>) -> Result<Step, CompileError> {
         if let Some(outside) = &self.outside {
             match outside.store.find(request.digest) {
                 Some(Outcome::Code(code)) => return request.admit(code.bytes).map(|()| Step::Load(code)),

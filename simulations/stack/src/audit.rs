@@ -54,7 +54,7 @@ fn check_saved_before_sent(
 
 /// Checks the invariants that hold at the end, when all nodes have stopped.
 pub(crate) fn check_ended(machines: &[Arc<Machine>], age: Duration, violations: &mut Vec<Violation>) {
-    let states: Vec<_> = machines.iter().map(|machine| machine.state()).collect();
+    let states: Vec<_> = machines.iter().map(|machine| machine.state.lock()).collect();
     let mut managers: Vec<&Managers> = Vec::new();
     for (machine, state) in machines.iter().zip(&states) {
         match &state.final_agent {

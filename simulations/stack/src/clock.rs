@@ -11,6 +11,9 @@ use std::{
 use daemon::clock::ClockSource;
 use tokio::time::Instant;
 
+/// The wall-clock time at which simulations begin, in milliseconds since 1970.
+pub(crate) const START_MS: u64 = 1_700_000_000_000;
+
 /// The clocks of a machine since its last start.
 pub(crate) struct VirtualClock {
     /// The time of the start, in milliseconds since 1970.

@@ -20,7 +20,7 @@ use daemon::{
     services::WorkloadNetwork,
 };
 use kernel::Time;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rear_proto::{Row, Signer};
 use sha2::{Digest as _, Sha256};
 use simulations::{plan::NodeNo, scenario::Misbehaviour};
@@ -28,9 +28,9 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    clock::VirtualClock,
+    clock::{START_MS, VirtualClock},
     disk::Disk,
-    misbehaviour::{self, Witness},
+    misbehaviour::{self, Observed, Witness},
     network::{Loopback, Network},
     trace::Trace,
     users::{Partnership, PlannedIntent},
@@ -39,9 +39,6 @@ use crate::{
 
 /// Capacity of the queue for events of the workload driver.
 const DRIVER_QUEUE: usize = 1024;
-
-/// The wall-clock time at which simulations begin, in milliseconds since 1970.
-pub(crate) const START_MS: u64 = 1_700_000_000_000;
 
 /// A simulated machine with its node.
 pub(crate) struct Machine {
@@ -88,14 +85,20 @@ pub(crate) struct State {
 }
 
 impl Machine {
-    /// Locks the changing part.
-    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock()
+    pub(crate) fn observed(&self) -> Observed<'_> {
+        Observed {
+            number: self.number,
+            name: &self.name,
+            role: self.identity.role,
+            is_honest: self.misbehaviour.is_empty(),
+            config: &self.config,
+            disk: &self.disk,
+        }
     }
 
     /// Shuts the node down.
     pub(crate) fn end(&self) {
-        self.state().stop.cancel();
+        self.state.lock().stop.cancel();
     }
 
     /// Runs the node from a start to a clean shutdown. A crash drops this future.
@@ -104,7 +107,7 @@ impl Machine {
     /// If the node can't start, or ends by itself.
     pub(crate) async fn run_node(self: Arc<Self>) -> turmoil::Result {
         let (run_number, stop) = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.starts += 1;
             state.stop = CancellationToken::new();
             (state.starts, state.stop.clone())
@@ -142,7 +145,8 @@ impl Machine {
             library: None,
             modules: Arc::new(StoreAccess(Arc::clone(&self.components))),
             bundles: Arc::new(Bundles::new(std::path::PathBuf::new())),
-            accounts: std::path::PathBuf::new(),
+            folder: std::path::PathBuf::new(),
+            old_files: Default::default(),
             results: std::path::PathBuf::new(),
             network: WorkloadNetwork::default(),
             port_binder: Arc::new(Loopback),
@@ -171,7 +175,7 @@ impl Machine {
         node.until(stop.cancelled()).await;
         let agent = node.end().await?;
         self.trace.note(format_args!("ended"));
-        self.state().final_agent = Some(agent);
+        self.state.lock().final_agent = Some(agent);
         Ok(())
     }
 }
@@ -200,12 +204,12 @@ impl Observer for InvariantWitness {
     fn after_decision(&mut self, now: Time, batch: &Batch, managers: &Managers) {
         self.machine.trace.note(format_args!("{} decided {batch:?}", now.0));
         if let Some(witness) = &self.machine.witness {
-            witness.see(&self.machine, batch, managers, &mut self.next_sample);
+            witness.see(&self.machine.observed(), batch, managers, &mut self.next_sample);
         }
         if self.machine.misbehaviour.is_empty()
             && let Err(violation) = self.grants.check(managers)
         {
-            self.machine.state().violations.push((now, violation.number, violation.what));
+            self.machine.state.lock().violations.push((now, violation.number, violation.what));
         }
     }
 

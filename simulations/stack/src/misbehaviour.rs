@@ -4,25 +4,22 @@
 //!  host ── all outputs ──► disk ──► Byzantine ──► host ──► executors, libp2p
 //! ```
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use agent::{Batch, Managers, Output};
-use daemon::host::AgentHandle;
+use daemon::{config::Config, host::AgentHandle};
 use kernel::{Rng, Span, Time};
 use parking_lot::{Mutex, MutexGuard};
 use rear_proto::{Request, membership::Role};
 use simulations::{
     misbehaviour::{Byzantine, IntentTime, Watch},
     outcome::Violation,
+    plan::NodeNo,
     scenario::Misbehaviour,
 };
 use tokio::sync::mpsc;
 
-use crate::{
-    input::SimulationInput,
-    machine::{Machine, START_MS},
-    users::IntentOutcome,
-};
+use crate::{clock::START_MS, disk::Disk, input::SimulationInput, users::IntentOutcome};
 
 /// Time between two looks at a node.
 const SAMPLE_INTERVAL: Span = Span::secs(1);
@@ -36,6 +33,16 @@ pub(crate) struct Witness {
     violation: Mutex<Option<Violation>>,
 }
 
+/// What the witness knows about a machine.
+pub(crate) struct Observed<'a> {
+    pub(crate) number: NodeNo,
+    pub(crate) name: &'a str,
+    pub(crate) role: Role,
+    pub(crate) is_honest: bool,
+    pub(crate) config: &'a Config,
+    pub(crate) disk: &'a Disk,
+}
+
 impl Witness {
     pub(crate) fn new(watch: Watch, input: &SimulationInput) -> Self {
         let begin = Time(START_MS) + input.phases.settle;
@@ -43,13 +50,13 @@ impl Witness {
     }
 
     /// Counts the orders in a node's batch, and looks at the node if `next_sample` has come.
-    pub(crate) fn see(&self, machine: &Machine, batch: &Batch, managers: &Managers, next_sample: &mut Time) {
+    pub(crate) fn see(&self, machine: &Observed<'_>, batch: &Batch, managers: &Managers, next_sample: &mut Time) {
         let now = now();
-        for output in batch.outputs.iter().filter(|_| machine.misbehaviour.is_empty()) {
+        for output in batch.outputs.iter().filter(|_| machine.is_honest) {
             if let Output::SendRequest { to, body, .. } = output
                 && matches!(body.request, Request::Reserve(_))
             {
-                self.watch.lock().count_order(&to.node, machine.identity.role == Role::Node);
+                self.watch.lock().count_order(&to.node, machine.role == Role::Node);
             }
         }
         if now >= *next_sample && now < self.during.end {
@@ -60,20 +67,24 @@ impl Witness {
     }
 
     /// Counts the rows of the honest machines; returns the watch, and the first exceeded allowance.
-    pub(crate) fn finish(&self, machines: &[Arc<Machine>]) -> (MutexGuard<'_, Watch>, Option<Violation>) {
-        for machine in machines.iter().filter(|machine| machine.misbehaviour.is_empty()) {
+    pub(crate) fn finish<'a>(
+        &self,
+        machines: impl Iterator<Item = Observed<'a>>,
+    ) -> (MutexGuard<'_, Watch>, Option<Violation>) {
+        for machine in machines.filter(|machine| machine.is_honest) {
             let tables = machine.disk.rows();
             let rows: Vec<_> = tables.all().map(|(_, key, value)| (key, value)).collect();
             let counted = self.watch.lock().count_rows(&rows, &machine.config.agent());
-            self.record(machine, self.during.end, counted);
+            self.record(&machine, self.during.end, counted);
         }
         (self.watch.lock(), self.violation.lock().take())
     }
 
-    fn record(&self, machine: &Machine, at: Time, checked: Result<(), String>) {
+    fn record(&self, machine: &Observed<'_>, at: Time, checked: Result<(), String>) {
         if let Err(detail) = checked {
-            let (what, at_ms, node) = ("allowance".to_owned(), at.since(Time(START_MS)).0, machine.name.clone());
-            self.violation.lock().get_or_insert(Violation { what, at_ms, node, detail });
+            let at_ms = at.since(Time(START_MS)).0;
+            let node = machine.name.to_owned();
+            self.violation.lock().get_or_insert(Violation { what: "allowance".to_owned(), at_ms, node, detail });
         }
     }
 
@@ -133,16 +144,12 @@ pub(crate) fn intent_times(input: &SimulationInput, outcomes: &[IntentOutcome]) 
     let times = spared.filter_map(|arrival| {
         let outcome = outcomes.iter().find(|outcome| outcome.number == arrival.number && outcome.taken)?;
         let ran_after = outcome.ran_at_ms.map(|at| Span(at).minus(input.phases.settle.plus(arrival.at)));
-        Some((arrival.number, IntentTime { at: arrival.at, lives: span(outcome.lives), ran_after }))
+        Some((arrival.number, IntentTime { at: arrival.at, lives: Span::from_std(outcome.lives), ran_after }))
     });
     times.collect()
 }
 
 /// Returns the time of the world.
 fn now() -> Time {
-    Time(START_MS) + span(turmoil::sim_elapsed().unwrap_or_default())
-}
-
-fn span(duration: Duration) -> Span {
-    Span(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
+    Time(START_MS) + Span::from_std(turmoil::sim_elapsed().unwrap_or_default())
 }

@@ -31,10 +31,11 @@ use simulations::{
 
 use crate::{
     audit,
+    clock::START_MS,
     disk::Disk,
     fault_schedule::{FaultSchedule, ScheduledChange},
     input::SimulationInput,
-    machine::{Machine, START_MS},
+    machine::Machine,
     membership,
     misbehaviour::{Witness, intent_times},
     trace::{Text, Trace},
@@ -93,7 +94,7 @@ pub fn run(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Re
     let mut measures = Measures::default();
     if let Some(witness) = world.machines.first().and_then(|machine| machine.witness.as_ref()) {
         let usual = run(&SimulationInput { misbehaving: Misbehaving::default(), ..input.clone() }, seed, None)?;
-        let (watch, exceeded) = witness.finish(&world.machines);
+        let (watch, exceeded) = witness.finish(world.machines.iter().map(|machine| machine.observed()));
         let (mut costs, unrated) = watch.finish();
         let (with, without) = (intent_times(input, &intents), intent_times(input, &usual.intents));
         let late = costs.compare(&with, &without, input.plan.length);
@@ -101,7 +102,7 @@ pub fn run(input: &SimulationInput, seed: u64, text: Option<Text>) -> anyhow::Re
         measures.misbehaviour = Some(costs);
     }
     violations.extend(world.machines.iter().flat_map(|machine| {
-        let state = std::mem::take(&mut machine.state().violations);
+        let state = std::mem::take(&mut machine.state.lock().violations);
         state.into_iter().map(|(at, number, detail)| Violation {
             what: format!("invariant {number}"),
             at_ms: at.since(Time(START_MS)).0,
@@ -249,7 +250,7 @@ impl World {
     fn end(&mut self) -> anyhow::Result<()> {
         self.machines.iter().for_each(|machine| machine.end());
         let until = self.age() + SHUTDOWN_TIMEOUT;
-        while self.machines.iter().any(|machine| machine.state().final_agent.is_none()) && self.age() < until {
+        while self.machines.iter().any(|machine| machine.state.lock().final_agent.is_none()) && self.age() < until {
             self.step()?;
         }
         Ok(())

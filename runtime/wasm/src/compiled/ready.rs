@@ -23,13 +23,13 @@ pub(crate) struct Limits {
 #[derive(Default)]
 pub(super) struct Ready {
     /// Each with its last use.
-    slots: BTreeMap<Digest, (u64, Arc<Slot>)>,
+    slots: BTreeMap<Digest, (u64, Arc<Compilation>)>,
     uses: u64,
 }
 
 /// The place for the program of one module.
 #[derive(Default)]
-pub(super) struct Slot {
+pub(super) struct Compilation {
     pub(super) compiled: SetOnce<Compiled>,
     /// Whether the budget of a small module has been too low.
     pub(super) is_hard: AtomicBool,
@@ -43,10 +43,10 @@ pub(super) struct Compiled {
 }
 
 /// The sole right to compile or load a module, until it is dropped.
-pub(super) struct Claim(pub(super) Arc<Slot>);
+pub(super) struct Claim(pub(super) Arc<Compilation>);
 
 impl Ready {
-    pub(super) fn slot(&mut self, digest: Digest) -> Arc<Slot> {
+    pub(super) fn slot(&mut self, digest: Digest) -> Arc<Compilation> {
         self.uses += 1;
         let (last_use, slot) = self.slots.entry(digest).or_default();
         *last_use = self.uses;
@@ -80,7 +80,7 @@ impl Ready {
     }
 }
 
-impl Slot {
+impl Compilation {
     /// Returns the claim, unless another workload has it.
     pub(super) fn claim(self: &Arc<Self>) -> Option<Claim> {
         self.is_claimed.send_if_modified(|is| !std::mem::replace(is, true)).then(|| Claim(Arc::clone(self)))
