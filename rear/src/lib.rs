@@ -21,7 +21,9 @@
 //!
 //! | subject | files |
 //! |---|---|
-//! | granting and freeing this node's capacity | `capacity.rs` |
+//! | this node's available capacity | `capacity.rs` |
+//! | granting and freeing it | `capacity/allocations.rs` |
+//! | offering it | `capacity/offers.rs` |
 //! | from a selector to a signed contract and a virtual node | `manager/acquire.rs`, `manager/virtual_node.rs` |
 //! | keeping data after a contract ends | `manager/custody.rs` |
 //! | recovering data after an upgrade or a restore | `manager/recovery.rs` |

@@ -1,0 +1,69 @@
+//! The record of a flavour that this node offers.
+
+use rear_proto::{Epoch, RecordError, Table, price::Money, record::decode, wire::codec};
+use serde::{Deserialize, Serialize};
+
+use crate::offer::{Access, Offer};
+
+/// An own flavour.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "StoredFlavour", from = "StoredFlavour")]
+pub(crate) struct OwnFlavour {
+    pub(crate) offer: Offer,
+    /// Offered by the operator, not by the configuration.
+    pub(crate) by_hand: bool,
+    /// Withdrawn by the operator until it is offered again, even if the configuration offers it.
+    pub(crate) withdrawn: bool,
+    /// Epoch of the last change since the start; not stored.
+    pub(crate) epoch: Epoch,
+}
+
+/// The stored form of an own flavour.
+#[derive(Serialize, Deserialize)]
+struct StoredFlavour {
+    offer: Offer,
+    by_hand: bool,
+    withdrawn: bool,
+    /// Added in version 2.
+    access: Option<Access>,
+    /// Added in version 3.
+    gpu_price: Option<Money>,
+}
+
+impl From<OwnFlavour> for StoredFlavour {
+    fn from(own: OwnFlavour) -> Self {
+        let OwnFlavour { mut offer, by_hand, withdrawn, epoch: _ } = own;
+        let access = offer.access.take();
+        let gpu_price = offer.gpu_price.take();
+        Self { offer, by_hand, withdrawn, access, gpu_price }
+    }
+}
+
+impl From<StoredFlavour> for OwnFlavour {
+    fn from(stored: StoredFlavour) -> Self {
+        let StoredFlavour { offer, by_hand, withdrawn, access, gpu_price } = stored;
+        Self { offer: Offer { access, gpu_price, ..offer }, by_hand, withdrawn, epoch: Epoch::default() }
+    }
+}
+
+impl rear_proto::Record for OwnFlavour {
+    const VERSION: u16 = 3;
+
+    fn migrate(version: u16, bytes: &[u8]) -> Result<Self, String> {
+        let lacking = match version {
+            1 => codec::encode(&(None::<Access>, None::<Money>)),
+            2 => codec::encode(&None::<Money>),
+            _ => return Err(format!("unknown version {version}")),
+        };
+        codec::decode(&[bytes, &lacking].concat()).map_err(|error| error.to_string())
+    }
+}
+
+/// Returns the configured offers among the rows of table `flavours`.
+///
+/// # Errors
+/// When a row can't be read.
+pub fn configured_offers<'a>(rows: impl IntoIterator<Item = &'a [u8]>) -> Result<Vec<Offer>, RecordError> {
+    let own = rows.into_iter().map(|row| decode::<OwnFlavour>(Table::Flavours, row));
+    own.filter_map(|own| own.map(|own| (!own.by_hand).then_some(own.offer)).transpose()).collect()
+}
