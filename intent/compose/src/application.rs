@@ -1,6 +1,6 @@
 //! The merged project: chooses the services that run, and joins their workloads to an intent.
 
-use intent::{Component, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Priority};
+use intent::{Component, Image, Intent, InvalidIntent, MAX_WORKLOADS};
 use kernel::Digest;
 
 use crate::{
@@ -55,24 +55,7 @@ pub(crate) fn read(
     }
     aliases::apply(&groups, &services, &mut workloads);
     let first = workloads.first().map(|component: &Component| component.workload.name.clone());
-    let mut intent = Intent {
-        name: name.or(first)?,
-        workloads,
-        place: Default::default(),
-        ceiling: None,
-        gpu_ceiling: None,
-        term: DEFAULT_TERM,
-        wait: None,
-        priority: Priority::default(),
-        away: None,
-        services: Vec::new(),
-        namespace: None,
-        capacity: None,
-        within: None,
-        schedules: Vec::new(),
-        run: None,
-        uses: Vec::new(),
-    };
+    let mut intent = Intent::new(name.or(first)?, workloads);
     settings::apply(top, services.iter().map(|service| &service.field), &mut intent);
     gpus::restrict(top, services.iter().map(|service| service.gpus), &mut intent.place);
     // Only a complete intent can be checked.

@@ -45,9 +45,7 @@ mod workloads;
 use std::{fmt, rc::Rc};
 
 use intent::yaml::Value;
-use intent::{
-    Component, DEFAULT_NAMESPACE, DEFAULT_TERM, Image, Intent, InvalidIntent, MAX_WORKLOADS, Schedule, Workload,
-};
+use intent::{Component, DEFAULT_NAMESPACE, Image, Intent, InvalidIntent, MAX_WORKLOADS, Schedule, Workload};
 use kernel::{Digest, Resources};
 
 use crate::{
@@ -226,22 +224,16 @@ fn convert_objects(
     values.report_missing();
     let (service_owners, services): (Vec<_>, Vec<_>) = services.into_iter().unzip();
     let intent = Intent {
-        name: name.to_owned(),
-        workloads,
         place: conditions.place,
         ceiling: conditions.ceiling,
         gpu_ceiling: conditions.gpu_ceiling,
-        term: DEFAULT_TERM,
-        wait: None,
         priority: conditions.priority.unwrap_or_default(),
         away: conditions.away,
         services,
         namespace: (namespace != DEFAULT_NAMESPACE).then_some(namespace),
-        capacity: None,
-        within: None,
         schedules,
-        run: None,
         uses: conditions.uses,
+        ..Intent::new(name, workloads)
     };
     // Only a complete intent can be checked.
     if !report.has_errors()

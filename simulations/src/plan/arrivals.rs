@@ -230,22 +230,11 @@ impl Arrival {
         let ceiling = |micros| Rate { amount: Money(micros), currency: Currency::EUR, period: Period::Hour };
         let replicas = u16::try_from(self.replicas).unwrap_or(u16::MAX);
         let mut intent = Intent {
-            name: name.to_owned(),
-            workloads: vec![Component::new(workload, replicas)],
             place: Constraints { domains, not_domains, ..Constraints::default() },
             ceiling: self.ceiling.map(ceiling),
-            gpu_ceiling: None,
             term: self.term,
-            wait: None,
-            priority: Default::default(),
             away: Some(self.away),
-            services: Vec::new(),
-            namespace: None,
-            capacity: None,
-            within: None,
-            schedules: Vec::new(),
-            run: None,
-            uses: Vec::new(),
+            ..Intent::new(name, vec![Component::new(workload, replicas)])
         };
         match self.program {
             Program::Schedule => intent.schedules = vec![each_minute(name, std::mem::take(&mut intent.workloads))],

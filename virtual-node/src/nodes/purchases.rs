@@ -8,7 +8,7 @@ use std::{
 use k8s_openapi::api::core::v1::{Pod, Toleration};
 use kernel::{IntentId, Quantity, Resources, Span, Time};
 use kube::{Resource as _, ResourceExt as _};
-use orchestrator::intent::{Constraints, DEFAULT_TERM, Intent};
+use orchestrator::intent::{Constraints, Intent};
 use rear_proto::price::Rate;
 
 use super::{
@@ -250,24 +250,7 @@ fn intent(id: &IntentId, purchase: Purchase, limits: &Limits) -> Intent {
 
 /// Returns an intent that buys these resources for a node, at any place and price.
 pub fn capacity_intent(id: &IntentId, resources: Resources) -> Intent {
-    Intent {
-        name: name_of(id),
-        workloads: Vec::new(),
-        place: Constraints::default(),
-        ceiling: None,
-        gpu_ceiling: None,
-        term: DEFAULT_TERM,
-        wait: None,
-        priority: Default::default(),
-        away: None,
-        services: Vec::new(),
-        namespace: None,
-        capacity: Some(resources),
-        within: None,
-        schedules: Vec::new(),
-        run: None,
-        uses: Vec::new(),
-    }
+    Intent { capacity: Some(resources), ..Intent::new(name_of(id), Vec::new()) }
 }
 
 /// Returns whether a pod needs a virtual node: it tolerates one, and the cluster has no capacity for it, or no node of its kind.

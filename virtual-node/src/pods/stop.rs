@@ -4,7 +4,7 @@
 //! workload. The intent needs more than any contract has, so a provider that no longer runs the pod doesn't start it.
 
 use kernel::{IntentId, Quantity, Resources, Span};
-use orchestrator::intent::{Component, Constraints, DEFAULT_TERM, Image, Intent, Workload};
+use orchestrator::intent::{Component, Image, Intent, Workload};
 use rear_proto::{
     Refusal,
     pod::{Container, Pod},
@@ -34,24 +34,7 @@ fn intent(id: PodId, claim: IntentId) -> Intent {
     let container = Container { name: "none".to_owned(), image: "none".to_owned(), ..Container::default() };
     let resources = Resources { cpu: Quantity::MAX, memory: Quantity::MAX, ..Resources::default() };
     let workload = Workload::new(id.workload(), Image::Pod(Box::new(Pod::single(container))), resources);
-    Intent {
-        name: "stop".to_owned(),
-        workloads: vec![Component::new(workload, 1)],
-        place: Constraints::default(),
-        ceiling: None,
-        gpu_ceiling: None,
-        term: DEFAULT_TERM,
-        wait: Some(Span::ZERO),
-        priority: Default::default(),
-        away: None,
-        services: Vec::new(),
-        namespace: None,
-        capacity: None,
-        within: Some(claim),
-        schedules: Vec::new(),
-        run: None,
-        uses: Vec::new(),
-    }
+    Intent { wait: Some(Span::ZERO), within: Some(claim), ..Intent::new("stop", vec![Component::new(workload, 1)]) }
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@ use clap::Args;
 use daemon::api::schema::{self, Created, SubmitBody};
 use kernel::{Digest, Quantity, Resources, Span};
 use orchestrator::intent::{
-    Component, DEFAULT_SLOTS, DEFAULT_TERM, Image, Intent, MAX_SLOTS, Out, Port, Priority, TASK_CPU, TASK_MEMORY,
-    Tasks, WORKER_STORAGE, Worker, Workload,
+    Component, DEFAULT_SLOTS, Image, Intent, MAX_SLOTS, Out, Port, Priority, TASK_CPU, TASK_MEMORY, Tasks,
+    WORKER_STORAGE, Worker, Workload,
 };
 use rear_proto::{Rate, Selector, library::Reference, tasks::MAX_TASKS};
 
@@ -278,22 +278,12 @@ impl RunArgs {
             self.at_once
         };
         Ok(Intent {
-            name: name.to_owned(),
-            workloads: vec![Component { tasks: Some(tasks), ..Component::new(workload, slots) }],
             place: self.place.clone().map(constraints).transpose()?.unwrap_or_default(),
             ceiling: self.max_price,
-            gpu_ceiling: None,
-            term: DEFAULT_TERM,
             wait: self.wait,
             priority: self.priority,
             away: self.away,
-            services: Vec::new(),
-            namespace: None,
-            capacity: None,
-            within: None,
-            schedules: Vec::new(),
-            run: None,
-            uses: Vec::new(),
+            ..Intent::new(name, vec![Component { tasks: Some(tasks), ..Component::new(workload, slots) }])
         })
     }
 }
