@@ -297,7 +297,7 @@ const ALLOWED_IN: &[(&str, &[&str])] = &[
 
 /// The signature scheme of simulations, and the files that may use it: none of a daemon or a decider.
 const NAME_CHEAP: &[&str] =
-    &["rear-proto/src/signed.rs", "rear-proto/src/signed/", "rear-proto/src/renamed.rs", "simulations/"];
+    &["rear-proto/src/signed.rs", "rear-proto/src/signed/", "rear-proto/src/renamed.rs", "simulations/src/"];
 
 /// Words that pure crates must not use in code, except in tests.
 const FORBIDDEN_WORDS: &[&str] = &[

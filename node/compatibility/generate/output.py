@@ -8,7 +8,7 @@ from .check import Check
 ADVICE = """\
 //!
 //! A compile error here means that your change breaks programs written for that release. Undo the break, and don't edit
-//! this file or generate it again. compatibility/README.md explains the promise.
+//! this file or generate it again. node/compatibility/README.md explains the promise.
 """
 
 LINTS = """\
