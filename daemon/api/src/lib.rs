@@ -1,6 +1,19 @@
 //! The local HTTP API, for the commands and any other program on this machine that has the token.
 //!
 //! JSON with camelCase names; a refusal is a problem document (RFC 9457) with the refusal's name in `reason`.
+//!
+//! | subject | files |
+//! |---|---|
+//! | all calls, and their OpenAPI description | `calls.rs`, `operation.rs`, `openapi.rs` |
+//! | tokens, logins and rights | `tokens.rs`, `tokens/sessions.rs`, `caller.rs`, `access.rs` |
+//! | reading and watching the agent's tables | `reader.rs`, `list.rs`, `resolve.rs`, `events.rs`, `watched.rs` |
+//! | submitting intents | `posted_intent.rs`, `documents.rs`, `applications.rs`, `manifests.rs`, `submission.rs` |
+//! | running workloads | `logs.rs`, `inside.rs`, `scale.rs`, `jobs.rs`, `explain.rs` |
+//! | other domains | `partners.rs`, `operators.rs`, `zones.rs`, `loans.rs`, `federations.rs`, `interconnect.rs` |
+//! | the library | `library.rs`, `local_images.rs` |
+//! | other handlers | `routes.rs`, `overview.rs` |
+//! | an hour of measurements | `usage.rs`, `history.rs` |
+//! | the dashboard | `ui.rs` |
 
 mod access;
 mod answer;

@@ -1,4 +1,12 @@
 //! The agent's tables as the JSON of the API, for the API itself, for metrics, for clusters and for other nodes of the domain.
+//!
+//! | subject | files |
+//! |---|---|
+//! | tables as JSON | `tables.rs`, `jobs.rs`, `federations.rs`, `gpus.rs`, `page.rs` |
+//! | events of intents | `events.rs` |
+//! | warnings | `warnings.rs`, `kept.rs` |
+//! | capacity | `capacity.rs`, `survey.rs` |
+//! | names and addresses of other nodes | `providers.rs`, `connections.rs` |
 
 pub mod capacity;
 pub mod connections;

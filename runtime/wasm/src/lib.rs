@@ -5,6 +5,15 @@
 //! from its workload's budget only (`memory`). By default, guests have no access to files, sockets or other
 //! hosts; such calls return an error and don't end the guest. `task` runs one workload, and `service` serves HTTP. `cache` stores
 //! modules by digest, and `compiled` compiles them within the shares of their `customers`.
+//!
+//! | subject | files |
+//! |---|---|
+//! | stored modules | `cache.rs`, `inspect.rs`, `customers.rs` |
+//! | compiling in a separate process with resource limits | `compiled.rs` |
+//! | running a workload | `task.rs`, `guest.rs`, `scratch.rs` |
+//! | its limits | `cpu.rs`, `ticker.rs`, `memory.rs`, `handles.rs` |
+//! | incoming requests | `service.rs`, `pipe.rs` |
+//! | outgoing requests | `outgoing.rs`, `hosts.rs`, `neighbours.rs` |
 #![warn(missing_docs)]
 
 mod cache;

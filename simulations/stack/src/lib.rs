@@ -9,6 +9,13 @@
 //! turmoil simulates the network and the clock. A run depends only on the plan and the seed. QUIC, mDNS, sled, wasmtime
 //! and the local API are not part of the simulation. This is a separate workspace because libp2p reads the time through
 //! two crates that are replaced here (`shims/`); the shipped program is built without the replacements.
+//!
+//! | subject | files |
+//! |---|---|
+//! | a run | `input.rs`, `world.rs`, `membership.rs`, `users.rs` |
+//! | a machine | `machine.rs`, `clock.rs`, `disk.rs`, `network.rs`, `workloads.rs` |
+//! | faults | `fault_schedule.rs`, `misbehaviour.rs` |
+//! | checks | `audit.rs`, `trace.rs` |
 
 mod audit;
 mod clock;

@@ -6,6 +6,16 @@
 //!
 //! All functions block while the disk works, so async callers need a thread for them. There is no clock here: callers
 //! pass the time. One folder belongs to one open [`Store`]; its clones share it.
+//!
+//! | subject | files |
+//! |---|---|
+//! | the store and its folder | `store.rs`, `state.rs`, `folders.rs`, `scan.rs` |
+//! | uploads | `upload.rs`, `prefix.rs` |
+//! | copying blobs in chunks | `copy.rs`, `pieces.rs`, `unfinished.rs` |
+//! | verifying changed files | `check.rs` |
+//! | removing unused blobs | `clean.rs`, `guests.rs` |
+//! | OCI manifests | `manifest.rs` |
+//! | folders of files for workloads | `tree.rs` |
 
 mod check;
 mod clean;
