@@ -163,10 +163,10 @@ fn folder_check(home: &Path, folder: &Path) -> Check {
     let change = if folder == home.join(USUAL_FOLDER) {
         format!("remove {}", setting.display())
     } else {
-        let lines: Vec<_> = folder_setting(folder).lines().map(quoted).collect();
+        let lines = shell_words::join(folder_setting(folder).lines());
         let [parent, file] = [setting.parent().unwrap_or(home), &setting]
             .map(|path| shell_words::quote(&path.to_string_lossy()).into_owned());
-        format!("`mkdir -p {parent}; printf '%s\\n' {} >{file}`", lines.join(" "))
+        format!("`mkdir -p {parent}; printf '%s\\n' {lines} >{file}`")
     };
     let remedy = format!("{change}; then `systemctl --user daemon-reload`, and restart the service");
     Check::warning(ID, found, remedy)
