@@ -23,6 +23,7 @@
 //!
 //! | file | contents |
 //! |---|---|
+//! | `messages.rs`, `config.rs` | the manager's inputs and effects, and its settings |
 //! | `sales.rs`, `own_orders.rs` | orders that this node received, and orders that it placed, with their progress |
 //! | `holds.rs` | reservations that a buyer can still purchase, on both sides |
 //! | `contracts.rs`, `contract_entry.rs` | all contracts, and a single one |

@@ -158,10 +158,13 @@ pub(crate) fn rows_that_delete(id: ContractId, renewals: u32) -> impl Iterator<I
     renewals.chain([Row::drop(Table::Contracts, id.as_bytes())])
 }
 
+/// The key of the row about dropped contracts, in the table `starts`.
+pub(crate) const RETENTION_KEY: &[u8] = b"unused";
+
 /// Returns whether the Contract Manager restores the row with this key in the table `starts`. Earlier programs ignore unknown keys
 /// there, and nowhere else.
 pub fn is_own_start_row(key: &[u8]) -> bool {
-    key == crate::retention::KEY
+    key == RETENTION_KEY
 }
 
 /// A closed key (table `keys`, under the order's name).

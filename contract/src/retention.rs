@@ -12,11 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Config,
     contract_entry::ContractEntry,
-    record::{ContractRecord, rows_that_delete},
+    record::{ContractRecord, RETENTION_KEY, rows_that_delete},
 };
-
-/// The key of the one row, in the table `starts`.
-pub(crate) const KEY: &[u8] = b"unused";
 
 /// Most contracts that one round drops, and the time between two rounds: a round takes milliseconds, and drops more than a node signs
 /// until the next.
@@ -88,7 +85,7 @@ impl Retention {
 
     fn store(&mut self, record: RetentionRecord) -> Row {
         self.record = Some(record);
-        Row::put(Table::Starts, KEY, &record)
+        Row::put(Table::Starts, RETENTION_KEY, &record)
     }
 
     /// Returns the time of the next round, if any contract is left.

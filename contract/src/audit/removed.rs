@@ -7,10 +7,7 @@ use kernel::Time;
 use rear_proto::{Table, record::decode};
 
 use super::{DecodedContract, DecodedLedger};
-use crate::{
-    archive::ArchiveRecord,
-    retention::{self, RetentionRecord},
-};
+use crate::{archive::ArchiveRecord, record::RETENTION_KEY, retention::RetentionRecord};
 
 /// The contracts that have left a ledger, without those of archives whose rows were added to it.
 #[derive(Default)]
@@ -28,7 +25,7 @@ pub(super) enum Absence {
 impl Removed {
     /// Reads a row of the table `starts`.
     pub(super) fn read_row(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
-        if key == retention::KEY {
+        if key == RETENTION_KEY {
             let record: RetentionRecord = decode(Table::Starts, value).map_err(|error| error.to_string())?;
             self.dropped_until = record.dropped_until;
         }

@@ -13,12 +13,16 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{Seq, parts};
+use super::Seq;
 use crate::row::{Row, Table};
 
 /// SHA-256 of a frame's body.
 pub type Hash = [u8; 32];
 
+/// The version in the frame of a part.
+pub(super) const PART_VERSION: u8 = 2;
+/// The offset of `following` in a part.
+pub(super) const FOLLOWING: usize = BODY_MIN - 4;
 /// Length of the file header.
 pub(super) const HEADER: usize = 16;
 /// Length of a frame's prefix, before its body.
@@ -175,9 +179,24 @@ pub(super) fn encode<'a>(
         finish(out, start);
     } else {
         let whole = out.split_off(start);
-        parts::split(out, max, &whole[PREFIX..])?;
+        split(out, max, &whole[PREFIX..])?;
     }
     Some(hash)
+}
+
+/// Appends a body to `out` in frames whose bodies have at most `max` bytes. Returns `None` if there would be more than 2³².
+fn split(out: &mut Vec<u8>, max: usize, body: &[u8]) -> Option<()> {
+    let chunks = body.chunks(max.saturating_sub(BODY_MIN).max(1));
+    let count = u32::try_from(chunks.len()).ok()?;
+    for (chunk, following) in chunks.zip((0..count).rev()) {
+        let start = begin(out);
+        out.push(PART_VERSION);
+        out.extend_from_slice(&body[1..FOLLOWING]);
+        out.extend_from_slice(&following.to_le_bytes());
+        out.extend_from_slice(chunk);
+        finish(out, start);
+    }
+    Some(())
 }
 
 /// Appends room for the prefix of a frame, and returns its offset.
@@ -242,7 +261,7 @@ pub(super) fn decode(body: &[u8]) -> Result<Frame, BadBody> {
 fn head(input: &mut Input<'_>) -> Result<(Head, u32), BadBody> {
     match input.u8()? {
         0 => return Err(BadBody::NoVersion),
-        FRAME_VERSION | parts::VERSION => {}
+        FRAME_VERSION | PART_VERSION => {}
         newer => return Err(BadBody::Newer(newer)),
     }
     let kind = match input.u8()? {

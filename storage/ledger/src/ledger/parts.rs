@@ -1,4 +1,4 @@
-//! A body that is too long for one frame: it is cut into parts, which take one frame each.
+//! Joins the parts of a body that was too long for one frame.
 //!
 //! ```text
 //! part = version:u8 kind:u8 seq:u64 durable:u64 previous[32] following:u32 bytes
@@ -6,27 +6,7 @@
 //! The version is 2, so earlier programs refuse such a ledger as newer. The next four fields repeat those of the whole body, so that
 //! each part tells which batches were on the disk. `following` counts the later parts. The hash chain has the hash of the whole body.
 
-use super::frame::{self, BODY_MIN};
-
-/// The version in the frame of a part.
-pub(super) const VERSION: u8 = 2;
-/// The offset of `following`.
-const FOLLOWING: usize = BODY_MIN - 4;
-
-/// Appends a body to `out` in frames whose bodies have at most `max` bytes. Returns `None` if there would be more than 2³².
-pub(super) fn split(out: &mut Vec<u8>, max: usize, body: &[u8]) -> Option<()> {
-    let chunks = body.chunks(max.saturating_sub(BODY_MIN).max(1));
-    let count = u32::try_from(chunks.len()).ok()?;
-    for (chunk, following) in chunks.zip((0..count).rev()) {
-        let start = frame::begin(out);
-        out.push(VERSION);
-        out.extend_from_slice(&body[1..FOLLOWING]);
-        out.extend_from_slice(&following.to_le_bytes());
-        out.extend_from_slice(chunk);
-        frame::finish(out, start);
-    }
-    Some(())
-}
+use super::frame::FOLLOWING;
 
 /// The parts of one body that were read so far.
 #[derive(Default)]

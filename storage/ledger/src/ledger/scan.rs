@@ -10,7 +10,7 @@ use std::ops::Deref;
 
 use super::file::{File, read_full};
 use super::frame::{self, BadBody, BadHeader, Frame, Hash, Kind};
-use super::parts::{self, Parts};
+use super::parts::Parts;
 use super::{Seq, TornTail};
 
 /// Bytes to read from the disk at a time.
@@ -117,7 +117,7 @@ impl<F: Deref<Target = dyn File>> Scanner<F> {
                 return self.torn_or_damaged(end);
             };
             end += (frame::PREFIX + body.len()) as u64;
-            if is_first && body.first() != Some(&parts::VERSION) {
+            if is_first && body.first() != Some(&frame::PART_VERSION) {
                 break body;
             }
             match parts.add(body) {
