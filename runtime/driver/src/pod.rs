@@ -1,5 +1,6 @@
 //! Specification of a pod for its driver.
 
+mod digest;
 mod disk;
 mod division;
 mod gpu_kind;
@@ -25,19 +26,6 @@ use crate::spec::{Limits, Restart};
 pub const POD_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 /// Time for containers to stop if the pod sets none, as in Kubernetes.
 const DEFAULT_GRACE: Duration = Duration::from_secs(30);
-
-/// Fields of later versions with their defaults. The digest leaves them out, so that pods run on when their node is upgraded.
-const LATER_FIELDS: [&str; 9] = [
-    "share_processes: false, ",
-    "stdin: false, ",
-    "worker: false, ",
-    "gpus: 0, ",
-    "gpu_kind: None, ",
-    "image_check: false, ",
-    "user_name: None, ",
-    ", open_unready: false",
-    ", seeds: []",
-];
 
 /// One replica of a workload that consists of containers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,26 +91,6 @@ impl PodSpec {
     pub fn grace(&self) -> Duration {
         self.pod.grace().map_or(DEFAULT_GRACE, Span::to_std)
     }
-
-    /// Returns a digest that changes with any part of the specification that needs new containers. A running pod can get other hosts.
-    pub fn digest(&self) -> String {
-        Self { reach: Vec::new(), ..self.clone() }.digest_with_hosts()
-    }
-
-    /// Returns whether containers with a digest are those of this specification. Earlier versions included the hosts in it.
-    pub fn has_digest(&self, digest: &str) -> bool {
-        digest == self.digest() || digest == self.digest_with_hosts()
-    }
-
-    fn digest_with_hosts(&self) -> String {
-        // A pod that was moved stays the same.
-        let mut anywhere = Self { place: Place::default(), ..self.clone() };
-        // Earlier versions gave a pod without a request all storage of its contract as its limit.
-        anywhere.limits.storage_bytes = self.storage_bytes();
-        // The text has no secrets: bundles print only their size, and the pod contains the bundle's digest.
-        let text = format!("{anywhere:?}").replace("gpus: 0, devices: [] }", "gpus: 0 }");
-        hex::encode(Sha256::digest(LATER_FIELDS.iter().fold(text, |text, field| text.replace(field, ""))))
-    }
 }
 
 /// When to get an image from its registry.
@@ -162,26 +130,6 @@ pub fn capabilities(container: &Container) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// A node that is upgraded compares the digests of its running pods.
-    #[test]
-    fn new_fields_leave_the_digests_of_pods_as_they_are() {
-        let digest = |change: fn(&mut Container)| {
-            let mut container = Container { name: "web".to_owned(), image: "nginx".to_owned(), ..Container::default() };
-            change(&mut container);
-            sample(Pod::single(container)).digest()
-        };
-        assert_eq!(digest(|_| {}), "03ff647d5469dd0af761579e6b9388c145cafa244d9cb5a5f4a9bf81fb6d11cc");
-        assert_ne!(digest(|container| container.stdin = true), digest(|_| {}));
-    }
-
-    #[test]
-    fn pod_runs_on_when_its_provider_permits_other_hosts() {
-        let without = sample(Pod::single(Container::default()));
-        let with = PodSpec { reach: vec!["models.test".to_owned()], ..without.clone() };
-        assert!(with.has_digest(&without.digest()) && without.has_digest(&with.digest()));
-        assert!(with.has_digest(&with.digest_with_hosts()));
-    }
 
     #[test]
     fn containers_keep_only_capabilities_that_they_do_not_drop() {

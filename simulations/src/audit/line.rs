@@ -2,11 +2,17 @@
 //!
 //! Intents that search at the same time, as all do after a restart, may find their places in any order.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    mem::{Discriminant, discriminant},
+};
 
 use agent::{Batch, Command, Event, Output, Watch};
 use kernel::{IntentId, Key, Span};
-use orchestrator::{Intent, intent::Priority};
+use orchestrator::{
+    Intent,
+    intent::{Image, Priority},
+};
 
 use super::{Checked, failed};
 use crate::{plan::NodeNo, world::World};
@@ -19,23 +25,22 @@ pub(super) struct Lines {
 
 #[derive(Debug)]
 struct Unplaced {
-    need: Key,
+    need: (Discriminant<Image>, Key),
     priority: Priority,
     /// The last intent in the line that it must not pass.
     behind: Option<IntentId>,
 }
 
 /// Returns a key that is equal only for intents with the same need; `None` for those that the check leaves out.
-fn need(intent: &Intent) -> Option<Key> {
+fn need(intent: &Intent) -> Option<(Discriminant<Image>, Key)> {
     let [component] = &intent.workloads[..] else { return None };
     let is_single = component.replicas == 1 || component.tasks.is_some();
     let is_plain = intent.within.is_none() && intent.uses.is_empty() && intent.wait != Some(Span::ZERO);
     let Intent { place, ceiling, gpu_ceiling, term, .. } = intent;
     let workload = &component.workload;
     let has_worker = component.tasks.as_ref().is_some_and(|tasks| tasks.worker.is_some());
-    let program = (std::mem::discriminant(&workload.image), has_worker, workload.resources);
-    let text = || format!("{program:?} {place:?} {ceiling:?} {gpu_ceiling:?} {term}");
-    (is_single && is_plain).then(|| Key::derive("need", &[text().as_bytes()]))
+    let terms = || serde_json::json!([has_worker, workload.resources, place, ceiling, gpu_ceiling, term]).to_string();
+    (is_single && is_plain).then(|| (discriminant(&workload.image), Key::derive("need", &[terms().as_bytes()])))
 }
 
 impl Lines {

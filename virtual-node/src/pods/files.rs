@@ -33,7 +33,9 @@ impl Files {
                     Value::Bundled(number) => {
                         bundle.as_ref().and_then(|it| it.get(*number)).unwrap_or_default().to_vec()
                     }
-                    other => format!("{other:?}").into_bytes(),
+                    Value::Text(text) => text.clone().into_bytes(),
+                    // These stay the same while the pod exists.
+                    Value::PodName | Value::PodIp | Value::NodeName => Vec::new(),
                 });
             }
         }

@@ -1,0 +1,112 @@
+//! The digest by which a node recognises the containers of a specification after a restart.
+//!
+//! Containers carry it as a label. If it changes between two versions, an upgrade replaces them.
+
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+
+use super::{Place, PodSpec, Pull};
+use crate::spec::{Limits, Restart};
+
+/// The fields that the digests of 0.3 and earlier leave out while they have their defaults.
+const LATER_FIELDS: [&str; 9] = [
+    "share_processes: false, ",
+    "stdin: false, ",
+    "worker: false, ",
+    "gpus: 0, ",
+    "gpu_kind: None, ",
+    "image_check: false, ",
+    "user_name: None, ",
+    ", open_unready: false",
+    ", seeds: []",
+];
+
+impl PodSpec {
+    /// Returns a digest that changes with any part of the specification that needs new containers. A running pod can get other hosts.
+    pub fn digest(&self) -> String {
+        // The pod contains the digest of the bundle, and stays the same if it is moved.
+        let Self {
+            id,
+            name,
+            pod,
+            bundle: _,
+            pull,
+            local_images,
+            ports,
+            limits,
+            within,
+            restart,
+            node_name,
+            reach: _,
+            oci_runtime,
+            place: _,
+        } = self;
+        let Limits { memory_bytes, cpu_millis, storage_bytes: _, wall } = limits;
+        let restart = match restart {
+            Restart::Never => "never",
+            Restart::OnFailure => "on-failure",
+            Restart::Always => "always",
+        };
+        let mut fields = json!({
+            "names": [id, name, node_name],
+            "pod": pod,
+            "images": [*pull == Pull::Always, local_images],
+            "ports": ports,
+            "limits": [memory_bytes, cpu_millis, self.storage_bytes(), wall],
+            "within": within,
+            "restart": restart,
+            "runtime": oci_runtime,
+        });
+        // Otherwise the order would depend on the features of serde_json.
+        fields.sort_all_objects();
+        hex::encode(Sha256::digest(fields.to_string()))
+    }
+
+    /// Returns whether containers with a digest are those of this specification, also if an earlier version has created them.
+    pub fn has_digest(&self, digest: &str) -> bool {
+        digest == self.digest() || digest == self.legacy_digest(&[]) || digest == self.legacy_digest(&self.reach)
+    }
+
+    /// Returns the digest of 0.3 and earlier, some of which included the hosts. It depends on `Debug`, so no new container gets it.
+    fn legacy_digest(&self, hosts: &[String]) -> String {
+        let mut anywhere = Self { place: Place::default(), reach: hosts.to_vec(), ..self.clone() };
+        anywhere.limits.storage_bytes = self.storage_bytes();
+        let text = format!("{anywhere:?}").replace("gpus: 0, devices: [] }", "gpus: 0 }");
+        hex::encode(Sha256::digest(LATER_FIELDS.iter().fold(text, |text, field| text.replace(field, ""))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rear_proto::pod::{Container, Pod};
+
+    use super::*;
+    use crate::pod::sample;
+
+    /// The labels that 0.3 and 0.4 give the same pod.
+    const LABELS: [&str; 2] = [
+        "03ff647d5469dd0af761579e6b9388c145cafa244d9cb5a5f4a9bf81fb6d11cc",
+        "30ad632dc558a5e0cf28bb97aacbf20d4fb74416a915262c88df7698a22d4ac8",
+    ];
+
+    fn web() -> PodSpec {
+        sample(Pod::single(Container { name: "web".to_owned(), image: "nginx".to_owned(), ..Container::default() }))
+    }
+
+    #[test]
+    fn labels_of_all_versions_match_until_the_pod_changes() {
+        let mut changed = web();
+        changed.pod.containers[0].stdin = true;
+        assert_eq!(web().digest(), LABELS[1]);
+        for label in LABELS {
+            assert!(web().has_digest(label) && !changed.has_digest(label), "{label}");
+        }
+    }
+
+    #[test]
+    fn pod_runs_on_when_its_provider_permits_other_hosts() {
+        let with = PodSpec { reach: vec!["models.test".to_owned()], ..web() };
+        assert!(LABELS.iter().all(|label| with.has_digest(label)));
+        assert!(with.has_digest(&with.legacy_digest(&with.reach)));
+    }
+}
