@@ -78,7 +78,7 @@ impl Library {
     /// # Errors
     /// The first failure.
     pub(super) async fn copy_blob(&self, source: &dyn Source, item: &ItemName, blob: Blob) -> Result<bool, Refusal> {
-        let _turn = self.0.turns.wait(blob.digest).await;
+        let _lock = self.0.blob_locks.wait(blob.digest).await;
         let was_known = self.0.store.received(blob.digest) > 0;
         let mut finished = self.copy_rest(source, item, blob).await?;
         // The earlier bytes may be the wrong ones, from another source.

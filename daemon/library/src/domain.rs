@@ -99,7 +99,7 @@ impl Library {
 
     /// Starts [`Self::bring`], unless it is running.
     pub(super) fn bring_later(&self, item: ItemName, blob: Blob) {
-        if !self.0.coming.lock().unwrap_or_else(std::sync::PoisonError::into_inner).insert(blob.digest) {
+        if !self.0.coming.lock().insert(blob.digest) {
             return;
         }
         let library = self.clone();
@@ -107,7 +107,7 @@ impl Library {
             if let Err(refusal) = library.bring(&item, blob).await {
                 tracing::warn!(%item, digest = %blob.digest, %refusal, "cannot copy a file of the library");
             }
-            library.0.coming.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(&blob.digest);
+            library.0.coming.lock().remove(&blob.digest);
         });
     }
 

@@ -7,8 +7,6 @@ mod http;
 mod registry;
 mod selection;
 
-use std::sync::PoisonError;
-
 use agent::Managers;
 use federation::interconnect::HttpPartner;
 use futures::future::BoxFuture;
@@ -91,7 +89,7 @@ impl Library {
         subscription: &Subscription,
     ) -> Result<(), Refusal> {
         let Subscription { pattern, criteria, .. } = subscription;
-        let positions = || self.0.positions.lock().unwrap_or_else(PoisonError::into_inner);
+        let positions = || self.0.positions.lock();
         loop {
             // The partner may have closed the last stream while manifests were copied.
             let mut stream = self.open(node).await?;

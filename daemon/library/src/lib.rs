@@ -8,7 +8,7 @@
 //! | `serve.rs` | answers the requests of partners |
 //! | `proofs.rs` | hashes blobs to prove that a node has them |
 //! | `client.rs` | sends requests to partners |
-//! | `copy.rs`, `turns.rs` | copies blobs from other nodes |
+//! | `copy.rs`, `blob_locks.rs` | copies blobs from other nodes |
 //! | `domain.rs` | uses the libraries of this domain's supernodes |
 //! | `follow.rs` | asks the partners of subscriptions |
 //! | `publish.rs` | stores files as a revision |
@@ -21,6 +21,7 @@
 //! | `registry.rs` | the library for container tools, and for clients of the Hugging Face hub |
 
 mod allowances;
+mod blob_locks;
 mod client;
 mod copy;
 mod domain;
@@ -33,13 +34,12 @@ mod proofs;
 mod publish;
 mod registry;
 mod serve;
-mod turns;
 mod workloads;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -53,6 +53,7 @@ use daemon_http::partners::tls::GatewayIdentity;
 use futures::future::BoxFuture;
 use kernel::{Digest, DomainKey, NodeId, Time};
 use library::SubscriptionId;
+use parking_lot::Mutex;
 use rear_proto::{
     Code, Refusal,
     library::{Blob, Position},
@@ -60,10 +61,10 @@ use rear_proto::{
     workload::Image,
 };
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use transport::Handle;
 
-use self::turns::Turns;
+use self::blob_locks::BlobLocks;
 pub use self::{
     allowances::FileLimits,
     publish::{NewRevision, PublishedFile},
@@ -98,7 +99,7 @@ struct Inner {
     identity: GatewayIdentity,
     login: OnceLock<Login>,
     bundles: Box<LoadBundle>,
-    turns: Turns,
+    blob_locks: BlobLocks,
     /// Held from the look at the needed blobs until the others are removed.
     cleaning: tokio::sync::Mutex<()>,
     prover: proofs::Prover,
@@ -128,7 +129,7 @@ impl Library {
             identity,
             login: OnceLock::new(),
             bundles,
-            turns: Turns::default(),
+            blob_locks: BlobLocks::default(),
             cleaning: tokio::sync::Mutex::default(),
             prover: proofs::Prover::default(),
             coming: Mutex::default(),
@@ -185,16 +186,8 @@ impl Library {
         };
         let Ok((subscriptions, blobs)) = self.0.agent.read(query).await else { return };
         // Either is only a shortcut, so an entry that is newer than the query may go, too.
-        self.0
-            .positions
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-            .retain(|(id, _), _| subscriptions.contains(id));
-        self.0
-            .proven
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-            .retain(|(_, digest)| blobs.contains(digest));
+        self.0.positions.lock().retain(|(id, _), _| subscriptions.contains(id));
+        self.0.proven.lock().retain(|(_, digest)| blobs.contains(digest));
     }
 
     /// Removes replaced files, and those of ended workloads of customers, early if the library is nearly full, before a blob of this size arrives.
@@ -364,15 +357,6 @@ async fn send(to: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> i
 
 /// Reads a message; `None` at the end of the stream.
 async fn receive<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin), most: u32) -> io::Result<Option<T>> {
-    let length = match from.read_u32().await {
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-        length => length?,
-    };
-    if length > most {
-        return Err(io::ErrorKind::InvalidData.into());
-    }
-    // The sender may never send that much.
-    let mut bytes = Vec::new();
-    from.take(length.into()).read_to_end(&mut bytes).await?;
+    let Some(bytes) = daemon_host::frame::read(from, most).await? else { return Ok(None) };
     codec::decode(&bytes).map(Some).map_err(io::Error::other)
 }

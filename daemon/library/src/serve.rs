@@ -168,7 +168,7 @@ impl Library {
             return false;
         };
         let Some(partner) = claimant else { return true };
-        let proven = || self.0.proven.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let proven = || self.0.proven.lock();
         if proven().contains(&(partner, digest)) {
             return true;
         }

@@ -6,7 +6,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
 use blob_store::{
@@ -14,6 +14,7 @@ use blob_store::{
     manifest::{FileName, Kind, Manifest},
 };
 use kernel::{ContractId, Digest};
+use parking_lot::Mutex;
 use rear_proto::{
     Code, Refusal,
     library::{Blob, ItemName, Reference},
@@ -119,7 +120,7 @@ impl runtime::Library for WorkloadLibrary {
 
     fn progress(&self, id: &str, reference: &str) -> Option<(u64, u64)> {
         let (parts, key) = (self.0.get()?, (id.to_owned(), reference.to_owned()));
-        let blobs = parts.copies.lock().unwrap_or_else(PoisonError::into_inner).get(&key)?.upgrade()?;
+        let blobs = parts.copies.lock().get(&key)?.upgrade()?;
         Some((parts.library.present(&blobs), blobs.iter().fold(0, |sum, blob| blob.size.saturating_add(sum))))
     }
 }
@@ -143,7 +144,7 @@ impl Parts {
         let sold = self.library.0.agent.read(move |managers, _| {
             let (contract, (customer, partition)) =
                 managers.vfabric.contract_of(&instance).zip(managers.vfabric.customer_of(&instance))?;
-            let program = Digest::of(format!("{:?}", managers.vfabric.image_of(&instance)).as_bytes());
+            let program = Digest::of(&serde_json::to_vec(&managers.vfabric.image_of(&instance)).unwrap_or_default());
             Some((contract, Claimant { instance, customer, program, storage: partition.storage.to_units() }))
         });
         let sold = sold.await.map_err(|_| Refusal::from(Code::Unavailable))?;
@@ -191,7 +192,7 @@ impl Parts {
 
     /// Lets drivers follow a copy until its list of blobs is dropped.
     fn show_progress(&self, key: (String, String), blobs: &Arc<Vec<Blob>>) {
-        let mut copies = self.copies.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut copies = self.copies.lock();
         copies.retain(|_, blobs| blobs.strong_count() > 0);
         copies.insert(key, Arc::downgrade(blobs));
     }

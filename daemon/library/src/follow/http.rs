@@ -113,7 +113,7 @@ impl Library {
         item: &ItemName,
         blob: Blob,
     ) -> Result<(), Refusal> {
-        let _turn = self.0.turns.wait(blob.digest).await;
+        let _lock = self.0.blob_locks.wait(blob.digest).await;
         let copy = self.begin_copy(blob).await?;
         let path = format!("/v2/{item}/blobs/{}", digest_text(blob.digest));
         try_join_all((0..CONNECTIONS).map(|_| copy_pieces(gateway, &path, &copy))).await?;

@@ -1,9 +1,9 @@
 //! The queue between the agent and the committing thread. Its only lock is held for a push or a swap, never during disk
 //! operations.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use tokio::sync::Notify;
 
 use crate::row::Row;
@@ -58,7 +58,7 @@ impl<T> Queue<T> {
     }
 
     pub(super) fn push(&self, entry: PendingBatch<T>) -> Result<(), CommitEnded> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.stage != Stage::Open {
             return Err(CommitEnded);
         }
@@ -69,7 +69,7 @@ impl<T> Queue<T> {
     }
 
     pub(super) fn has_capacity(&self) -> bool {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         // After the end, nobody should wait for room: the next push returns the error.
         inner.stage != Stage::Open || inner.waiting.len() + inner.taken < self.bound
     }
@@ -86,10 +86,8 @@ impl<T> Queue<T> {
 
     /// Takes all waiting batches; if there are none, waits for at most `idle`.
     pub(super) fn take(&self, idle: Duration) -> Work<T> {
-        let waited = self
-            .work
-            .wait_timeout_while(self.lock(), idle, |inner| inner.waiting.is_empty() && inner.stage == Stage::Open);
-        let (mut inner, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.inner.lock();
+        self.work.wait_while_for(&mut inner, |inner| inner.waiting.is_empty() && inner.stage == Stage::Open, idle);
         match (inner.waiting.is_empty(), inner.stage) {
             (false, _) => {
                 inner.taken = inner.waiting.len();
@@ -102,19 +100,20 @@ impl<T> Queue<T> {
 
     /// Waits for `span`, or until the queue is closed; returns whether it is still open.
     pub(super) fn wait_unless_closed(&self, span: Duration) -> bool {
-        let waited = self.work.wait_timeout_while(self.lock(), span, |inner| inner.stage == Stage::Open);
-        waited.unwrap_or_else(PoisonError::into_inner).0.stage == Stage::Open
+        let mut inner = self.inner.lock();
+        self.work.wait_while_for(&mut inner, |inner| inner.stage == Stage::Open, span);
+        inner.stage == Stage::Open
     }
 
     /// Marks the taken batches as finished.
     pub(super) fn done(&self) {
-        self.lock().taken = 0;
+        self.inner.lock().taken = 0;
         self.capacity.notify_waiters();
     }
 
     /// Rejects new batches.
     pub(super) fn close(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.stage == Stage::Open {
             inner.stage = Stage::Closing;
         }
@@ -125,16 +124,11 @@ impl<T> Queue<T> {
 
     /// Ends committing, and drops the waiting batches.
     pub(super) fn end(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.stage = Stage::Ended;
         let dropped = std::mem::take(&mut inner.waiting);
         drop(inner);
         drop(dropped);
         self.capacity.notify_waiters();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner<T>> {
-        // Nothing under the lock can panic, so the data is consistent even if the lock is poisoned.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

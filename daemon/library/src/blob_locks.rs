@@ -2,28 +2,29 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
 use kernel::Digest;
+use parking_lot::Mutex;
 use tokio::sync::{Mutex as Lock, OwnedMutexGuard};
 
 /// The blobs that are being copied.
 #[derive(Default)]
-pub(super) struct Turns(Mutex<BTreeMap<Digest, Weak<Lock<()>>>>);
+pub(super) struct BlobLocks(Mutex<BTreeMap<Digest, Weak<Lock<()>>>>);
 
-impl Turns {
+impl BlobLocks {
     /// Waits until nobody else copies a blob. The next task has to wait until the result is dropped.
     pub(super) async fn wait(&self, digest: Digest) -> OwnedMutexGuard<()> {
-        let turn = {
-            let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            known.retain(|_, turn| turn.strong_count() > 0);
+        let lock = {
+            let mut known = self.0.lock();
+            known.retain(|_, lock| lock.strong_count() > 0);
             known.get(&digest).and_then(Weak::upgrade).unwrap_or_else(|| {
-                let turn = Arc::default();
-                known.insert(digest, Arc::downgrade(&turn));
-                turn
+                let lock = Arc::default();
+                known.insert(digest, Arc::downgrade(&lock));
+                lock
             })
         };
-        turn.lock_owned().await
+        lock.lock_owned().await
     }
 }
