@@ -132,7 +132,7 @@ class Rests:
 
     def machines_are_clean(self):
         def files():
-            folders = (f"{node.folder}/{name}" for node in self.world.nodes for name in ("accounts", "containers", "scratch"))
+            folders = (f"{node.folder}/{name}" for node in self.world.nodes for name in ("containers", "scratch"))
             return [f"{path}/{name}" for folder in folders for path, _, names in os.walk(folder) for name in names]
 
         until_none("all containers and volumes", self.world.engine.leftovers)

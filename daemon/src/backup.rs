@@ -309,13 +309,13 @@ mod tests {
     fn a_copy_has_the_values_of_pods_and_the_accounts_of_customers() {
         let dir = tempfile::tempdir().unwrap();
         let [from, to] = ["from", "to"].map(|name| DataDir::new(dir.path().join(name)));
-        for folder in [from.bundles(), from.accounts()] {
+        for folder in [from.bundles(), from.path().join("accounts")] {
             fs::create_dir_all(&folder).unwrap();
             fs::write(folder.join("one"), "secret").unwrap();
         }
         fs::create_dir(to.path()).unwrap();
         CopyReport::of(NodeId([1; 32]), to.path()).settings(&from, &to).unwrap();
-        for folder in [to.bundles(), to.accounts()] {
+        for folder in [to.bundles(), to.path().join("accounts")] {
             assert_eq!(fs::read(folder.join("one")).unwrap(), b"secret");
         }
     }

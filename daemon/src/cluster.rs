@@ -18,23 +18,25 @@ mod sources;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use daemon_files::config::{self, Config};
-use daemon_host::host::AgentHandle;
+use daemon_host::{
+    host::AgentHandle,
+    stored::{Prefix, StoredMaps},
+};
 use kernel::NodeId;
 use rear::offer::Offer;
 use runtime::{ClusterError, Isolated, Kubernetes};
 use tokio::sync::{mpsc, watch};
 
-pub(crate) use self::offers::default_template;
-use self::sources::Sources;
+use self::{liqo::StoredBindings, sources::Sources};
+pub(crate) use self::{
+    offers::{default_template, take_template},
+    sources::Source,
+};
 pub use self::{parts::Limits, placeholders::Places};
 use crate::containers;
 
 /// Name of the offers of machines if the configuration has none.
 const NAME: &str = "cluster";
-/// Name of the file with the machines of flavours, beside that with the result of the last test.
-const SOURCES: &str = "cluster-flavours.json";
-/// Name of the file with Liqo's cluster of each contract, in the same folder.
-const LIQO: &str = "liqo-contracts.json";
 /// Pause after a change: pods often start and end in groups.
 const BATCH_PAUSE: Duration = Duration::from_secs(1);
 /// Time for the addresses of this node's Service at the start, so that the first tokens have them.
@@ -79,9 +81,16 @@ pub(crate) async fn external_addresses(config: &Config, cluster: Option<&Kuberne
     receiver
 }
 
+/// The parts of a cluster's provider that exist before its node starts.
+pub struct Connected {
+    pub(crate) cluster: Arc<Kubernetes>,
+    pub(crate) template: Offer,
+    pub(crate) tested: PathBuf,
+}
+
 /// A cluster whose capacity this node sells.
 #[derive(Clone)]
-pub struct Provider {
+pub(crate) struct Provider {
     cluster: Arc<Kubernetes>,
     /// The offer whose price and rules apply to all machines.
     template: Offer,
@@ -98,21 +107,25 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// Takes the template for offers out of the configuration. `tested` is a file for the result of the last test.
-    pub(crate) fn new(cluster: Arc<Kubernetes>, config: &mut Config, tested: PathBuf) -> Self {
+    pub(crate) fn open(
+        connected: Connected,
+        settings: &config::Runtime,
+        maps: &StoredMaps<'_>,
+    ) -> anyhow::Result<Self> {
+        let Connected { cluster, template, tested } = connected;
         let was_isolated = std::fs::read_to_string(&tested).is_ok_and(|known| known == cluster.cluster());
-        let is_isolated = (config.runtime.isolates_pods || was_isolated).then_some(true);
-        let (namespace, file) = (config.runtime.liqo_namespace.clone(), tested.with_file_name(LIQO));
-        Self {
-            liqo: config.runtime.liqo.then(|| Arc::new(runtime::liqo::Provider::new(&cluster, namespace, file))),
+        let bindings = Box::new(StoredBindings(maps.open(Prefix::LIQO)?));
+        let liqo = || runtime::liqo::Provider::with_bindings(&cluster, settings.liqo_namespace.clone(), bindings);
+        Ok(Self {
+            liqo: settings.liqo.then(liqo).map(Arc::new),
             cluster,
-            template: offers::take_template(&mut config.offer),
-            limits: Limits::of(&config.runtime),
-            sources: Sources::open(tested.with_file_name(SOURCES)),
-            is_isolated: watch::Sender::new(is_isolated),
-            is_configured: config.runtime.isolates_pods,
+            template,
+            limits: Limits::of(settings),
+            sources: maps.open(Prefix::SOURCES)?,
+            is_isolated: watch::Sender::new((settings.isolates_pods || was_isolated).then_some(true)),
+            is_configured: settings.isolates_pods,
             tested,
-        }
+        })
     }
 
     /// Returns where the pods of a node's contracts run.

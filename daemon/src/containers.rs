@@ -25,7 +25,7 @@ use vfabric::messages::{EngineState, RuntimeEvent};
 
 pub use daemon_files::config::RUNTIME;
 
-use crate::node::MIB;
+use crate::MIB;
 
 /// The command with which this program connects a cluster's pods with a node elsewhere.
 const SERVE_RELAY: &str = "serve-relay";

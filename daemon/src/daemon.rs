@@ -15,10 +15,11 @@ use kernel::NodeId;
 use tokio::net::TcpListener;
 
 use crate::{
+    MIB,
     cluster::Seller,
     containers,
     machine::{self, Machine},
-    node::{MIB, RunningNode},
+    node::RunningNode,
 };
 
 /// A running daemon.
@@ -47,11 +48,11 @@ impl Daemon {
             // With another port, a workload could get the former one, and with it the session of a dashboard that is still open.
             let listener = last_port::listen(config.api, &data.api_port()).await;
             let listener = listener.with_context(|| format!("cannot listen on {} for the local API", config.api))?;
-            let (starts, cluster) = (platform.run.number, platform.cluster.clone());
+            let starts = platform.run.number;
             let node = RunningNode::start(platform, &config).await?;
             machine.buyers.connect(node.agent_handle.clone());
             machine.metrics.connect(node.tunnels.clone());
-            if let Some(provider) = cluster {
+            if let Some(provider) = node.cluster.clone() {
                 provider.liqo.iter().for_each(|liqo| node.tunnels.offer_liqo(Arc::clone(liqo)));
                 node.spawn(Seller { provider, node: node.id, agent: node.agent_handle.clone() }.run());
             }
@@ -128,7 +129,7 @@ async fn start_tasks(data: &DataDir, config: &Config, node: &RunningNode, machin
     let pinning = node.library.clone().map(|library| (library, Arc::clone(&machine.cache)));
     let (bundles, clock) = (Arc::clone(&machine.bundles), Arc::clone(&machine.clock));
     let buyer = daemon_virtual_nodes::Buyer::new(config, agent())?;
-    let seller = daemon_fluidos::start(config, data, node.id, &node.domain.name, buyer.clone()).await?;
+    let seller = daemon_fluidos::start(config, node.fluidos.clone(), node.id, &node.domain.name, buyer.clone()).await?;
     let virtual_nodes =
         daemon_virtual_nodes::start(config, node.id, buyer, node.tunnels.clone(), bundles, pinning, clock).await?;
     if let Some(virtual_nodes) = virtual_nodes {

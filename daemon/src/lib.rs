@@ -13,6 +13,7 @@
 //! | `workloads.rs`, `customers.rs` | pass workloads to their driver, and name their customers |
 //! | `containers.rs`, `cluster.rs` | the driver for containers; offers of a cluster's free capacity |
 //! | `init.rs`, `recreate.rs`, `backup.rs` | the data directory: creation, repair and copies |
+//! | `old_files.rs` | imports the files in which earlier versions kept the state of contracts |
 //! | `audit.rs`, `archive.rs` | verifies and compares ledgers; moves ended contracts to files |
 
 pub mod archive;
@@ -26,6 +27,7 @@ mod executors;
 pub mod init;
 mod machine;
 pub mod node;
+pub mod old_files;
 pub mod recreate;
 mod storage;
 pub mod workloads;
@@ -33,10 +35,12 @@ pub mod workloads;
 pub use daemon_api::{self as api, documents};
 pub use daemon_channels::{bundles, expose, modules, net, services, tunnel};
 pub use daemon_files::{config, data_dir, inventory, last_config, measure, open_files, system, text};
-pub use daemon_host::{clock, decode, failpoint, host, recent_log};
+pub use daemon_host::{clock, decode, failpoint, host, recent_log, stored};
 
 pub use self::{
     daemon::Daemon,
     machine::COMPILE_COMMAND,
     storage::{ledger_options, open, read_tables},
 };
+
+const MIB: u64 = 1 << 20;

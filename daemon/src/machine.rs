@@ -26,10 +26,12 @@ use runtime::{Cache, CacheLimits, CompilerProcess, Wasm};
 use tokio::sync::mpsc;
 
 use crate::{
-    cluster::{self, Provider},
+    MIB,
+    cluster::{self, Connected, take_template},
     containers::{self, EngineReports, Environment},
     customers::Buyers,
-    node::{MIB, Platform, transport_config},
+    node::{Platform, transport_config},
+    old_files::OldFiles,
     storage,
 };
 
@@ -60,6 +62,7 @@ pub(crate) async fn open(
 ) -> anyhow::Result<(Platform, Machine)> {
     let signer = data.signer()?;
     let (ledger, store, opened) = storage::open_and_repair(data.path(), repairs)?;
+    let old_files = OldFiles::read(data.path(), &signer, &opened.rows)?;
     let run = NodeRun::next(&opened.rows, Arc::new(SystemClocks::new()))?;
     let floor = config.storage.floor_mib.saturating_mul(MIB);
     let library_limits = blob_store::Limits { bytes: config.library.size.to_units(), floor };
@@ -84,7 +87,11 @@ pub(crate) async fn open(
 
     let transport = start_transport(data, config, &run.clock).await?;
     let external = cluster::external_addresses(config, cluster.as_deref()).await;
-    let cluster = cluster.map(|cluster| Provider::new(cluster, config, data.isolation()));
+    let cluster = cluster.map(|cluster| Connected {
+        cluster,
+        template: take_template(&mut config.offer),
+        tested: data.isolation(),
+    });
 
     let (committer, durable) = Committer::start(ledger, store, Settings { floor, ..Settings::default() }, data.path())?;
     let started = run.clock.read().0 as f64 / 1000.0;
@@ -109,7 +116,8 @@ pub(crate) async fn open(
         reports,
         modules: Arc::new(Arc::clone(&machine.cache)),
         bundles: Arc::clone(&machine.bundles),
-        accounts: data.accounts(),
+        folder: data.path().to_owned(),
+        old_files,
         results: data.results(),
         library: Some(library),
         network,

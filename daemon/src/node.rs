@@ -21,6 +21,7 @@ use daemon_host::{
     epoch,
     failpoint::Failpoint,
     host::{self, AgentHandle, Host, HostError, Observer},
+    stored::{Prefix, StoredMap, StoredMaps},
 };
 use daemon_http::partners::tls::GatewayIdentity;
 use daemon_jobs::Jobs;
@@ -34,13 +35,13 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::{
-    cluster::Provider,
+    MIB,
+    cluster::{Connected, Provider},
     executors::Executors,
+    old_files::OldFiles,
     workloads::{Names, Policy, WorkloadExecutor},
 };
 pub use daemon_host::run::NodeRun;
-
-pub(crate) const MIB: u64 = 1 << 20;
 
 /// The platform of a node: everything that it uses of the machine.
 pub struct Platform {
@@ -61,15 +62,17 @@ pub struct Platform {
     /// Runs workloads.
     pub driver: Arc<dyn Driver>,
     /// The cluster in which `driver` runs containers, if there is one.
-    pub cluster: Option<Provider>,
+    pub cluster: Option<Connected>,
     /// Status reports of `driver`.
     pub reports: mpsc::Receiver<runtime::Event>,
     /// Stores Wasm components.
     pub modules: Arc<dyn Modules>,
     /// Stores the contents of ConfigMaps and Secrets.
     pub bundles: Arc<Bundles>,
-    /// Folder for the accounts at services that this node has sold.
-    pub accounts: PathBuf,
+    /// The folder where the relative paths of offers start.
+    pub folder: PathBuf,
+    /// The files of an earlier version that this start imports.
+    pub old_files: OldFiles,
     /// Folder for the results of jobs.
     pub results: PathBuf,
     /// Stores the blobs of the library, if the node has one.
@@ -104,6 +107,10 @@ pub struct RunningNode {
     pub(crate) gateway: GatewayIdentity,
     /// The results of its jobs.
     pub(crate) jobs: Jobs,
+    /// The cluster whose capacity it sells.
+    pub(crate) cluster: Option<Provider>,
+    /// Its sales to FLUIDOS.
+    pub(crate) fluidos: StoredMap<NodeId, daemon_fluidos::Book>,
     /// Its library.
     pub library: Option<Library>,
     /// The addresses on which it accepts other nodes, each with its peer id.
@@ -126,10 +133,10 @@ impl RunningNode {
     /// When the stored rows can't be read, or contradict the configured role.
     pub fn start<'a>(platform: Platform, config: &'a Config) -> BoxFuture<'a, anyhow::Result<Self>> {
         Box::pin(async move {
-            let Platform { signer, run, rows, commit_log, durable, transport, driver, reports, .. } = platform;
+            let Platform { signer, run, mut rows, commit_log, durable, transport, driver, reports, .. } = platform;
             let id = signer.id();
             let (domain, role, promotion) = membership(config, &signer, &rows, run.clock.now())?;
-            let identity = Identity { signer, domain: domain.key, role };
+            let identity = Identity { signer: signer.clone(), domain: domain.key, role };
             let mut agent = Agent::new(config.agent(), identity, Rng::from_seed(platform.seed));
             for table in Table::ALL {
                 for (key, value) in rows.iter(table.into()) {
@@ -138,13 +145,20 @@ impl RunningNode {
                 }
             }
             let (epoch, row) = epoch::next(&rows, run.number, run.clock.now())?;
+            let imported = platform.old_files.rows.clone();
+            rows.extend(imported.iter().cloned().map(Into::into));
+            let (agent_handle, inbox) = host::channel();
+            let maps = StoredMaps { rows: &rows, signer: &signer, agent: &agent_handle };
+            let sold_accounts = maps.open(Prefix::ACCOUNTS)?;
+            let fluidos = maps.open(Prefix::FLUIDOS)?;
+            let cluster = platform.cluster.map(|it| Provider::open(it, &config.runtime, &maps)).transpose()?;
             drop(rows);
 
-            let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-            let (agent_handle, inbox) = host::channel();
+            let stop = CancellationToken::new();
+            let tasks = TaskTracker::new();
             let (handle, events) = transport;
             let accounts = Accounts::new(agent_handle.clone());
-            let sold = SoldServices::new(platform.accounts, agent_handle.clone(), tasks.clone());
+            let sold = SoldServices::new(platform.folder, sold_accounts, agent_handle.clone(), tasks.clone());
             let with_accounts =
                 AccountDriver { workloads: driver, accounts: Arc::clone(&accounts), sold: Arc::clone(&sold) };
             let driver: Arc<dyn Driver> = Arc::new(with_accounts);
@@ -173,7 +187,7 @@ impl RunningNode {
                 tasks.clone(),
                 policy,
                 Arc::clone(&platform.bundles),
-                platform.cluster.as_ref().map(|cluster| cluster.places(id)),
+                cluster.as_ref().map(|cluster| cluster.places(id)),
             );
             let tunnels = Tunnels::new(
                 handle.clone(),
@@ -185,7 +199,7 @@ impl RunningNode {
                 config.runtime.max_module_mib.saturating_mul(MIB),
                 epoch,
             );
-            let announcing = tunnels.join_networks(agent_handle.clone(), id);
+            tunnels.join_networks(agent_handle.clone(), id);
             platform.network.0.connect(agent_handle.clone(), tunnels.clone(), Arc::clone(&driver));
             let expose =
                 Expose::new(platform.port_binder, Arc::new(tunnels.clone()), agent_handle.clone(), tasks.clone());
@@ -235,12 +249,13 @@ impl RunningNode {
                 durable,
                 executors,
                 agent_handle: agent_handle.clone(),
-                first_rows: promotion.into_iter().chain([row]).collect(),
+                first_rows: promotion.into_iter().chain([row]).chain(imported).collect(),
                 time_row: Box::new(move |now, since| run.time_row(now, since)),
                 observer: platform.observer,
                 failpoint: platform.failpoint,
             };
             let host = tokio::spawn(host.run(inbox, epoch, stop.child_token()));
+            tasks.spawn(platform.old_files.remove(agent_handle.clone()));
             // Fails only when the node is shutting down.
             let _ = agent_handle.send_event(Event::Named(config.name.clone())).await;
             let addresses = net.addresses().await;
@@ -255,7 +270,6 @@ impl RunningNode {
                 stop.child_token(),
             ));
             tasks.spawn(net.clone().listen(events, tunnels.clone(), library.clone(), stop.child_token()));
-            tasks.spawn(stop.child_token().run_until_cancelled_owned(announcing));
             tasks.spawn(stop.child_token().run_until_cancelled_owned(expose.clone().follow_addresses()));
             if let Some(library) = library.clone() {
                 tunnels.offer_library(library.clone());
@@ -271,6 +285,8 @@ impl RunningNode {
                 net,
                 gateway,
                 jobs,
+                cluster,
+                fluidos,
                 library,
                 addresses,
                 tasks,

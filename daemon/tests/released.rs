@@ -6,6 +6,7 @@ use std::{fs, io, net::SocketAddr, os::unix::fs::PermissionsExt as _, path::Path
 use daemon::{
     api,
     audit::audit,
+    backup::{Extras, backup, restore},
     bundles::Bundles,
     clock::{ClockSource, SystemClocks},
     config::Config,
@@ -14,16 +15,19 @@ use daemon::{
     expose::HostPorts,
     failpoint::Failpoint,
     node::{NodeRun, Platform, RunningNode, transport_config},
+    old_files::OldFiles,
     recreate::recreate,
     services::WorkloadNetwork,
+    stored::Prefix,
 };
 use futures::{StreamExt as _, future, future::BoxFuture, stream};
 use ledger::{
     LEDGER,
     commit::{Committer, Settings},
 };
+use rear_proto::{Row, Signer, Table};
 use runtime::{Cache, CacheLimits, Wasm};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
@@ -31,6 +35,7 @@ use tokio::{
 };
 use transport::{ByteStream, Carrier, Incoming};
 
+const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
 /// When the daemons that wrote the directories were stopped, in milliseconds since 1970.
 const STOPPED: u64 = 1_797_705_701_222;
 const PODS_STOPPED: u64 = 1_797_874_087_553;
@@ -78,18 +83,102 @@ async fn a_node_with_pods_and_bought_capacity_starts() {
     opens_whole("pods", PODS_STOPPED).await;
 }
 
-/// Starts a node on a copy of its directory, and compares the responses of its API with those of the released version.
-async fn opens_whole(name: &str, stopped: u64) {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+#[tokio::test]
+async fn old_files_of_a_backup_move_into_the_ledger() {
+    let dir = copy_of("provider");
+    let files = plant_old_files(dir.path());
+    let data = DataDir::new(dir.path().join("restored"));
+    backup(&DataDir::new(dir.path()), &dir.path().join("backup"), Extras::default()).unwrap();
+    restore(&dir.path().join("backup"), &data).unwrap();
+    let rows = run_once(&data).await;
+
+    let signer = data.signer().unwrap();
+    let stored = |prefix: Prefix| json!(Vec::from_iter(prefix.read::<String, Value>(&signer, &rows).unwrap()));
+    assert_eq!(stored(Prefix::SOURCES), files["cluster-flavours.json"]);
+    assert_eq!(stored(Prefix::LIQO), files["liqo-contracts.json"]);
+    assert_eq!(stored(Prefix::FLUIDOS), json!([[signer.id(), files["fluidos.json"]]]));
+    let account = &files[&format!("accounts/{ALLOCATION}")]["account"];
+    assert_eq!(stored(Prefix::ACCOUNTS)[0][1]["account"], *account);
+    assert!(files.keys().all(|name| !data.path().join(name).exists()));
+    assert!(recreate(&data, true).unwrap().warning(kernel::Time(STOPPED)).is_none());
+
+    let ledger = data.path().join(LEDGER);
+    assert!(audit(&ledger, None).unwrap().ok);
+    let password = account["values"]["PASSWORD"].as_str().unwrap();
+    assert!(!String::from_utf8_lossy(&fs::read(ledger).unwrap()).contains(password));
+    assert!(Prefix::ACCOUNTS.read::<String, Value>(&Signer::from_secret(&[1; 32]), &rows).is_err());
+}
+
+#[tokio::test]
+async fn old_file_that_survives_a_crash_does_not_undo_later_changes() {
+    let dir = copy_of("provider");
+    let data = DataDir::new(dir.path());
+    let key = format!("executor/accounts/{ALLOCATION}");
+    plant_old_files(dir.path());
+    assert!(run_once(&data).await.value(Table::Starts.into(), key.as_bytes()).is_some());
+    let (mut ledger, ..) = daemon::open(dir.path()).unwrap();
+    ledger.append([&[Row::drop(Table::Starts, key.clone()).into()][..]]).unwrap();
+    ledger.sync().unwrap();
+    drop(ledger);
+    plant_old_files(dir.path());
+    assert!(run_once(&data).await.value(Table::Starts.into(), key.as_bytes()).is_none());
+    assert!(!dir.path().join("accounts").exists());
+}
+
+#[tokio::test]
+async fn damaged_old_files_are_moved_aside() {
+    let dir = copy_of("provider");
+    let data = DataDir::new(dir.path());
+    let accounts = dir.path().join("accounts");
+    plant_old_files(dir.path());
+    fs::rename(accounts.join(ALLOCATION), accounts.join("0".repeat(32))).unwrap();
+    fs::copy(dir.path().join("liqo-contracts.json"), dir.path().join("cluster-flavours.json")).unwrap();
+    let rows = run_once(&data).await;
+    for (prefix, name) in [(Prefix::ACCOUNTS, "accounts"), (Prefix::SOURCES, "cluster-flavours.json")] {
+        assert!(prefix.read::<String, Value>(&data.signer().unwrap(), &rows).unwrap().is_empty());
+        assert!(dir.path().join(format!("{name}.damaged")).exists());
+    }
+}
+
+/// The allocation of the account in `old-files.json`.
+const ALLOCATION: &str = "11111111111111111111111111111111";
+
+/// Writes the files in which 0.3 kept the state of contracts, and returns them by name.
+fn plant_old_files(dir: &Path) -> Map<String, Value> {
+    let files: Map<_, _> = serde_json::from_slice(&fs::read(format!("{RELEASED}/old-files.json")).unwrap()).unwrap();
+    for (name, content) in &files {
+        durable::SmallFile::new(dir.join(name)).write_json(content).unwrap();
+    }
+    files
+}
+
+/// Starts a node, stops it once it has removed its old files, and returns its rows.
+async fn run_once(data: &DataDir) -> ledger::row::Tables {
+    let (node, _) = start(data, STOPPED).await;
+    // After the first round, the import's own request is ahead in the queue.
+    for _ in 0..2 {
+        node.agent_handle.flush().await.unwrap();
+    }
+    node.end().await.unwrap();
+    daemon::open(data.path()).unwrap().2.rows
+}
+
+fn copy_of(name: &str) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
-    for file in fs::read_dir(released.join(name)).unwrap() {
+    for file in fs::read_dir(format!("{RELEASED}/{name}")).unwrap() {
         let file = file.unwrap();
         let copy = dir.path().join(file.file_name());
         fs::copy(file.path(), &copy).unwrap();
         fs::set_permissions(&copy, fs::Permissions::from_mode(0o600)).unwrap();
     }
+    dir
+}
+
+/// Starts a node on a copy of its directory, and compares the responses of its API with those of the released version.
+async fn opens_whole(name: &str, stopped: u64) {
+    let dir = copy_of(name);
     let expected: Map<String, Value> =
-        serde_json::from_slice(&fs::read(released.join(format!("{name}.json"))).unwrap()).unwrap();
+        serde_json::from_slice(&fs::read(format!("{RELEASED}/{name}.json")).unwrap()).unwrap();
 
     let report = audit(&dir.path().join(LEDGER), None).unwrap();
     assert!(report.ok, "{:?}", report.problems);
@@ -122,6 +211,7 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
     let platform = Platform {
         signer: data.signer().unwrap(),
         run,
+        old_files: OldFiles::read(data.path(), &data.signer().unwrap(), &opened.rows).unwrap(),
         rows: opened.rows,
         commit_log: Box::new(committer),
         durable,
@@ -133,7 +223,7 @@ async fn start(data: &DataDir, stopped: u64) -> (RunningNode, SocketAddr) {
         library: None,
         modules: Arc::new(Arc::clone(&cache)),
         bundles: Arc::clone(&bundles),
-        accounts: data.accounts(),
+        folder: data.path().to_owned(),
         results: std::path::PathBuf::new(),
         network: WorkloadNetwork::default(),
         port_binder: Arc::new(HostPorts(config.expose)),

@@ -2,6 +2,7 @@
 
 use std::{fs, sync::Arc, time::Duration};
 
+use daemon::{data_dir::DataDir, stored::Prefix};
 use futures::future::join_all;
 use memory_cluster::{ApiServer, NODES, is_ready, simulated_clock};
 use reqwest::{Client, RequestBuilder};
@@ -20,6 +21,13 @@ use crate::{
 
 const SECRET: &str = "a2V5LW9mLXRoZS1idXllcg";
 const DEADLINE: Duration = Duration::from_secs(120);
+
+fn stored_book(seller: &Node) -> Value {
+    let frames = ledger::Frames::open(&seller.dir().join(ledger::LEDGER)).unwrap();
+    let rows = frames.map_while(Result::ok).flat_map(|frame| frame.rows).collect();
+    let signer = DataDir::new(seller.dir()).signer().unwrap();
+    Prefix::FLUIDOS.read(&signer, &rows).unwrap().remove(&signer.id()).unwrap()
+}
 
 struct Market {
     provider: Node,
@@ -161,7 +169,7 @@ async fn purchases_become_nodes_that_survive_a_restart_and_end_with_their_deleti
     market.has_nodes(&[]).await;
     released(&market.provider).await;
     restored(&market.provider, &whole).await;
-    let book = fs::read_to_string(market.seller.dir().join("fluidos.json")).unwrap();
+    let book = stored_book(&market.seller).to_string();
     assert!(book.contains("lisbon") && !format!("{book}{first}{}", market.seller.log()).contains(SECRET));
 }
 
@@ -172,9 +180,9 @@ async fn purchase_that_a_restart_has_cut_off_loses_its_node() {
     let lost = ok(market.purchase(&ok(market.reserve("200m").await)).await);
     market.has_nodes(&[&kept, &lost]).await;
     market.seller.kill().await.unwrap();
-    // The book of a node that has stopped before its second response, and starts after both reservations have expired.
+    // The book of a 0.3 node that has stopped before its second response, and starts after both reservations have expired.
     let file = market.seller.dir().join("fluidos.json");
-    let mut book: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+    let mut book = stored_book(&market.seller);
     book["open"].as_object_mut().unwrap().values_mut().for_each(|entry| entry["expires"] = json!(0));
     book["open"][text(&lost, "transactionID")]["contract"] = Value::Null;
     fs::write(&file, book.to_string()).unwrap();
@@ -203,7 +211,7 @@ async fn purchase_whose_caller_hangs_up_counts_only_after_a_repetition() {
 
     // Calls take turns, so the purchase is over after this one.
     ok(market.get("flavors").await);
-    let book: Value = serde_json::from_slice(&fs::read(market.seller.dir().join("fluidos.json")).unwrap()).unwrap();
+    let book = stored_book(&market.seller);
     assert_eq!(book["open"][id].get("contract"), Some(&Value::Null));
     market.has_nodes(&[&ok(market.purchase(&reserved).await)]).await;
     assert_eq!(live_contracts(&market.provider).await.len(), 1);

@@ -221,6 +221,9 @@ async fn accounts_survive_restarts_and_failures_of_their_commands_are_repeated()
     assert!(pair.provider.log().contains("add.sh"), "the log names the failed command:\n{}", pair.provider.log());
     let account = accounts(&folder);
     assert_eq!(account.len(), 1, "{account:?}");
+    pair.provider.kill().await.unwrap();
+    has_no_secret(pair.provider.dir());
+    pair.provider.start().await.unwrap();
 
     for _ in 0..2 {
         for node in [&mut pair.provider, &mut pair.consumer] {

@@ -24,17 +24,17 @@ use crate::support::{self, available, fetch, intent, offer, page, refused, rows,
 const ESSENTIAL: [&str; 3] = ["ledger", "node.key", "domain.key"];
 /// Files that protect others, each with that other: the node may refuse to start, or miss a swap, if both are damaged.
 const GUARDS: [(&str, &str); 2] = [("config.last", "config.toml"), ("repairs.json", "api.token")];
-/// Files that only an operator, a cluster or FLUIDOS would create.
-const PLANTED: [(&str, &str); 6] = [
+/// Files that only an operator or a cluster would create.
+const PLANTED: [(&str, &str); 3] = [
     ("authorities.pem", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
-    ("cluster-flavours.json", "[[\"flavour\",{}]]"),
     ("daemon.log", "2026-01-01T00:00:00Z  WARN first\n2026-01-01T00:00:01Z  WARN second\n"),
-    ("fluidos.json", "{\"open\":{},\"ended\":[]}"),
     ("isolates-pods", "6f1d3c52-7a0e-4c1b-9d5e-0123456789ab"),
-    ("liqo-contracts.json", "[[\"contract\",\"cluster\"]]"),
 ];
-/// Files of a sold service and of a job, which a start removes since the ledger has neither.
-const LEFTOVERS: [(&str, &str); 2] = [
+/// Files that a start removes: those of an earlier version, and one of a job that the ledger lacks.
+const LEFTOVERS: [(&str, &str); 5] = [
+    ("cluster-flavours.json", "[]"),
+    ("fluidos.json", "{\"open\":{},\"ended\":[]}"),
+    ("liqo-contracts.json", "[]"),
     ("accounts/00000000000000000000000000000000", "{}"),
     ("results/00000000000000000000000000000000/journal", "\0\0\0\0"),
 ];

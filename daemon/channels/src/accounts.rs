@@ -16,18 +16,14 @@ mod commands;
 mod driver;
 mod sold;
 
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use agent::{Event, Managers};
 use daemon_host::host::AgentHandle;
 use futures::future::BoxFuture;
 use kernel::{AllocationId, ContractId, Time};
 use orchestrator::messages::AccountRequest;
+use parking_lot::Mutex;
 use rear_proto::{
     Code, Refusal,
     account::{ACCOUNT_PORT, Account, MAX_ACCOUNT, NamedAccount},
@@ -36,7 +32,11 @@ use rear_proto::{
 use tokio::{io::AsyncReadExt as _, time::timeout};
 use vfabric::messages::{Instance, Target};
 
-pub use self::{commands::check, driver::AccountDriver, sold::SoldServices};
+pub use self::{
+    commands::check,
+    driver::AccountDriver,
+    sold::{SoldServices, StoredAccount},
+};
 use crate::{expose::Opener as _, tunnel::Tunnels};
 
 /// Workloads with accounts under one contract; most contracts have one workload.
@@ -62,20 +62,16 @@ impl Accounts {
         Arc::new(Self { agent, known: Mutex::default() })
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Forgets the accounts of an ended contract.
     pub fn contract_ended(&self, contract: ContractId) {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         known.own.remove(&Placement::Remote(contract));
         known.received.remove(&contract);
     }
 
     /// Forgets the account of this node's intent at a service of this node.
     pub fn service_ended(&self, allocation: AllocationId) {
-        self.known().own.remove(&Placement::Local(allocation));
+        self.known.lock().own.remove(&Placement::Local(allocation));
     }
 
     // -- at the buyer -----------------------------------------------------------------------------------
@@ -89,7 +85,7 @@ impl Accounts {
             let event = match read.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
                 Ok(account) => {
                     let ports = account.ports.iter().map(|(_, port)| *port).collect();
-                    self.known().own.insert(on, account);
+                    self.known.lock().own.insert(on, account);
                     Event::AccountOpened { request, ports }
                 }
                 Err(error) => {
@@ -119,7 +115,7 @@ impl Accounts {
                 "this node doesn't have an account yet for a service that the workload uses",
             )
         };
-        let known = self.known();
+        let known = self.known.lock();
         let account = |(name, on)| Some(NamedAccount { name, account: known.own.get(&on)?.clone() });
         services.and_then(|services| services.into_iter().map(account).collect()).ok_or_else(missing)
     }
@@ -136,7 +132,7 @@ impl Accounts {
         workload: &str,
         accounts: Option<Vec<NamedAccount>>,
     ) -> Result<(), Refusal> {
-        let mut known = self.known();
+        let mut known = self.known.lock();
         let Some(accounts) = accounts else {
             if let Some(workloads) = known.received.get_mut(&contract) {
                 workloads.remove(workload);
@@ -163,7 +159,7 @@ impl Accounts {
         match contract.map_err(|_| Refusal::from(Code::Unavailable))? {
             None => self.of_own(Placement::Local(allocation), &workload).await,
             Some(contract) => {
-                let known = self.known();
+                let known = self.known.lock();
                 let accounts = known.received.get(&contract).and_then(|workloads| workloads.get(&workload));
                 Ok(accounts.cloned().unwrap_or_default())
             }

@@ -124,11 +124,6 @@ impl DataDir {
         self.0.join("tokens.json")
     }
 
-    /// Returns the path of the file with the reservations and purchases of FLUIDOS.
-    pub fn fluidos(&self) -> PathBuf {
-        self.0.join("fluidos.json")
-    }
-
     /// Returns the path of the file with the running daemon's API address.
     pub fn api_address(&self) -> PathBuf {
         self.0.join("api.address")
@@ -187,11 +182,6 @@ impl DataDir {
     /// Returns the directory for the contents of ConfigMaps and Secrets.
     pub fn bundles(&self) -> PathBuf {
         self.0.join("bundles")
-    }
-
-    /// Returns the directory for the accounts at services that this node has sold.
-    pub fn accounts(&self) -> PathBuf {
-        self.0.join("accounts")
     }
 
     /// Returns the folder with the results of jobs.

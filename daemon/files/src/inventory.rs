@@ -45,6 +45,8 @@ pub enum Loss {
     Rebuilt,
     /// This one, as a sentence for the operator.
     Felt(&'static str),
+    /// This one, if it is damaged. Only earlier versions write the entry, and a start moves its content into the ledger.
+    Imported(&'static str),
 }
 
 /// The name of the configuration.
@@ -60,7 +62,7 @@ pub const RESTORED: &str = "restored.json";
 
 /// All entries; a folder comes before the entries in it.
 pub const ENTRIES: &[Entry] = {
-    use Loss::{Felt, Rebuilt, Transient};
+    use Loss::{Felt, Imported, Rebuilt, Transient};
     use Shape::{Credential, Digests, File, Files, Folder, Folders, Own, Unread};
     &[
         backed_up(CONFIG, Own, Felt("check its settings, since edits after the last start are lost")),
@@ -83,7 +85,6 @@ pub const ENTRIES: &[Entry] = {
         entry("daemon.log.1", Unread, Transient),
         entry("modules", Digests, Felt("intents whose components are lost must be submitted again")),
         backed_up("bundles", Digests, Felt("intents whose ConfigMaps and Secrets are lost must be submitted again")),
-        backed_up("accounts", Files, Felt("buyers get new accounts; remove their former ones at the service")),
         backed_up("archives", Folder, Felt("archived contracts are lost")),
         entry("results", Folders, Felt("results of jobs are lost")),
         entry("compiled", Own, Transient),
@@ -97,17 +98,10 @@ pub const ENTRIES: &[Entry] = {
         entry("library/registry.port", File, Felt("the port of the library's registry may change")),
         entry("library/registry.token", Credential, Felt("clients of the library's registry must log in again")),
         entry("isolates-pods", File, Transient),
-        backed_up(
-            "cluster-flavours.json",
-            File,
-            Felt("contracts for machines that aren't offered now can't start pods"),
-        ),
-        backed_up(
-            "liqo-contracts.json",
-            File,
-            Felt("pods from Liqo are stopped, and their buyers purchase the capacity again"),
-        ),
-        backed_up("fluidos.json", File, Felt("FLUIDOS must repeat its open reservations")),
+        backed_up("accounts", Files, Imported("buyers get new accounts; remove their former ones at the service")),
+        backed_up("cluster-flavours.json", File, Imported("contracts for withdrawn machines can't start pods")),
+        backed_up("liqo-contracts.json", File, Imported("pods from Liqo are stopped, and their buyers purchase again")),
+        backed_up("fluidos.json", File, Imported("FLUIDOS must repeat its open reservations")),
     ]
 };
 

@@ -9,17 +9,12 @@ mod shapes;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    os::unix::fs::MetadataExt as _,
-    path::PathBuf,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, fs, os::unix::fs::MetadataExt as _, path::PathBuf, sync::Arc};
 
 use durable::SmallFile;
 use federation::{Warning, WarningKind};
 use kernel::{Digest, Span, Time};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -69,7 +64,8 @@ impl Repairs {
         let record: Record = SmallFile::new(data.path().join(REPAIRS)).json_or_default();
         let existing = record.existing.clone();
         let this = Self { folder: data.path().to_owned(), record: Arc::new(Mutex::new(record)) };
-        let has_existed = |entry: &&Entry| entry.loss != Loss::Transient && existing.contains_key(entry.name);
+        let has_existed =
+            |entry: &&Entry| matches!(entry.loss, Loss::Rebuilt | Loss::Felt(_)) && existing.contains_key(entry.name);
         let missing: Vec<_> = ENTRIES.iter().filter(has_existed).filter(|entry| this.is_missing(entry)).collect();
         for entry in missing {
             this.note(entry.name, Found::Missing);
@@ -81,7 +77,7 @@ impl Repairs {
     /// Notes a repair that has left no `NAME.damaged`. A missing entry gets its line in the log here.
     pub fn note(&self, name: &str, found: Found) {
         let repair = Repair { found, at: None };
-        let is_new = self.record().repairs.insert(name.to_owned(), repair) != Some(repair);
+        let is_new = self.record.lock().repairs.insert(name.to_owned(), repair) != Some(repair);
         if is_new && found == Found::Missing {
             tracing::warn!("{} is missing", self.folder.join(name).display());
         }
@@ -89,14 +85,14 @@ impl Repairs {
 
     /// Stores the present files as those that the next start expects.
     pub fn remember(&self) {
-        let mut record = self.record();
+        let mut record = self.record.lock();
         record.existing = self.existing().map(|entry| (entry.name.to_owned(), self.digest(entry))).collect();
         self.store(&record);
     }
 
     /// Looks for new files and new damage, and returns the warning about the repairs of the last day.
     pub fn warning(&self, now: Time) -> Option<Warning> {
-        let mut record = self.record();
+        let mut record = self.record.lock();
         let before = record.clone();
         for entry in self.existing() {
             record.existing.entry(entry.name.to_owned()).or_insert_with(|| self.digest(entry));
@@ -147,10 +143,6 @@ impl Repairs {
             tracing::debug!(%error, "cannot write {}", file.path().display());
         }
     }
-
-    fn record(&self) -> MutexGuard<'_, Record> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Describes a repair and its effect.
@@ -160,7 +152,7 @@ fn sentence(name: &str, found: Found) -> String {
         Found::Damaged => "damaged",
     };
     match ENTRIES.iter().find(|entry| entry.name == name).map(|entry| entry.loss) {
-        Some(Loss::Felt(loss)) => format!("{name} was {state} ({loss})"),
+        Some(Loss::Felt(loss) | Loss::Imported(loss)) => format!("{name} was {state} ({loss})"),
         Some(Loss::Transient | Loss::Rebuilt) | None => format!("{name} was {state} (rebuilt without loss)"),
     }
 }

@@ -53,7 +53,7 @@ pub(crate) struct Observed<'a> {
 
 /// The transactions of FLUIDOS.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-pub(crate) struct Book {
+pub struct Book {
     /// Reservations, and purchases whose nodes exist.
     open: BTreeMap<IntentId, Entry>,
     ended: VecDeque<IntentId>,

@@ -29,13 +29,15 @@ mod served;
 mod tests;
 
 use anyhow::Context as _;
-use daemon_files::{config::Config, data_dir::DataDir};
+use daemon_files::config::Config;
+use daemon_host::stored::StoredMap;
 use daemon_http::listener::{Bounded, listen};
 use daemon_virtual_nodes::Buyer;
 use futures::future::BoxFuture;
 use kernel::NodeId;
 use tokio::sync::mpsc;
 
+pub use self::book::Book;
 use self::seller::Seller;
 
 /// The most calls that wait for their turn; further ones are refused. FLUIDOS makes two at a time.
@@ -47,7 +49,7 @@ const WAITING_CALLS: usize = 32;
 /// If the daemon can't listen at that address.
 pub fn start<'a>(
     config: &'a Config,
-    data: &'a DataDir,
+    stored: StoredMap<NodeId, Book>,
     node: NodeId,
     domain: &'a str,
     buyer: Buyer,
@@ -56,7 +58,7 @@ pub fn start<'a>(
         let Some(address) = config.virtual_nodes.fluidos().map_err(anyhow::Error::msg)? else { return Ok(None) };
         let listener = listen(address).await.with_context(|| format!("cannot listen on {address} for FLUIDOS"))?;
         tracing::info!(address = %listener.local_addr()?, "selling to FLUIDOS");
-        let seller = Seller::open(data, node, domain, buyer);
+        let seller = Seller::open(stored, node, domain, buyer);
         let (calls, waiting) = mpsc::channel(WAITING_CALLS);
         let running: BoxFuture<'static, ()> = Box::pin(async move {
             tokio::select! {

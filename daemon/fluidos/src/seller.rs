@@ -4,10 +4,8 @@
 use std::time::Duration;
 
 use agent::{Command, CommandResponse, Managers};
-use daemon_files::data_dir::DataDir;
-use daemon_host::host::NodeStopping;
+use daemon_host::{host::NodeStopping, stored::StoredMap};
 use daemon_virtual_nodes::{Buyer, claims};
-use durable::SmallFile;
 use kernel::{IntentId, NodeId, Time};
 use rear_proto::{
     Selector,
@@ -17,7 +15,6 @@ use rear_proto::{
 };
 use tokio::{
     sync::{mpsc, oneshot},
-    task::spawn_blocking,
     time::{MissedTickBehavior, interval, timeout},
 };
 use virtual_node::{ClaimPhase, NodeClaim};
@@ -63,24 +60,21 @@ pub(crate) enum Response {
 
 pub(crate) struct Seller {
     book: Book,
-    /// The book as its file has it.
-    stored: Book,
-    file: SmallFile,
+    stored: StoredMap<NodeId, Book>,
     node: NodeId,
     identity: Identity,
     buyer: Buyer,
 }
 
 impl Seller {
-    /// Reads the book of the last run. Without it, the purchased nodes still stay.
-    pub(crate) fn open(data: &DataDir, node: NodeId, domain: &str, buyer: Buyer) -> Self {
-        let file = SmallFile::new(data.fluidos());
-        let book: Book = file.json_or_default();
+    /// Continues with the book of the last run.
+    pub(crate) fn open(stored: StoredMap<NodeId, Book>, node: NodeId, domain: &str, buyer: Buyer) -> Self {
+        let book = stored.get(&node).unwrap_or_default();
         // FLUIDOS may use it in the names of objects, which have no capital letters.
         let id = format!("tombolo-{}", node.short().to_lowercase());
         let cluster = Cluster { id: id.clone() };
         let identity = Identity { id, address: String::new(), domain: domain.to_owned(), cluster };
-        Self { stored: book.clone(), book, file, node, identity, buyer }
+        Self { book, stored, node, identity, buyer }
     }
 
     pub(crate) async fn run(mut self, mut calls: mpsc::Receiver<Call>) {
@@ -88,7 +82,7 @@ impl Seller {
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             self.release_abandoned().await;
-            self.store().await;
+            let Ok(()) = self.store().await else { return };
             match timeout(SWEEP_INTERVAL, calls.recv()).await {
                 Ok(Some(call)) if !call.response.is_closed() => {
                     pace.tick().await;
@@ -106,7 +100,7 @@ impl Seller {
             Ok(_) | Err(_) => None,
         };
         let result = async { self.handle(address, request?).await }.await;
-        self.store().await;
+        let result = self.store().await.map_err(Failure::from).and(result);
         if let Err(failure) = &result {
             // FLUIDOS shows only the status.
             tracing::info!(reason = ?failure.to_string(), "refused a call of FLUIDOS");
@@ -205,18 +199,11 @@ impl Seller {
     }
 
     /// Writes the book if it has changed, so that a repeated purchase gets the same contract after a restart.
-    async fn store(&mut self) {
-        if self.book == self.stored {
-            return;
+    async fn store(&self) -> Result<(), NodeStopping> {
+        if self.stored.get(&self.node).unwrap_or_default() != self.book {
+            self.stored.update(|all| all.insert(self.node, self.book.clone())).await.map_err(|_| NodeStopping)?;
         }
-        let (file, book) = (self.file.clone(), self.book.clone());
-        let write = move || file.write_json(&book).map(|()| book);
-        match spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(book) => self.stored = book,
-            Err(error) => {
-                tracing::warn!(%error, "cannot store the purchases of FLUIDOS: a restart may release the new ones")
-            }
-        }
+        Ok(())
     }
 }
 

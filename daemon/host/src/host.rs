@@ -39,6 +39,9 @@ pub trait Executor: Send + 'static {
     /// response.
     fn perform(&mut self, output: Output);
 
+    /// Starts one action for the networks of federations, and returns without waiting.
+    fn perform_network_action(&mut self, _action: network::networks::Action) {}
+
     /// Prepares an output while its rows are being stored, in ways that promise nothing. The output may never follow.
     fn prepare(&mut self, output: &Output) {
         let _ = output;
@@ -177,6 +180,9 @@ impl<D: Executor> Host<D> {
             self.handle(Event::Storage { ok: false }, &mut pending)?;
         }
         loop {
+            for action in self.agent.take_network_actions() {
+                self.executors.perform_network_action(action);
+            }
             let wake = self.agent.next_wake().map(|(at, _)| self.clock.now().until(at).to_std());
             self.jumps.expect_check(wake.map_or(store_timer.period(), |wake| wake.min(store_timer.period())));
             tokio::select! {
@@ -279,7 +285,7 @@ impl<D: Executor> Host<D> {
     }
 
     fn handle_message(&mut self, message: HostMessage, pending: &mut PendingResponses) -> Result<(), HostError> {
-        if !matches!(message, HostMessage::Read(_)) {
+        if !matches!(message, HostMessage::Read(_) | HostMessage::Network(_)) {
             self.failpoint.before_event();
         }
         let now = self.now(pending)?;
@@ -306,6 +312,17 @@ impl<D: Executor> Host<D> {
                 self.observer.before_event(now, None);
                 let batch = self.agent.remove_archived(now, ticket, &manifest);
                 return self.commit(now, batch, pending);
+            }
+            HostMessage::Store { rows, response } => {
+                let ticket = pending.ticket();
+                pending.commands.insert(ticket, response);
+                // Any response waits for the rows, and the caller ignores its content.
+                let outputs = vec![Output::Respond { ticket, result: Ok(CommandResponse::Renewed) }];
+                return self.commit(now, Batch { rows, outputs, ..Batch::default() }, pending);
+            }
+            HostMessage::Network(input) => {
+                self.agent.handle_network_input(now, *input);
+                return Ok(());
             }
             HostMessage::Read(query) => {
                 query(self.agent.managers(), now);

@@ -3,7 +3,9 @@
 //! | file | purpose |
 //! |---|---|
 //! | `host.rs` | the one task that hosts the agent |
+//! | `stored.rs` | maps that executors keep in the ledger |
 //! | `decode.rs` | decodes and verifies messages from other nodes |
+//! | `frame.rs` | reads messages with a length prefix from streams |
 //! | `clock.rs` | the only file that reads the clock |
 //! | `run.rs`, `epoch.rs` | the number of the node's current run |
 //! | `recent_log.rs` | the last lines of the log |
@@ -13,6 +15,8 @@ pub mod clock;
 pub mod decode;
 pub mod epoch;
 pub mod failpoint;
+pub mod frame;
 pub mod host;
 pub mod recent_log;
 pub mod run;
+pub mod stored;

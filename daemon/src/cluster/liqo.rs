@@ -1,11 +1,16 @@
 //! Tells Liqo's end in the cluster about the contracts that this node has sold.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    time::Duration,
+};
 
 use agent::Managers;
-use kernel::FlavourId;
+use daemon_host::stored::StoredMap;
+use kernel::{ContractId, FlavourId};
 use rear::{Allocation, Role, Status};
-use runtime::liqo::Sale;
+use runtime::liqo::{Bindings, ClusterId, Sale};
 use tokio::time::{sleep, timeout};
 
 use super::{Seller, placeholders::contract_change};
@@ -16,6 +21,25 @@ const BATCH_PAUSE: Duration = Duration::from_millis(200);
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Time for the first list of Liqo's objects, before the log has a warning.
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(super) struct StoredBindings(pub(super) StoredMap<ContractId, ClusterId>);
+
+#[async_trait::async_trait]
+impl Bindings for StoredBindings {
+    fn all(&self) -> BTreeMap<ContractId, ClusterId> {
+        self.0.all()
+    }
+
+    async fn bind(&self, contract: ContractId, consumer: ClusterId) -> io::Result<ClusterId> {
+        self.0.update(|all| all.entry(contract).or_insert(consumer).clone()).await
+    }
+
+    fn forget(&self, ended: Vec<ContractId>) {
+        // Their pods must end even while the disk is full.
+        let map = self.0.clone();
+        tokio::spawn(async move { map.update(|all| all.retain(|contract, _| !ended.contains(contract))).await });
+    }
+}
 
 impl Seller {
     /// Answers the slices of buyers until the node shuts down, if it sells through Liqo.

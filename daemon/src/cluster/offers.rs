@@ -23,7 +23,7 @@ use super::{
 };
 
 /// Takes the offer whose price and rules apply to all machines out of the configuration: the first that runs containers.
-pub(super) fn take_template(offers: &mut Vec<Offer>) -> Offer {
+pub(crate) fn take_template(offers: &mut Vec<Offer>) -> Offer {
     let runs_containers = |offer: &Offer| match &offer.kind {
         Kind::K8Slice(slice) => slice.runtimes.iter().any(|runtime| runtime == RUNTIME),
         Kind::Vm(_) | Kind::Service(_) | Kind::Sensor(_) => false,
@@ -55,7 +55,7 @@ impl Seller {
                 let rules = Rules { template, limits: *limits, is_isolated: *is_isolated.borrow() == Some(true) };
                 let mut known = sources.all();
                 let offers = rules.offers(&found, &names, &taken, &mut known);
-                sources.replace(known);
+                let Ok(()) = sources.update(|all| *all = known).await else { return };
                 if let Err(error) = publish(&offers, &mut offered, &self.agent).await {
                     tracing::warn!(%error, "cannot offer the free capacity of the cluster");
                 }

@@ -21,6 +21,7 @@ mod verdict;
 
 pub use self::{
     agreement::{Answer, ClusterId, Obstacle},
+    bindings::Bindings,
     objects::{Condition, Kind, Slice, TAINT, VIRTUAL_NODE, new_slice, own_cluster, slice_name, tenant_namespace},
     provider::{Observed, Provider},
     survey::Survey,

@@ -1,20 +1,14 @@
 //! The services that this node has sold: one account for each contract, and connections to the service.
 //!
-//! An account has a file as long as it may exist, so that it is removed even if the node stops meanwhile. The file also keeps
-//! the account for the buyer's workloads across restarts. Only the owner of the node can read it.
+//! An account has a row as long as it may exist, so that it is removed even if the node stops meanwhile. The row also keeps
+//! the account for the buyer's workloads across restarts.
 
-use std::{
-    collections::BTreeMap,
-    fs, io,
-    path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc, time::Duration};
 
 use agent::Event;
-use daemon_host::host::AgentHandle;
-use durable::SmallFile;
+use daemon_host::{host::AgentHandle, stored::StoredMap};
 use kernel::{AllocationId, ContractId, Key};
+use parking_lot::Mutex;
 use rear::offer::{Access, AccountSource, Offer};
 use rear_proto::{
     account::{ACCOUNT_PORT, Account},
@@ -36,7 +30,9 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from
 
 /// The services that this node has sold.
 pub struct SoldServices {
+    /// The data directory, where the relative paths of offers start.
     folder: PathBuf,
+    accounts: StoredMap<AllocationId, StoredAccount>,
     agent: AgentHandle,
     tasks: TaskTracker,
     sales: Mutex<BTreeMap<Instance, Sale>>,
@@ -51,31 +47,24 @@ struct Sale {
     open: Option<Arc<StoredAccount>>,
 }
 
-/// The file of an account.
-#[derive(Clone, Serialize, Deserialize)]
-struct StoredAccount {
+/// The row of an account.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct StoredAccount {
     contract: ContractId,
     workload: String,
     access: Access,
     /// `None` while it is being created.
     account: Option<Account>,
-    /// The name of its file, so that no buyer gets the account of another; earlier versions have stored none.
-    #[serde(default)]
-    allocation: Option<AllocationId>,
 }
 
 impl SoldServices {
-    /// Creates the store in a folder that only this user can read.
-    pub fn new(folder: PathBuf, agent: AgentHandle, tasks: TaskTracker) -> Arc<Self> {
-        Arc::new(Self { folder, agent, tasks, sales: Mutex::default() })
-    }
-
-    fn sales(&self) -> MutexGuard<'_, BTreeMap<Instance, Sale>> {
-        self.sales.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn file(&self, allocation: AllocationId) -> SmallFile {
-        SmallFile::one_of(&self.folder, allocation.to_string())
+    pub fn new(
+        folder: PathBuf,
+        accounts: StoredMap<AllocationId, StoredAccount>,
+        agent: AgentHandle,
+        tasks: TaskTracker,
+    ) -> Arc<Self> {
+        Arc::new(Self { folder, accounts, agent, tasks, sales: Mutex::default() })
     }
 
     /// Returns the contract that uses an allocation, and the offer that it is for.
@@ -99,18 +88,18 @@ impl SoldServices {
 
     /// Gives a buyer the account of its contract, and reports that.
     pub fn open(self: &Arc<Self>, instance: Instance, service: String) {
-        let lock = Arc::clone(&self.sales().entry(instance.clone()).or_default().lock);
+        let lock = Arc::clone(&self.sales.lock().entry(instance.clone()).or_default().lock);
         let this = Arc::clone(self);
         self.tasks.spawn(async move {
             let _lock = lock.lock().await;
-            let is_closing = || this.sales().get(&instance).is_none_or(|sale| sale.is_closing);
+            let is_closing = || this.sales.lock().get(&instance).is_none_or(|sale| sale.is_closing);
             if is_closing() {
                 return;
             }
             this.report(&instance, Status::Starting).await;
             let status = match this.account(&instance, &service).await {
                 Ok(stored) => {
-                    if let Some(sale) = this.sales().get_mut(&instance) {
+                    if let Some(sale) = this.sales.lock().get_mut(&instance) {
                         sale.open = Some(Arc::new(stored));
                     }
                     Status::Running
@@ -137,11 +126,10 @@ impl SoldServices {
     /// # Errors
     /// A sentence for the operator.
     async fn account(&self, instance: &Instance, service: &str) -> Result<StoredAccount, String> {
-        let file = self.file(instance.allocation);
-        match read(&file).map_err(|error| error.to_string())? {
+        match self.accounts.get(&instance.allocation) {
             Some(stored) if stored.account.is_some() => return Ok(stored),
             // The node stopped while it created the account.
-            Some(stored) => self.remove_account(&file, &stored).await?,
+            Some(stored) => self.remove_account(instance.allocation, &stored).await?,
             None => {}
         }
         let Some((contract, offer)) = self.sold(instance.allocation).await else {
@@ -155,18 +143,17 @@ impl SoldServices {
             return Err(format!("contract {contract} is for the service '{}'", offered.name));
         }
         let workload = instance.workload.clone();
-        let mut stored =
-            StoredAccount { contract, workload, access, account: None, allocation: Some(instance.allocation) };
-        write(&file, &stored)?;
+        let mut stored = StoredAccount { contract, workload, access, account: None };
+        self.store(instance.allocation, stored.clone()).await?;
         let values = match &stored.access.account {
             AccountSource::None => Ok(BTreeMap::new()),
             AccountSource::File(path) => {
-                let text = tokio::fs::read_to_string(self.path(path)).await;
+                let text = tokio::fs::read_to_string(self.folder.join(path)).await;
                 let text = text.map_err(|error| format!("cannot read {path}: {error}"))?;
                 commands::values_of_file(&text).map_err(|why| format!("{path} {why}"))
             }
             AccountSource::Commands { create, remove: _ } => {
-                let output = commands::run(&self.path(create), contract).await;
+                let output = commands::run(&self.folder.join(create), contract).await;
                 output.and_then(|text| commands::values(&text)).map_err(|why| format!("{create} {why}"))
             }
         }?;
@@ -175,22 +162,22 @@ impl SoldServices {
         let account = Account { id, service: offered.name, ports, values, extensions: Default::default() };
         account.validate().map_err(|refusal| refusal.text())?;
         stored.account = Some(account);
-        write(&file, &stored)?;
+        self.store(instance.allocation, stored.clone()).await?;
         Ok(stored)
     }
 
-    /// Returns the path of a file that an offer names. Relative ones start at the data directory, where the configuration is.
-    fn path(&self, named: &str) -> PathBuf {
-        self.folder.parent().unwrap_or(Path::new(".")).join(named)
+    async fn store(&self, allocation: AllocationId, account: StoredAccount) -> Result<(), String> {
+        self.accounts.update(|all| drop(all.insert(allocation, account))).await.map_err(|error| error.to_string())
     }
 
     /// Closes a sold service, and removes the account; returns `false` if the instance is no service. Reports the end only when
     /// the account is gone, so that its seat stays taken until then. An account that its buyer alone has used holds the buyer's
     /// data, and stays unless there is a reason for its `deletion`.
     pub fn close(self: &Arc<Self>, instance: &Instance, deletion: Option<Deletion>) -> bool {
-        let mut sales = self.sales();
-        // After a restart, only the file tells of the service.
-        if !sales.contains_key(instance) && !self.is_stored(instance) {
+        let mut sales = self.sales.lock();
+        // After a restart, only the row tells of the service.
+        let is_stored = self.accounts.get(&instance.allocation).is_some_and(|it| it.workload == instance.workload);
+        if !sales.contains_key(instance) && !is_stored {
             return false;
         }
         let sale = sales.entry(instance.clone()).or_default();
@@ -203,36 +190,31 @@ impl SoldServices {
             let _lock = lock.lock().await;
             let keeps_data = deletion.is_none() && this.has_own_account(instance.allocation);
             // The workloads of a contract share its account, so the end of a refused one must not remove it.
-            let is_used =
-                this.sales().iter().any(|(other, sale)| other.allocation == instance.allocation && !sale.is_closing);
+            let is_used = this
+                .sales
+                .lock()
+                .iter()
+                .any(|(other, sale)| other.allocation == instance.allocation && !sale.is_closing);
             if !keeps_data && !is_used {
                 tracing::info!(%instance, reason = ?deletion, "removing an account");
                 this.remove(instance.allocation).await;
             }
-            this.sales().remove(&instance);
+            this.sales.lock().remove(&instance);
             let data = keeps_data.then(DataReport::default);
             let _ = this.agent.send_event(Event::Runtime(RuntimeEvent::Gone { instance, data })).await;
         });
         true
     }
 
-    /// Returns whether there is a file with the account of an instance.
-    fn is_stored(&self, instance: &Instance) -> bool {
-        read(&self.file(instance.allocation)).is_ok_and(|file| file.is_some_and(|it| it.workload == instance.workload))
-    }
-
     /// Returns whether an allocation has an account that no other buyer uses.
     fn has_own_account(&self, allocation: AllocationId) -> bool {
-        let stored = read(&self.file(allocation)).ok().flatten();
+        let stored = self.accounts.get(&allocation);
         stored.is_some_and(|it| it.account.is_some() && matches!(it.access.account, AccountSource::Commands { .. }))
     }
 
-    /// Returns the instances that have a file with an account.
+    /// Returns the instances that have an account.
     fn stored(&self) -> impl Iterator<Item = Instance> {
-        fs::read_dir(&self.folder).into_iter().flatten().flatten().filter_map(|entry| {
-            let allocation = entry.file_name().to_string_lossy().parse().ok()?;
-            Some(Instance { allocation, workload: read(&self.file(allocation)).ok()??.workload })
-        })
+        self.accounts.all().into_iter().map(|(allocation, stored)| Instance { allocation, workload: stored.workload })
     }
 
     /// Returns the instances whose accounts hold data of their buyers.
@@ -245,7 +227,7 @@ impl SoldServices {
         for instance in self.stored().filter(|it| is_gone(&it.to_string()) && !self.has_own_account(it.allocation)) {
             // One that is here already is closed by the agent's order.
             let is_new = {
-                let mut sales = self.sales();
+                let mut sales = self.sales.lock();
                 let is_new = !sales.contains_key(&instance);
                 sales.entry(instance.clone()).or_default();
                 is_new
@@ -258,23 +240,14 @@ impl SoldServices {
 
     /// Removes an account. Repeats it until it succeeds.
     async fn remove(&self, allocation: AllocationId) {
-        let (file, mut pause) = (self.file(allocation), PAUSES.0);
-        loop {
-            let removed = match read(&file) {
-                Ok(None) => return,
-                Ok(Some(mut stored)) => {
-                    // The operator may have moved the command since.
-                    let offer = self.sold(allocation).await.and_then(|(_, offer)| offer?.access);
-                    if let Some(access) =
-                        offer.filter(|access| matches!(access.account, AccountSource::Commands { .. }))
-                    {
-                        stored.access = access;
-                    }
-                    self.remove_account(&file, &stored).await
-                }
-                Err(error) => Err(error.to_string()),
-            };
-            match removed {
+        let mut pause = PAUSES.0;
+        while let Some(mut stored) = self.accounts.get(&allocation) {
+            // The operator may have moved the command since.
+            let offer = self.sold(allocation).await.and_then(|(_, offer)| offer?.access);
+            if let Some(access) = offer.filter(|access| matches!(access.account, AccountSource::Commands { .. })) {
+                stored.access = access;
+            }
+            match self.remove_account(allocation, &stored).await {
                 Ok(()) => return,
                 Err(why) => tracing::warn!("cannot remove the account of an ended contract, and will try again: {why}"),
             }
@@ -286,11 +259,11 @@ impl SoldServices {
         }
     }
 
-    async fn remove_account(&self, file: &SmallFile, stored: &StoredAccount) -> Result<(), String> {
+    async fn remove_account(&self, allocation: AllocationId, stored: &StoredAccount) -> Result<(), String> {
         if let AccountSource::Commands { remove: Some(remove), .. } = &stored.access.account {
-            commands::run(&self.path(remove), stored.contract).await.map_err(|why| format!("{remove} {why}"))?;
+            commands::run(&self.folder.join(remove), stored.contract).await.map_err(|why| format!("{remove} {why}"))?;
         }
-        fs::remove_file(file.path()).map_err(|error| format!("cannot remove {}: {error}", file.path().display()))
+        self.accounts.update(|all| drop(all.remove(&allocation))).await.map_err(|error| error.to_string())
     }
 
     // -- connections ------------------------------------------------------------------------------------
@@ -298,7 +271,7 @@ impl SoldServices {
     /// Opens a port of a sold service; `None` if the instance is none.
     pub(super) async fn connect(&self, id: &str, port: u16) -> Option<Result<Box<dyn Stream>, ConnectError>> {
         let instance = Instance::parse(id)?;
-        let open = self.sales().get(&instance)?.open.clone();
+        let open = self.sales.lock().get(&instance)?.open.clone();
         let not_serving = || ConnectError::NotServing(id.to_owned());
         let Some(open) = open else { return Some(Err(not_serving())) };
         if port == ACCOUNT_PORT {
@@ -322,14 +295,4 @@ impl SoldServices {
             }
         })
     }
-}
-
-/// Reads the file of an account, if it exists and is undamaged.
-fn read(file: &SmallFile) -> io::Result<Option<StoredAccount>> {
-    let is_own = |it: &StoredAccount| it.allocation.is_none_or(|own| file.path().ends_with(own.to_string()));
-    file.read(|bytes| serde_json::from_slice(bytes).ok().filter(is_own).ok_or("it has no account of this allocation"))
-}
-
-fn write(file: &SmallFile, stored: &StoredAccount) -> Result<(), String> {
-    file.write_json(stored).map_err(|error| format!("cannot write {}: {error}", file.path().display()))
 }

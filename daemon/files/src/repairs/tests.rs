@@ -37,11 +37,11 @@ fn a_missing_file_is_reported_with_its_effect_for_a_day_and_over_restarts() {
 
 #[test]
 fn a_file_that_its_owner_moves_aside_is_reported_once() {
-    let (_dir, data) = started(&[("fluidos.json", "{")]);
+    let (_dir, data) = started(&[("tokens.json", "{")]);
     let repairs = Repairs::check(&data);
-    SmallFile::new(data.fluidos()).json_or_default::<Vec<u8>>();
+    SmallFile::new(data.api_tokens()).json_or_default::<Vec<u8>>();
     repairs.remember();
-    assert!(repairs.warning(NOW).unwrap().text.starts_with("fluidos.json was damaged"));
+    assert!(repairs.warning(NOW).unwrap().text.starts_with("tokens.json was damaged"));
     assert_eq!(start(&data, NOW + REPORTED_FOR), "");
 }
 

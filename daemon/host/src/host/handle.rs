@@ -7,8 +7,9 @@ use std::sync::{
 
 use agent::{Command, CommandResponse, Event, Managers, Watch};
 use kernel::{ContractId, NodeId, Span, Time};
+use network::networks;
 use rear_proto::{
-    Code, Refusal, RequestMessage, ResponseMessage, fabric::FabricRequestMessage, fabric::FabricResponseMessage,
+    Code, Refusal, RequestMessage, ResponseMessage, Row, fabric::FabricRequestMessage, fabric::FabricResponseMessage,
 };
 use tokio::sync::{broadcast, mpsc, oneshot};
 
@@ -44,9 +45,15 @@ pub(super) enum HostMessage {
     Command { command: Box<Command>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
     /// The manifest of an archive that is safely stored.
     Archived { manifest: Vec<u8>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
+    /// Rows of an executor.
+    Store { rows: Vec<Row>, response: oneshot::Sender<Result<CommandResponse, Refusal>> },
+    /// An input about the networks of federations.
+    Network(Box<networks::Input>),
     /// A read access to the tables.
     Read(TableRead),
 }
+
+type Durable = oneshot::Receiver<Result<CommandResponse, Refusal>>;
 
 /// A function that reads the tables.
 pub(super) type TableRead = Box<dyn FnOnce(&Managers, Time) + Send>;
@@ -65,6 +72,12 @@ impl AgentHandle {
     /// When the node is shutting down.
     pub async fn send_event(&self, event: Event) -> Result<(), NodeStopping> {
         self.queue.send(HostMessage::Event(event)).await.map_err(|_| NodeStopping)
+    }
+
+    /// Sends an input about networks; waits while the queue is full.
+    pub async fn send_network_input(&self, input: networks::Input) {
+        // Fails only when the node is shutting down.
+        let _ = self.queue.send(HostMessage::Network(Box::new(input))).await;
     }
 
     /// Sends the request of another node; refuses it at once when the queue is full.
@@ -114,6 +127,26 @@ impl AgentHandle {
         let (response, receiver) = oneshot::channel();
         self.enqueue(HostMessage::Archived { manifest, response })?;
         receiver.await.map_err(|_| Refusal::from(Code::Unavailable))?.map(drop)
+    }
+
+    /// Waits for space in the queue, and returns a function that queues rows at once. Its future completes when they and all
+    /// earlier rows are durable.
+    pub(crate) async fn reserve_store(&self) -> Result<impl FnOnce(Vec<Row>) -> Durable, NodeStopping> {
+        let permit = self.queue.reserve().await.map_err(|_| NodeStopping)?;
+        Ok(|rows| {
+            let (response, durable) = oneshot::channel();
+            permit.send(HostMessage::Store { rows, response });
+            durable
+        })
+    }
+
+    /// Waits until all rows so far are durable.
+    ///
+    /// # Errors
+    /// When the node is shutting down.
+    pub async fn flush(&self) -> Result<(), NodeStopping> {
+        let store = self.reserve_store().await?;
+        store(Vec::new()).await.map(drop).map_err(|_| NodeStopping)
     }
 
     /// Reads the tables between two events.

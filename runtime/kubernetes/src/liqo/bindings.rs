@@ -1,58 +1,67 @@
-//! The cluster that may use each contract through Liqo. A file keeps this over a restart, during which the buyer may be away.
+//! The cluster that may use each contract through Liqo. This must survive a restart, during which the buyer may be away.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Mutex};
+use std::{collections::BTreeMap, io, path::PathBuf};
 
-use driver::logs::lock;
+use async_trait::async_trait;
 use durable::SmallFile;
 use kernel::ContractId;
+use parking_lot::Mutex;
 
-use super::agreement::{ClusterId, Obstacle};
+use super::agreement::ClusterId;
 
 /// The consumer of each contract.
 pub(super) type Consumers = BTreeMap<ContractId, ClusterId>;
 
-pub(super) struct Bindings {
+/// Stores the cluster that may use each contract.
+#[async_trait]
+pub trait Bindings: Send + Sync {
+    /// Returns the cluster of each contract.
+    fn all(&self) -> BTreeMap<ContractId, ClusterId>;
+
+    /// Gives a contract to a cluster unless it has one, and returns the contract's cluster once that is durable.
+    ///
+    /// # Errors
+    /// If it can't be stored.
+    async fn bind(&self, contract: ContractId, consumer: ClusterId) -> io::Result<ClusterId>;
+
+    /// Forgets contracts that have ended. If that fails, the provider repeats it.
+    fn forget(&self, ended: Vec<ContractId>);
+}
+
+/// The bindings of a program that has no ledger.
+pub(super) struct BindingsFile {
     file: SmallFile,
     known: Mutex<Consumers>,
 }
 
-impl Bindings {
+impl BindingsFile {
     /// Reads the file, if there is one.
     pub(super) fn open(file: PathBuf) -> Self {
         let file = SmallFile::new(file);
         Self { known: Mutex::new(file.json_or_default::<Vec<_>>().into_iter().collect()), file }
     }
 
-    pub(super) fn all(&self) -> Consumers {
-        lock(&self.known).clone()
+    fn update<T>(&self, change: impl FnOnce(&mut Consumers) -> T) -> io::Result<T> {
+        let mut known = self.known.lock();
+        let mut changed = known.clone();
+        let result = change(&mut changed);
+        self.file.update(&serde_json::to_vec(&Vec::from_iter(&changed))?)?;
+        *known = changed;
+        Ok(result)
+    }
+}
+
+#[async_trait]
+impl Bindings for BindingsFile {
+    fn all(&self) -> Consumers {
+        self.known.lock().clone()
     }
 
-    /// Gives a contract to a cluster for good. Repeating this changes nothing.
-    pub(super) fn bind(&self, contract: ContractId, consumer: &ClusterId) -> Result<(), Obstacle> {
-        let mut known = lock(&self.known);
-        if let Some(first) = known.get(&contract) {
-            return if first == consumer { Ok(()) } else { Err(Obstacle::OtherCluster) };
-        }
-        known.insert(contract, consumer.clone());
-        if !self.store(&known) {
-            known.remove(&contract);
-            return Err(Obstacle::Unusable);
-        }
-        Ok(())
+    async fn bind(&self, contract: ContractId, consumer: ClusterId) -> io::Result<ClusterId> {
+        self.update(|known| known.entry(contract).or_insert(consumer).clone())
     }
 
-    /// Forgets contracts that have ended.
-    pub(super) fn forget(&self, ended: &[ContractId]) {
-        if !ended.is_empty() {
-            let mut known = lock(&self.known);
-            known.retain(|contract, _| !ended.contains(contract));
-            self.store(&known);
-        }
-    }
-
-    /// Returns whether the disk has the contracts.
-    fn store(&self, known: &Consumers) -> bool {
-        let (written, file) = (self.file.write_json(&Vec::from_iter(known)), self.file.path().display());
-        written.inspect_err(|error| tracing::warn!(%error, %file, "cannot store the contracts that use Liqo")).is_ok()
+    fn forget(&self, ended: Vec<ContractId>) {
+        let _ = self.update(|known| known.retain(|contract, _| !ended.contains(contract)));
     }
 }

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, watch};
 
 use super::{
     agreement::{Answer, ClusterId, Obstacle},
-    bindings::{Bindings, Consumers},
+    bindings::{Bindings, BindingsFile, Consumers},
     objects::{Kind, ORIGIN, own_cluster},
     usage::measure,
     verdict::{Bound, Change, Objects, Sale, decide, is_active},
@@ -42,7 +42,7 @@ pub struct Provider {
     cluster: Arc<Cluster>,
     /// The namespace in which Liqo is installed.
     namespace: String,
-    bindings: Bindings,
+    bindings: Box<dyn Bindings>,
     slices: Watched<DynamicObject>,
     tenants: Watched<DynamicObject>,
     quotas: Watched<DynamicObject>,
@@ -64,12 +64,18 @@ pub struct Observed {
 impl Provider {
     /// Starts to follow Liqo's objects. `namespace` is that of Liqo itself, and `file` keeps the cluster of each contract.
     pub fn new(driver: &Kubernetes, namespace: String, file: PathBuf) -> Self {
-        let (client, changed) = (&driver.cluster.client, Arc::new(Notify::new()));
+        Self::with_bindings(driver, namespace, Box::new(BindingsFile::open(file)))
+    }
+
+    /// Does the same as [`Self::new`], with another store for the cluster of each contract.
+    pub fn with_bindings(driver: &Kubernetes, namespace: String, bindings: Box<dyn Bindings>) -> Self {
+        let client = &driver.cluster.client;
+        let changed = Arc::new(Notify::new());
         let offloaded = watcher::Config::default().labels(ORIGIN).fields(UNFINISHED);
         Self {
             cluster: Arc::clone(&driver.cluster),
             namespace,
-            bindings: Bindings::open(file),
+            bindings,
             slices: Kind::ResourceSlice.watch(client, REPLICATED, &changed),
             tenants: Kind::Tenant.watch(client, "", &changed),
             quotas: Kind::Quota.watch(client, "", &changed),
@@ -97,7 +103,10 @@ impl Provider {
             if !tenants.iter().any(|it| it.data["spec"]["clusterID"] == consumer.as_str() && is_active(it)) {
                 return Err(Obstacle::NotPeered);
             }
-            self.bindings.bind(contract, consumer)?;
+            let bound = self.bindings.bind(contract, consumer.clone()).await;
+            if bound.map_err(|error| unusable(format!("cannot store the buyer's cluster: {error}")))? != *consumer {
+                return Err(Obstacle::OtherCluster);
+            }
             self.changed.notify_one();
             Ok(own)
         })
@@ -139,7 +148,10 @@ impl Provider {
         Box::pin(async move {
             let Observed { objects, pods, consumers } = observed;
             let ended = consumers.keys().filter(|contract| !sales.iter().any(|sale| sale.contract == **contract));
-            self.bindings.forget(&ended.copied().collect::<Vec<_>>());
+            let ended: Vec<_> = ended.copied().collect();
+            if !ended.is_empty() {
+                self.bindings.forget(ended);
+            }
             let bound = Bound::all(&sales, &consumers, |sale| self.selector(sale));
             let now = Timestamp::from_millisecond(i64::try_from(now.0).unwrap_or_default()).unwrap_or_default();
             let mut results = Vec::new();
