@@ -2,12 +2,9 @@
 
 use std::{collections::BTreeSet, fmt::Debug, time::Duration};
 
-use k8s_openapi::{
-    api::{
-        core::v1::{ConfigMap, Pod, PodSpec, Secret, Service, Volume},
-        rbac::v1::{RoleBinding, RoleRef, Subject},
-    },
-    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+use k8s_openapi::api::{
+    core::v1::{ConfigMap, Pod, PodSpec, Secret, Service, Volume},
+    rbac::v1::RoleBinding,
 };
 use kernel::IntentId;
 use kube::{
@@ -163,17 +160,7 @@ fn links(services: &[Service]) -> Vec<(String, String)> {
 /// Gives this program the right to read ConfigMaps and Secrets in a namespace.
 async fn take_role(context: &Context, namespace: &str) -> Result<(), Error> {
     let Some(Role { name, namespace: own, account }) = &context.settings.role else { return Ok(()) };
-    let (api_group, kind) = (Some("rbac.authorization.k8s.io".to_owned()), "ClusterRole".to_owned());
-    let binding = RoleBinding {
-        metadata: ObjectMeta { name: Some(name.clone()), ..ObjectMeta::default() },
-        role_ref: RoleRef { api_group, kind, name: name.clone() },
-        subjects: Some(vec![Subject {
-            kind: "ServiceAccount".to_owned(),
-            name: account.clone(),
-            namespace: Some(own.clone()),
-            api_group: None,
-        }]),
-    };
+    let binding = kubernetes::role_binding(name, own, account);
     let bindings = Api::<RoleBinding>::namespaced(context.client.clone(), namespace);
     match bindings.create(&PostParams::default(), &binding).await {
         Err(Error::Api(status)) if status.code == 409 => Ok(()),

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::{
     gpus::{GpuRequest, NodeGpus},
-    objects::{DOMAIN, TYPE, belongs_to_daemon_set},
+    objects::{DOMAIN, TYPE, belongs_to_daemon_set, node_terms},
 };
 
 /// The labels of virtual nodes that a pod can ask for.
@@ -160,9 +160,7 @@ fn chooses_place(pod: &Pod) -> bool {
 pub(crate) fn foreign_label(spec: &PodSpec) -> Option<&str> {
     let selector = spec.node_selector.iter().flat_map(BTreeMap::keys);
     let selector = selector.filter(|label| ![TYPE.0, DOMAIN].contains(&label.as_str()));
-    let affinity = spec.affinity.iter().filter_map(|affinity| affinity.node_affinity.as_ref());
-    let terms = affinity.filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-    let rules = terms.flat_map(|it| &it.node_selector_terms).flat_map(|term| term.match_expressions.iter().flatten());
+    let rules = node_terms(spec).flat_map(|term| term.match_expressions.iter().flatten());
     let rules = rules.filter(|rule| matches!(rule.operator.as_str(), "In" | "Exists")).map(|rule| &rule.key);
     selector.chain(rules).map(String::as_str).find(|label| !LABELS.contains(label) && !manifests::is_gpu_label(label))
 }

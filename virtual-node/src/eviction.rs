@@ -1,6 +1,6 @@
-//! Evicts pods. Unlike deletions, evictions respect disruption budgets, and Jobs can tell them from failures.
+//! Removes pods. Unlike deletions, evictions respect disruption budgets, and Jobs can tell them from failures.
 
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::{api::core::v1::Pod, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{
     Api, Client, Error, ResourceExt as _,
     api::{DeleteParams, EvictParams, Preconditions},
@@ -20,5 +20,16 @@ pub(crate) async fn evict(client: &Client, pod: &Pod) -> Result<(), Error> {
     match result {
         Err(Error::Api(status)) if matches!(status.code, 404 | 409 | 429) => Ok(()),
         result => result,
+    }
+}
+
+/// Deletes a pod, but none that has replaced it under the same name.
+pub(crate) async fn delete(client: &Client, pod: &ObjectMeta, grace_period_seconds: Option<u32>) -> Result<(), Error> {
+    let pods = Api::<Pod>::namespaced(client.clone(), pod.namespace.as_deref().unwrap_or_default());
+    let this = Preconditions { uid: pod.uid.clone(), resource_version: None };
+    let parameters = DeleteParams { preconditions: Some(this), grace_period_seconds, ..DeleteParams::default() };
+    match pods.delete(pod.name.as_deref().unwrap_or_default(), &parameters).await {
+        Err(Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(()),
+        result => result.map(drop),
     }
 }

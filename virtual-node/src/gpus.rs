@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 use manifests::{gpu_family, gpu_label_filters, gpu_resource, is_gpu_label, is_gpu_resource};
 use rear_proto::gpu::{Description, Share, Vendor};
 
-use crate::pool::NodeClaim;
+use crate::{objects::node_terms, pool::NodeClaim};
 
 type Labels = BTreeMap<String, String>;
 
@@ -35,10 +35,7 @@ impl GpuRequest {
             operator: "In".to_owned(),
             values: Some(vec![value.clone()]),
         });
-        let affinity = spec.affinity.iter().filter_map(|affinity| affinity.node_affinity.as_ref());
-        let terms = affinity.filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-        let rules =
-            terms.flat_map(|it| &it.node_selector_terms).flat_map(|term| term.match_expressions.iter().flatten());
+        let rules = node_terms(spec).flat_map(|term| term.match_expressions.iter().flatten());
         let rules = selector.chain(rules.cloned()).filter(|rule| is_gpu_label(&rule.key)).collect();
         Self { resource: gpu_resource(spec).map(str::to_owned), rules }
     }

@@ -1,6 +1,9 @@
 //! Labels of the cluster's objects, and their state.
 
-use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
+use k8s_openapi::{
+    api::core::v1::{NodeSelectorTerm, Pod, PodSpec},
+    jiff::Timestamp,
+};
 use kernel::Time;
 use kube::ResourceExt as _;
 
@@ -31,4 +34,11 @@ pub(crate) fn is_ready(pod: &Pod) -> bool {
 /// Returns a time as the cluster's objects have it.
 pub(crate) fn timestamp(time: Time) -> Timestamp {
     Timestamp::from_millisecond(i64::try_from(time.0).unwrap_or_default()).unwrap_or_default()
+}
+
+/// Returns the conditions for the node of a pod.
+pub(crate) fn node_terms(spec: &PodSpec) -> impl Iterator<Item = &NodeSelectorTerm> {
+    let affinity = spec.affinity.iter().filter_map(|affinity| affinity.node_affinity.as_ref());
+    let terms = affinity.filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
+    terms.flat_map(|it| &it.node_selector_terms)
 }

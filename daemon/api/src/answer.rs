@@ -49,3 +49,11 @@ pub(crate) fn of_cache(error: runtime::CacheError) -> Problem {
     rear_proto::Refusal::new(daemon_channels::modules::code_of(&error), format!("{:#}", anyhow::Error::from(error)))
         .into()
 }
+
+/// Generates the secret for planned partners, and returns it in hexadecimal.
+pub(crate) async fn make_secret(state: &State) -> Result<String, Problem> {
+    let CommandResult::Secret(secret) = operate(state, OperatorCommand::MakeSecret).await? else {
+        return Err(unexpected_result());
+    };
+    Ok(hex::encode(secret))
+}

@@ -30,7 +30,7 @@ use self::{filter::Filter, named::NamedPartner};
 use super::{
     State,
     access::Routes,
-    answer::{Answer, operate, pending_reason, unexpected_result},
+    answer::{Answer, make_secret, operate, pending_reason},
     schema::Scope,
     zones,
 };
@@ -167,7 +167,7 @@ async fn create_self(Extract(state): Extract<State>, AnyCase(body): AnyCase<Inte
     };
     let (operator, country) = (federator.operator.clone(), federator.country);
     operate(&state, OperatorCommand::Describe(federator)).await?;
-    let key = make_key(&state).await?;
+    let key = make_secret(&state).await?;
     Ok(axum::Json(json!({
         "operatorid": operator,
         "countrycode": country,
@@ -182,17 +182,6 @@ async fn address(state: &State) -> Result<Option<String>, Problem> {
     let id = state.0.id;
     let addresses = state.0.agent.read(|managers, _| managers.federation.own_addresses().to_vec()).await?;
     Ok(addresses.first().map(|address| format!("{address}/p2p/{id}")))
-}
-
-async fn make_key(state: &State) -> Result<String, Problem> {
-    match operate(state, OperatorCommand::MakeSecret).await? {
-        CommandResult::Secret(secret) => Ok(hex::encode(secret)),
-        CommandResult::Done
-        | CommandResult::Pending
-        | CommandResult::SendFailed(_)
-        | CommandResult::Plan(_)
-        | CommandResult::Pong(_) => Err(unexpected_result()),
-    }
 }
 
 async fn update_self(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
@@ -229,7 +218,7 @@ fn federator(it: &Federator, address: Option<String>) -> Value {
 
 async fn new_key(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.itself().found(&state).await?;
-    Ok(axum::Json(json!({ "apikey": make_key(&state).await? })))
+    Ok(axum::Json(json!({ "apikey": make_secret(&state).await? })))
 }
 
 // -- zones ------------------------------------------------------------------------------------------------

@@ -13,7 +13,7 @@ use daemon_views::{
     page::{Page, small},
 };
 use federation::{
-    commands::{CommandResult, OperatorCommand},
+    commands::OperatorCommand,
     interconnect::{PartnerLink, Phase, Role},
 };
 use kernel::{DomainKey, FederationId, NodeId, Quantity, Resource, Resources, Time};
@@ -24,7 +24,7 @@ use rear_proto::{
 
 use super::{
     State,
-    answer::{Answer, done, operate, unexpected_result},
+    answer::{Answer, done, make_secret, operate},
     federations, resolve,
     schema::{
         Amounts, Done, FederationShareBody, Federator, FederatorBody, Limits, OfferedZone, OwnFederator, OwnZone,
@@ -80,14 +80,7 @@ pub(crate) async fn undescribe(Extract(state): Extract<State>) -> Answer<Done> {
 
 /// Generates the secret with which planned partners may connect to this domain.
 pub(crate) async fn secret(Extract(state): Extract<State>) -> Answer<Secret> {
-    match operate(&state, OperatorCommand::MakeSecret).await? {
-        CommandResult::Secret(secret) => Ok(axum::Json(Secret { secret: hex::encode(secret) })),
-        CommandResult::Done
-        | CommandResult::Pending
-        | CommandResult::SendFailed(_)
-        | CommandResult::Plan(_)
-        | CommandResult::Pong(_) => Err(unexpected_result()),
-    }
+    Ok(axum::Json(Secret { secret: make_secret(&state).await? }))
 }
 
 // -- zones ------------------------------------------------------------------------------------------------

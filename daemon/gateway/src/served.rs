@@ -5,7 +5,7 @@ use std::time::Duration;
 use agent::{Command, CommandResponse, Managers};
 use axum::{
     Router,
-    extract::{ConnectInfo, DefaultBodyLimit, Request, State as Extract},
+    extract::{ConnectInfo, DefaultBodyLimit, FromRequest, Request},
     http::{HeaderValue, header},
     middleware::{self, Next},
     response::{IntoResponse as _, Response},
@@ -79,6 +79,25 @@ async fn turn_away_strangers(ConnectInfo(caller): ConnectInfo<Caller>, request: 
     response
 }
 
+/// A call that has passed [`authorise`].
+struct Authorised {
+    agent: AgentHandle,
+    partner: DomainKey,
+    call: Call,
+}
+
+impl FromRequest<AgentHandle> for Authorised {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, agent: &AgentHandle) -> Result<Self, Problem> {
+        let caller = request.extensions().get::<ConnectInfo<Caller>>().cloned();
+        let ConnectInfo(caller) = caller.ok_or_else(|| Refusal::from(Code::NotAMember))?;
+        let AnyCase(call) = AnyCase::<Call>::from_request(request, agent).await?;
+        let partner = authorise(agent, caller, &call).await?;
+        Ok(Self { agent: agent.clone(), partner, call })
+    }
+}
+
 /// Authenticates every call: returns the partner with the caller's certificate, if the call names the right parties. A
 /// rejected caller doesn't learn the reason: an unknown certificate, or ids of other parties.
 async fn authorise(agent: &AgentHandle, caller: Caller, call: &Call) -> Result<DomainKey, Problem> {
@@ -112,12 +131,7 @@ async fn store_messages(agent: &AgentHandle, partner: DomainKey, messages: Vec<H
     }
 }
 
-async fn register_partner(
-    Extract(agent): Extract<AgentHandle>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
-    AnyCase(call): AnyCase<Call>,
-) -> Answer {
-    let partner = authorise(&agent, caller, &call).await?;
+async fn register_partner(Authorised { agent, partner, call }: Authorised) -> Answer {
     let (request, origin) = (number(&call.request_id), call.clone());
     // Repeating a registration changes nothing, and gets the same response.
     let messages = read_link(&agent, partner, move |_, link| {
@@ -144,22 +158,12 @@ async fn register_partner(
     Ok(axum::Json(json!(answer.await?)))
 }
 
-async fn describe(
-    Extract(agent): Extract<AgentHandle>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
-    AnyCase(call): AnyCase<Call>,
-) -> Answer {
-    let partner = authorise(&agent, caller, &call).await?;
+async fn describe(Authorised { agent, partner, call }: Authorised) -> Answer {
     store_messages(&agent, partner, vec![HttpMessage::Description(call.description()?)]).await?;
     Ok(axum::Json(json!("Updated partner federation attributes")))
 }
 
-async fn deregister_partner(
-    Extract(agent): Extract<AgentHandle>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
-    AnyCase(call): AnyCase<Call>,
-) -> Answer {
-    let partner = authorise(&agent, caller, &call).await?;
+async fn deregister_partner(Authorised { agent, partner, call }: Authorised) -> Answer {
     let check = read_link(&agent, partner, |_, link| {
         let Some(theirs) = link.theirs().filter(|theirs| theirs.registers.is_some()) else {
             return Err(Refusal::new(Code::NotFound, "no federation exists with this partner"));
@@ -184,12 +188,7 @@ fn zones(call: &Call) -> Result<Vec<ZoneId>, Problem> {
     call.zones.iter().map(|zone| zone.parse().map_err(|error| Problem::malformed(format!("{error}")))).collect()
 }
 
-async fn register_zones(
-    Extract(agent): Extract<AgentHandle>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
-    AnyCase(call): AnyCase<Call>,
-) -> Answer {
-    let partner = authorise(&agent, caller, &call).await?;
+async fn register_zones(Authorised { agent, partner, call }: Authorised) -> Answer {
     let (zones, request) = (zones(&call)?, number(&call.request_id));
     let wanted = zones.clone();
     let messages = read_link(&agent, partner, move |_, link| {
@@ -233,33 +232,18 @@ async fn register_zones(
     Ok(axum::Json(json!(answer.await?)))
 }
 
-async fn deregister_zones(
-    Extract(agent): Extract<AgentHandle>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
-    AnyCase(call): AnyCase<Call>,
-) -> Answer {
-    let partner = authorise(&agent, caller, &call).await?;
+async fn deregister_zones(Authorised { agent, partner, call }: Authorised) -> Answer {
     store_messages(&agent, partner, zones(&call)?.into_iter().map(HttpMessage::ZoneReturn).collect()).await?;
     Ok(axum::Json(json!("Zone(s) deregistered successfully")))
 }
 
-async fn zone_shared(
-    Extract(agent): Extract<AgentHandle>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
-    AnyCase(call): AnyCase<Call>,
-) -> Answer {
-    let partner = authorise(&agent, caller, &call).await?;
+async fn zone_shared(Authorised { agent, partner, call }: Authorised) -> Answer {
     let zone = call.partner_zone.as_ref().ok_or_else(|| Problem::malformed("'partnerZone' is missing"))?;
     store_messages(&agent, partner, vec![HttpMessage::ZoneShared(zone.info()?)]).await?;
     Ok(axum::Json(json!("Added zone successfully")))
 }
 
-async fn zone_unshared(
-    Extract(agent): Extract<AgentHandle>,
-    ConnectInfo(caller): ConnectInfo<Caller>,
-    AnyCase(call): AnyCase<Call>,
-) -> Answer {
-    let partner = authorise(&agent, caller, &call).await?;
+async fn zone_unshared(Authorised { agent, partner, call }: Authorised) -> Answer {
     let zone: ZoneId =
         call.zone.as_deref().unwrap_or_default().parse().map_err(|error| Problem::malformed(format!("{error}")))?;
     let wanted = zone.clone();

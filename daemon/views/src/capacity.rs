@@ -56,7 +56,7 @@ pub fn page(mut domain: WholeDomain, offset: usize, limit: usize) -> WholeDomain
     domain
 }
 
-const fn runs_workloads(flavour: &Flavour) -> bool {
+pub(crate) const fn runs_workloads(flavour: &Flavour) -> bool {
     matches!(flavour.kind, Kind::K8Slice(_))
 }
 

@@ -6,12 +6,9 @@ use agent::Managers;
 use federation::messages::PartnerView;
 use kernel::{DomainKey, NodeId, Resources, Time};
 use orchestrator::survey::{Access, Offer, Provider};
-use rear_proto::{
-    Flavour,
-    flavour::{Kind, Partitionable},
-    membership::Role,
-    operator::Quota,
-};
+use rear_proto::{Flavour, flavour::Partitionable, membership::Role, operator::Quota};
+
+use crate::capacity::runs_workloads;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Seller {
@@ -98,8 +95,4 @@ fn partner(managers: &Managers, view: PartnerView) -> Provider {
 fn limits(managers: &Managers, partner: DomainKey) -> BTreeMap<&str, Resources> {
     let Some(link) = managers.federation.interconnect().link(&partner) else { return BTreeMap::new() };
     link.offered().filter_map(|(zone, _)| Some((zone.as_str(), link.granted(zone)?.quota.limit))).collect()
-}
-
-const fn runs_workloads(flavour: &Flavour) -> bool {
-    matches!(flavour.kind, Kind::K8Slice(_))
 }

@@ -102,6 +102,7 @@ use self::images::Images;
 pub use self::images::serve_images;
 pub use self::isolation::serve_network_test;
 pub use self::machine::{Gpu, Machine, requested};
+pub use self::namespaces::role_binding;
 pub use self::placeholders::Placeholder;
 pub use self::relay::serve_relay;
 pub use self::rights::Right;

@@ -130,18 +130,7 @@ impl Cluster {
     /// Gives this node its role in a namespace, which the cluster's operator has defined.
     async fn take_role(&self, namespace: &str) -> Result<(), Error> {
         let Some((role, own)) = &self.role else { return Ok(()) };
-        let subject = Subject {
-            kind: "ServiceAccount".to_owned(),
-            name: own.account.clone(),
-            namespace: Some(own.namespace.clone()),
-            api_group: None,
-        };
-        let (api_group, kind) = (Some("rbac.authorization.k8s.io".to_owned()), "ClusterRole".to_owned());
-        let binding = RoleBinding {
-            metadata: ObjectMeta { name: Some(role.clone()), ..ObjectMeta::default() },
-            role_ref: RoleRef { api_group, kind, name: role.clone() },
-            subjects: Some(vec![subject]),
-        };
+        let binding = role_binding(role, &own.namespace, &own.account);
         match self.create(namespace, binding).await {
             Err(error) if code(&error) != 409 => Err(error),
             _ => Ok(()),
@@ -219,6 +208,22 @@ async fn repeat_while<T, F: Future<Output = Result<T, Error>>>(
 /// Returns whether this node's account may not make a call, or not yet.
 fn lacks_right(error: &Error) -> bool {
     code(error) == 403 && message(error).contains("User \"")
+}
+
+/// Returns the binding of a cluster role to a service account, which is in `namespace`.
+pub fn role_binding(role: &str, namespace: &str, account: &str) -> RoleBinding {
+    let subject = Subject {
+        kind: "ServiceAccount".to_owned(),
+        name: account.to_owned(),
+        namespace: Some(namespace.to_owned()),
+        api_group: None,
+    };
+    let api_group = Some("rbac.authorization.k8s.io".to_owned());
+    RoleBinding {
+        metadata: ObjectMeta { name: Some(role.to_owned()), ..ObjectMeta::default() },
+        role_ref: RoleRef { api_group, kind: "ClusterRole".to_owned(), name: role.to_owned() },
+        subjects: Some(vec![subject]),
+    }
 }
 
 #[cfg(test)]

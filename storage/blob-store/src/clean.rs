@@ -7,7 +7,7 @@ use kernel::{Digest, Span, Time};
 use crate::{
     Store, StoreError, UploadId,
     error::During as _,
-    folders::{self, Folders, PROGRESS},
+    folders::{Folders, PROGRESS},
     state::{LastUse, State, idle},
     unfinished::Transfer,
 };
@@ -134,7 +134,7 @@ impl Store {
         drop(state);
 
         for path in std::mem::take(&mut removal.taken) {
-            if let Err(error) = folders::remove(&path).during("remove unused files of the library", &path) {
+            if let Err(error) = durable::atomic::remove(&path).during("remove unused files of the library", &path) {
                 removal.fail(error);
             }
         }

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Blob, Piece, Store, StoreError,
     error::During as _,
-    folders::{self, PROGRESS},
+    folders::PROGRESS,
     pieces::Pieces,
     prefix::Prefix,
     state::{KnownCopy, LastUse},
@@ -78,14 +78,14 @@ impl Store {
             }
             // An earlier source stated a wrong size, or this one does. The digest decides at the end.
             for path in [path.with_extension(PROGRESS), path.clone()] {
-                folders::remove(&path).during("remove a copy with another size", &path)?;
+                durable::atomic::remove(&path).during("remove a copy with another size", &path)?;
             }
             state.copies.remove(&digest);
             state.release(known_size);
         }
         state.reserve(size)?;
         let create = || {
-            folders::remove(&path.with_extension(PROGRESS))?;
+            durable::atomic::remove(&path.with_extension(PROGRESS))?;
             File::create(&path)
         };
         if let Err(error) = create().during("begin the copy of a blob", &path) {
@@ -130,7 +130,7 @@ impl Store {
         drop(state);
         for path in removed.into_iter().flatten() {
             // The next start of the program removes the rest.
-            if let Err(error) = folders::remove(&path) {
+            if let Err(error) = durable::atomic::remove(&path) {
                 tracing::warn!(%error, path = %path.display(), "cannot remove a failed copy");
             }
         }

@@ -81,7 +81,7 @@ impl Folders {
     }
 
     /// Takes a file or folder out of its place at once, and returns its temporary name, or `None` if it is missing.
-    /// [`remove`] then frees the space, which can take a while.
+    /// [`durable::atomic::remove`] then frees the space, which can take a while.
     pub(crate) fn take_out(&self, path: &Path) -> io::Result<Option<PathBuf>> {
         let temporary = self.temporary();
         match fs::rename(path, &temporary) {
@@ -90,16 +90,6 @@ impl Folders {
             Err(error) => Err(error),
         }
     }
-}
-
-/// Removes a file, or a folder with its contents. A missing one is fine.
-pub(crate) fn remove(path: &Path) -> io::Result<()> {
-    let removed = match fs::symlink_metadata(path) {
-        Ok(metadata) if metadata.is_dir() => fs::remove_dir_all(path),
-        Ok(_) => fs::remove_file(path),
-        Err(error) => Err(error),
-    };
-    removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 /// Makes sure that new names in a folder survive a power failure.

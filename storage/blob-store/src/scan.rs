@@ -13,7 +13,7 @@ use kernel::Digest;
 use crate::{
     StoreError, copy,
     error::During as _,
-    folders::{self, COPY, Folders, PROGRESS, UPLOAD},
+    folders::{COPY, Folders, PROGRESS, UPLOAD},
     state::{KnownBlob, State, Tree},
     upload,
 };
@@ -64,7 +64,7 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
                     state.copies.insert(digest, copy);
                 } else {
                     tracing::warn!(%digest, "the copy of a blob starts again: its progress is unknown");
-                    folders::remove(&path)?;
+                    durable::atomic::remove(&path)?;
                 }
             }
             Some(UPLOAD) => {
@@ -73,13 +73,13 @@ fn read_partial(folder: &Path, state: &mut State) -> io::Result<()> {
                 state.uploads.insert(id, upload::restore(&path, length));
             }
             Some(PROGRESS) => notes.push(path),
-            Some("tmp") => folders::remove(&path)?,
+            Some("tmp") => durable::atomic::remove(&path)?,
             _ => {}
         }
     }
     // A crash can leave a note without its transfer.
     let is_orphan = |note: &PathBuf| ![COPY, UPLOAD].iter().any(|it| note.with_extension(it).exists());
-    notes.into_iter().filter(is_orphan).try_for_each(|note| folders::remove(&note))
+    notes.into_iter().filter(is_orphan).try_for_each(|note| durable::atomic::remove(&note))
 }
 
 fn read_trees(folder: &Path, by_inode: &ByInode, state: &mut State) -> io::Result<()> {

@@ -181,7 +181,7 @@ impl Store {
     /// Completes [`Self::adopt`] without the lock: syncs the folder, and removes files that nobody needs.
     pub(crate) fn settle(&self, removed: impl IntoIterator<Item = PathBuf>) -> Result<(), StoreError> {
         for path in removed {
-            folders::remove(&path).during("remove a file", &path)?;
+            durable::atomic::remove(&path).during("remove a file", &path)?;
         }
         folders::sync_folder(&self.folders.blobs).during("store a finished blob", &self.folders.blobs)
     }

@@ -10,7 +10,7 @@ use std::{
 
 use kernel::Digest;
 
-use crate::{Store, StoreError, error::During as _, folders, manifest::FileName, state::Tree};
+use crate::{Store, StoreError, error::During as _, manifest::FileName, state::Tree};
 
 /// Workloads run as other users, and may list the folders. The node's own settings for new files can be stricter.
 const LISTABLE: u32 = 0o755;
@@ -54,7 +54,7 @@ impl Store {
             }
             Ok(())
         });
-        let _ = folders::remove(&temporary);
+        let _ = durable::atomic::remove(&temporary);
         created.during("create a folder with the files of a manifest", &path)?;
         Ok(path)
     }
@@ -79,7 +79,7 @@ impl Store {
             }
         }
         drop(state);
-        taken.map_or(Ok(()), |taken| folders::remove(&taken).during("remove the files of a manifest", &taken))
+        taken.map_or(Ok(()), |taken| durable::atomic::remove(&taken).during("remove the files of a manifest", &taken))
     }
 }
 
@@ -91,7 +91,7 @@ fn relink(blob: &Path, file: &Path) -> io::Result<()> {
     }
     // A file may have taken the place of a folder above it.
     let obstacle = file.ancestors().find(|path| fs::symlink_metadata(path).is_ok());
-    obstacle.filter(|path| *path == file || !path.is_dir()).map_or(Ok(()), folders::remove)?;
+    obstacle.filter(|path| *path == file || !path.is_dir()).map_or(Ok(()), durable::atomic::remove)?;
     link(blob, file)
 }
 

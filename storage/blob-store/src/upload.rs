@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Blob, Store, StoreError,
     error::During as _,
-    folders::{self, PROGRESS},
+    folders::PROGRESS,
     prefix::Prefix,
     state::{KnownUpload, LastUse},
     unfinished::{Upload, UploadId},
@@ -101,7 +101,7 @@ impl Store {
         drop(state);
         for path in [self.folders.upload(id), self.folders.upload(id).with_extension(PROGRESS)] {
             // The next start of the program removes the rest.
-            if let Err(error) = folders::remove(&path) {
+            if let Err(error) = durable::atomic::remove(&path) {
                 tracing::warn!(%error, path = %path.display(), "cannot remove a cancelled upload");
             }
         }

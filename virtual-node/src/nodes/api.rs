@@ -1,18 +1,15 @@
 //! Calls to the API server about virtual nodes. Objects that are already gone are no error.
 
-use k8s_openapi::{
-    api::core::v1::{Node, NodeStatus, Pod},
-    apimachinery::pkg::apis::meta::v1::ObjectMeta,
-};
+use k8s_openapi::api::core::v1::{Node, NodeStatus, Pod};
 use kube::{
     Api, Client, Error, Resource as _, ResourceExt as _,
-    api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions},
+    api::{DeleteParams, ListParams, Patch, PatchParams, PostParams},
 };
 use kubernetes::{ClusterVersion, unless_missing};
 use serde_json::{Value, json};
 
 use super::object::{FINALIZER, IDLE, provider_id};
-use crate::objects::TYPE;
+use crate::{eviction::delete, objects::TYPE};
 
 /// Number of machines that tell about their cloud.
 const MACHINES: u32 = 3;
@@ -64,17 +61,6 @@ async fn patch(client: &Client, node: &str, change: Value) -> Result<(), Error> 
 
 pub(super) async fn delete_pod(client: &Client, pod: &Pod) -> Result<(), Error> {
     delete(client, &pod.metadata, None).await
-}
-
-/// Deletes a pod, but none that has replaced it under the same name.
-async fn delete(client: &Client, pod: &ObjectMeta, grace_period_seconds: Option<u32>) -> Result<(), Error> {
-    let pods = Api::<Pod>::namespaced(client.clone(), pod.namespace.as_deref().unwrap_or_default());
-    let this = Preconditions { uid: pod.uid.clone(), resource_version: None };
-    let parameters = DeleteParams { preconditions: Some(this), grace_period_seconds, ..DeleteParams::default() };
-    match pods.delete(pod.name.as_deref().unwrap_or_default(), &parameters).await {
-        Err(Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(()),
-        result => result.map(drop),
-    }
 }
 
 pub(super) async fn delete_node(client: &Client, node: &str) -> Result<(), Error> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::{
     api::{
         apps::v1::DaemonSet,
-        core::v1::{NodeSelectorTerm, Pod, PodSpec},
+        core::v1::{Pod, PodSpec},
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
 };
@@ -19,7 +19,7 @@ use crate::{
     TAINT,
     capacity_request::{CapacityRequest, capacity_request, foreign_label},
     gpus::GpuRequest,
-    objects::{TYPE, belongs_to_daemon_set},
+    objects::{TYPE, belongs_to_daemon_set, node_terms},
 };
 
 /// The pods that DaemonSets start on each virtual node.
@@ -118,13 +118,6 @@ fn pod(set: DaemonSet) -> Option<Pod> {
     let template = set.spec?.template;
     let metadata = ObjectMeta { name: Some(name), ..template.metadata.unwrap_or_default() };
     Some(Pod { metadata, spec: template.spec, status: None })
-}
-
-/// Returns the conditions for the node of a pod.
-fn node_terms(spec: &PodSpec) -> impl Iterator<Item = &NodeSelectorTerm> {
-    let affinity = spec.affinity.iter().filter_map(|affinity| affinity.node_affinity.as_ref());
-    let terms = affinity.filter_map(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-    terms.flat_map(|it| &it.node_selector_terms)
 }
 
 /// Returns whether the pod tolerates the taint of virtual nodes.

@@ -4,13 +4,13 @@
 use k8s_openapi::api::core::v1::{Node, Pod, PodStatus};
 use kube::{
     Api, Client, Error, ResourceExt as _,
-    api::{DeleteParams, Patch, PatchParams, Preconditions},
+    api::{Patch, PatchParams},
 };
 use kubernetes::unless_missing;
 use serde_json::{Value, json};
 
 use super::status::CONDITIONS;
-use crate::{objects::has_ended, pod_id::PodId};
+use crate::{eviction::delete, objects::has_ended, pod_id::PodId};
 
 /// Start of the annotations of a node with the ids of pods that have to end, although the cluster has removed them.
 const STOPPING: &str = "tombolo.io/stopping-";
@@ -39,19 +39,6 @@ async fn patch_status(client: &Client, pod: &Pod, status: Value) -> Result<(), E
     api(client, pod).patch_status(&pod.name_any(), &PatchParams::default(), &patch).await.map(drop)
 }
 
-/// Deletes a pod; `grace` replaces its own grace period.
-pub(super) async fn delete(client: &Client, pod: &Pod, grace: Option<u32>) -> Result<(), Error> {
-    let parameters = DeleteParams {
-        grace_period_seconds: grace,
-        preconditions: Some(Preconditions { uid: pod.uid(), resource_version: None }),
-        ..DeleteParams::default()
-    };
-    match api(client, pod).delete(&pod.name_any(), &parameters).await {
-        Err(Error::Api(status)) if status.code == 404 || status.code == 409 => Ok(()),
-        result => result.map(drop),
-    }
-}
-
 /// Tells the cluster that a pod has ended, which removes it.
 pub(super) async fn confirm_end(client: &Client, pod: &Pod) -> Result<(), Error> {
     if !has_ended(pod) {
@@ -61,7 +48,7 @@ pub(super) async fn confirm_end(client: &Client, pod: &Pod) -> Result<(), Error>
             result => result?,
         }
     }
-    delete(client, pod, Some(0)).await
+    delete(client, &pod.metadata, Some(0)).await
 }
 
 /// Stores on a node that a pod has to end, or that it has.

@@ -27,7 +27,7 @@ pub(crate) struct SimulatedUsers {
 }
 
 /// A submitted intent.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct TrackedIntent {
     /// The node to which it was submitted.
     node: usize,
@@ -54,17 +54,7 @@ pub(crate) type IntentViolation = (usize, String);
 impl SimulatedUsers {
     /// Records an intent that is about to be submitted.
     pub(crate) fn record_submission(&mut self, name: String, node: usize, at: Span) {
-        let tracked = TrackedIntent {
-            node,
-            submitted_at: at,
-            accepted_at: None,
-            id: None,
-            deleted: false,
-            phase: EnumValue::default(),
-            reason: String::new(),
-            failed_for: String::new(),
-            ran_after: None,
-        };
+        let tracked = TrackedIntent { node, submitted_at: at, ..TrackedIntent::default() };
         self.intents.insert(name, tracked);
     }
 
