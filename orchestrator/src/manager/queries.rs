@@ -179,6 +179,11 @@ impl Manager {
         Some(Services { networks: networks.unwrap_or_default(), ..services })
     }
 
+    /// Returns whether an intent shares a port in a network.
+    pub fn shares_ports(&self, id: &IntentId) -> bool {
+        self.intents.get(id).is_some_and(|state| shared_ports(&state.set).next().is_some())
+    }
+
     /// Returns the names that this node's intents share in networks, with the replicas that serve them. Workloads with the same
     /// name serve it together.
     pub fn shared_names(&self) -> Vec<SharedName> {
