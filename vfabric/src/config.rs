@@ -105,6 +105,12 @@ impl Config {
         }
     }
 
+    /// Returns the longest pause between two checks of an unreachable provider. Each check counts for at most half a lease, so a
+    /// longer pause would be mistaken for this node's sleep.
+    pub(crate) fn longest_check_pause(&self) -> Span {
+        self.lease.divided(2).minus(self.check_timeout()).max(self.first_retry)
+    }
+
     /// Returns the interval between checks of an open peering: several in a lease.
     pub(crate) fn check_interval(&self) -> Span {
         self.check_every.min(self.lease.divided(3))

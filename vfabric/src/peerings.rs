@@ -40,9 +40,9 @@ pub(crate) struct Peering {
 pub(crate) struct Silence {
     /// When a request to it was last sent or failed; `None` if the latest one got a response.
     since: Option<Time>,
-    lasts: Span,
+    pub(crate) lasts: Span,
     /// Whether REAR knows of it.
-    pub(crate) is_reported: bool,
+    is_reported: bool,
 }
 
 kernel::rebase!(Peering: phase, restart_request_at, silence);
@@ -169,12 +169,12 @@ impl Silence {
         self.since.get_or_insert(now);
     }
 
-    /// Notes that the remote party did not respond; returns for how long that has lasted, if it is `lease` or more. This node may
-    /// have been asleep since the request, so each one counts for half a lease at most.
-    pub(crate) fn record_failure(&mut self, now: Time, lease: Span) -> Option<Span> {
+    /// Notes that the remote party did not respond; returns for how long that has lasted, if it is `lease` or more, or a sixth of
+    /// that if it `reports_early`. This node may have been asleep since the request, so each one counts for half a lease at most.
+    pub(crate) fn record_failure(&mut self, now: Time, lease: Span, reports_early: bool) -> Option<Span> {
         let since = self.since.replace(now).unwrap_or(now);
         self.lasts = self.lasts.plus(now.since(since).min(lease.divided(2)));
-        self.is_reported |= self.lasts >= lease;
+        self.is_reported |= self.lasts >= if reports_early { lease.divided(6) } else { lease };
         self.is_reported.then_some(self.lasts)
     }
 
@@ -212,12 +212,12 @@ mod tests {
     fn silence_counts_only_the_time_in_which_this_node_was_awake() {
         let (mut silence, lease, night) = (Silence::default(), Span::secs(60), 8 * 3_600_000);
         silence.record_sent(Time(0));
-        assert_eq!(silence.record_failure(Time(night), lease), None);
-        assert_eq!(silence.record_failure(Time(night + 20_000), lease), None);
-        assert_eq!(silence.record_failure(Time(night + 40_000), lease), Some(Span::secs(70)));
+        assert_eq!(silence.record_failure(Time(night), lease, false), None);
+        assert_eq!(silence.record_failure(Time(night + 20_000), lease, false), None);
+        assert_eq!(silence.record_failure(Time(night + 40_000), lease, false), Some(Span::secs(70)));
         assert!(silence.end() && !silence.end());
         silence.record_sent(Time(night + 50_000));
-        assert_eq!(silence.record_failure(Time(night + 55_000), lease), None);
+        assert_eq!(silence.record_failure(Time(night + 55_000), lease, false), None);
     }
 
     #[test]

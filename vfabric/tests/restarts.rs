@@ -68,7 +68,7 @@ fn failed_check_is_retried() {
 }
 
 #[test]
-fn silence_of_a_lease_is_reported_until_the_provider_responds() {
+fn silence_is_reported_until_the_provider_responds() {
     let mut test = checking_with(Config::default());
     let is_silent = |test: &mut ManagerTest| {
         let (id, timeout) = (test.number("ResourceRequest"), Err(Code::Timeout.into()));
@@ -82,6 +82,18 @@ fn silence_of_a_lease_is_reported_until_the_provider_responds() {
     let status = FabricRequest::Status { workload: "web".to_owned(), status: Status::Running };
     test.receives(status, &["heard", "reply 1 done"]);
     assert!(!is_silent(&mut test));
+}
+
+#[test]
+fn the_whole_outage_counts_with_a_short_lease() {
+    let mut test = checking_with(Config { lease: Span::secs(5), ..Config::default() });
+    let began = test.now;
+    for round in 0..20 {
+        let id = test.number("ResourceRequest");
+        let effects = test.effects_of(Input::Manager(ToVfabric::Response { id, response: Err(Code::Timeout.into()) }));
+        assert!(round < 5 || effects == [format!("silent for {}", test.now.since(began))], "{effects:?}");
+        test.next_effects();
+    }
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod applications;
 mod capacity_intents;
 mod data;
 mod deletion;
+mod failover;
 mod idle_data;
 mod image_needs;
 mod image_volumes;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     intent::{Intent, Kind},
     replica::set::TargetState,
-    replica::state::ReplicaData,
+    replica::state::{Failures, ReplicaData},
     story::RecordedStep,
     view::Times,
 };
@@ -57,6 +57,7 @@ pub(crate) struct ReplicaRecord {
     /// `None` in a row that is older than version 16.
     pub(crate) kind: Option<Kind>,
     pub(crate) attempt: u32,
+    pub(crate) failures: Failures,
     pub(crate) on: Option<Placement>,
     /// Whether it still waits for other workloads, or its new version is on trial.
     pub(crate) is_unstarted: bool,

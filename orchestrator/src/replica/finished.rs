@@ -67,16 +67,21 @@ impl Replica {
 }
 
 impl ReplicaSet {
-    /// Ends a replica that has failed more often than its workload may.
-    pub(super) fn limit_retries(&self, cx: &mut Context<'_>, index: usize) {
-        let replica = &self.replicas[index];
-        let State::Deployed { request, run, .. } = &replica.state else { return };
-        let component = self.intent.workloads.iter().find(|component| component.workload.name == replica.component);
-        let Some(retries) = component.and_then(|component| component.workload.retries) else { return };
-        if run.failures > retries
-            && let Status::BackingOff { reason, .. } = &run.status
-        {
-            let reason = reason.clone().reworded(|text| format!("{text}; it has failed {} times", run.failures));
+    /// Counts the failure in a new status, and ends a replica that has failed more often than its workload may.
+    pub(super) fn limit_retries(&mut self, cx: &mut Context<'_>, index: usize) {
+        let Replica { state: State::Deployed { request, run, .. }, failures, component, slot: None, .. } =
+            &mut self.replicas[index]
+        else {
+            return;
+        };
+        let Some(retries) = self.intent.component(component).and_then(|it| it.workload.retries) else { return };
+        let pause = run.own_failure().map(|(_, pause)| pause);
+        if std::mem::replace(&mut failures.pause, pause) != pause {
+            failures.count += u32::from(pause.is_some());
+            cx.is_dirty = true;
+        }
+        if let Some((reason, _)) = run.own_failure().filter(|_| failures.count > retries) {
+            let reason = reason.clone().reworded(|text| format!("{text}; it has failed {} times", failures.count));
             cx.emit(Effect::Vfabric(ToVfabric::GiveUp { request: *request, reason }));
         }
     }
@@ -284,6 +289,7 @@ impl Placer {
         let replica = &mut set.replicas[index];
         replica.data = None;
         replica.losses = 0;
+        replica.failures.count = 0;
         replica.silence = None;
         if replica.exit.take().is_some() {
             cx.emit(Effect::Keep(Row::drop(Table::Ended, key(&set.id, index))));

@@ -43,6 +43,7 @@ impl ReplicaSet {
         let replica = &mut self.replicas[index];
         replica.workload = workload;
         replica.is_changing = true;
+        replica.failures.count = 0;
         replica.awaits_others = true;
         if replica.on().is_some() {
             replica.course.trouble = None;

@@ -21,6 +21,7 @@ impl ReplicaSet {
         for (replica, stored) in self.replicas.iter_mut().zip(progress.replicas) {
             replica.policy.kind = stored.kind.unwrap_or(replica.policy.kind);
             replica.attempt = stored.attempt;
+            replica.failures = stored.failures;
             replica.state = stored.on.map_or(State::Empty, |on| State::Reclaiming { request, on });
             replica.awaits_others = stored.is_unstarted;
             replica.last_ports = stored.last_ports;
@@ -67,6 +68,7 @@ impl ReplicaSet {
             ReplicaRecord {
                 kind: Some(replica.policy.kind),
                 attempt: replica.attempt,
+                failures: replica.failures,
                 on: left.map(|left| left.place.on).or_else(|| replica.on()),
                 is_unstarted: replica.awaits_others || replica.is_changing,
                 last_ports: replica.last_ports.clone(),

@@ -114,6 +114,7 @@ impl ReplicaSet {
         }
         if fresh {
             cx.record_step(request, Action::WorkloadDeployed);
+            replica.failures.pause = None;
         }
         let workload = Box::new(replica.workload.clone());
         cx.emit(Effect::Vfabric(ToVfabric::Deploy {

@@ -143,6 +143,7 @@ impl ReplicaSet {
         };
         self.stop_and_release(cx, index);
         self.reason = Some(why.into());
+        self.replicas[index].failures.count = 0;
         self.wait(cx, index, cx.config.longest_retry);
         cx.mark_changed();
     }

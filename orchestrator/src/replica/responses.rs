@@ -141,18 +141,15 @@ impl ReplicaSet {
                 }
             }
             Status::BackingOff { reason, .. } => {
-                run.failures +=
-                    u32::from(!matches!(run.status.cause(), Some(Cause::NotStarted | Cause::Lost | Cause::Exited(0))));
+                run.failures += u32::from(run.own_failure().is_some());
                 run.since = None;
                 run.restart_reason = Some(reason.to_string());
-                if !self.replicas[index].is_slot() {
-                    self.limit_retries(cx, index);
-                }
             }
             Status::Starting | Status::Stopped => run.since = None,
             // The replica finishes when the last lines of its log arrive.
             Status::Succeeded | Status::Failed { .. } => run.restart_reason = None,
         }
+        self.limit_retries(cx, index);
         if has_run {
             self.replicas[index].unprepared = 0;
             self.replicas[index].note_written(cx, volumes);

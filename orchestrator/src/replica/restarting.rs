@@ -87,6 +87,8 @@ impl Placer {
 
         for index in meant {
             set.replicas[index].renews_images = true;
+            set.replicas[index].failures.count = 0;
+            cx.is_dirty = true;
             if set.replicas[index].exit.is_some() { self.run_again(cx, set, index) } else { set.redeploy(cx, index) }
         }
         Ok(())

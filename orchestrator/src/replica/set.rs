@@ -135,6 +135,7 @@ impl ReplicaSet {
             data: None,
             result_retries: 0,
             unprepared: 0,
+            failures: Default::default(),
             course: Course::default(),
         };
         let replicas = intent.replicas(id).map(replica).collect();

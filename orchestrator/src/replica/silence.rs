@@ -35,6 +35,18 @@ impl Silence {
 }
 
 impl ReplicaSet {
+    /// Shows whether the provider of a replica responds. Unlike its `silence`, this affects no decision.
+    fn note_reachable(&mut self, cx: &mut Context<'_>, index: usize, is_reachable: bool) {
+        let replica = &mut self.replicas[index];
+        let Some(node) = replica.place().map(|place| place.node).filter(|_| replica.is_unreachable() == is_reachable)
+        else {
+            return;
+        };
+        replica.course.unreachable = replica.request().filter(|_| !is_reachable);
+        self.note_event(cx.now, index, if is_reachable { Change::Heard } else { Change::Silent(node) });
+        cx.changed = true;
+    }
+
     /// Returns how long the contract of a replica should last without contact.
     pub(crate) fn away(&self, index: usize) -> Span {
         let replica = &self.replicas[index];
@@ -65,11 +77,8 @@ impl ReplicaSet {
     /// Handles a response of a provider that was silent. If another place was not found yet, the replica stays there.
     pub(crate) fn heard(&mut self, cx: &mut Context<'_>, index: usize, request: RequestId) {
         if self.is_current(index, request) {
-            if self.replicas[index].silence.take().is_some() {
-                self.note_event(cx.now, index, Change::Heard);
-                cx.changed = true;
-            }
-            return;
+            self.replicas[index].silence = None;
+            return self.note_reachable(cx, index, true);
         }
         let is_meant = |replaced: &Replaced| replaced.request == request && replaced.left.is_some();
         let Some(at) = self.replaced.iter().position(is_meant).filter(|_| self.is_live()) else {
@@ -101,6 +110,7 @@ impl ReplicaSet {
         replica.silence = None;
         replica.losses = 0;
         replica.course.end_search();
+        replica.course.unreachable = None;
         self.note_returns();
         self.note_event(cx.now, by, Change::Heard);
         cx.emit(Effect::Vfabric(again));
@@ -128,21 +138,22 @@ impl Placer {
         request: RequestId,
         lasts: Span,
     ) {
-        // With no time away, the contract ends by itself.
-        let is_meant = set.is_current(index, request) && set.is_live() && set.away(index) > Span::ZERO;
-        if !is_meant || lasts < cx.config.lease {
+        if !set.is_current(index, request) || !set.is_live() {
             return;
         }
-        let patience = set.patience(cx.config.lease, index, cx.now - lasts);
-        let replica = &mut set.replicas[index];
-        if let (None, Some(place)) = (&replica.silence, replica.place()) {
-            let since = cx.now - lasts;
-            // A replica with data only looks for another path to it.
-            let until = patience.filter(|_| !replica.has_data_to_find()).map(|after| since + after);
-            let node = place.node;
-            replica.silence = Some(Silence { node, since, until });
-            set.note_event(cx.now, index, Change::Silent(node));
-            cx.changed = true;
+        set.note_reachable(cx, index, false);
+        // With no time away, the contract ends by itself.
+        if set.away(index) == Span::ZERO || lasts < cx.config.lease {
+            return;
+        }
+        // `lasts` leaves out the time that this node has slept, which must not count as work at the provider.
+        let since = set[index].silence.map_or(cx.now - lasts, |silence| silence.since);
+        let patience = set.patience(cx.config.lease, index, since);
+        let replica = &mut set[index];
+        // A replica with data only looks for another path to it.
+        let until = patience.filter(|_| !replica.has_data_to_find()).map(|after| cx.now - lasts + after);
+        if let Some(silence) = replica.place().map(|place| Silence { node: place.node, since, until }) {
+            cx.changed |= replica.silence.replace(silence) != Some(silence);
         }
         if patience.is_some_and(|after| after <= lasts) {
             self.leave_silent(cx, set, index, lasts);

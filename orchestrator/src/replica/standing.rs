@@ -27,6 +27,10 @@ pub(super) const DATA_GONE: &str = "can't start, because its provider no longer 
 pub(super) const EMPTY_START: &str = "To start empty, submit it again with --delete-data";
 
 impl Replica {
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.request().is_some_and(|request| self.course.unreachable == Some(request))
+    }
+
     /// Returns its name; people don't know the slots of a job.
     fn name_for_people(&self) -> &str {
         if self.is_slot() { &self.component } else { &self.workload.name }
@@ -64,7 +68,7 @@ impl ReplicaSet {
             (TargetState::Failed, None) => return Condition::Stopped,
             (TargetState::Live, None) => {}
         }
-        if replica.silence.is_some() {
+        if replica.silence.is_some() || replica.is_unreachable() {
             return Condition::Silent;
         }
         if replica.lacks_data() {

@@ -8,7 +8,7 @@ use rear_proto::{
     Action, Refusal,
     local::Placement,
     price::Rate,
-    workload::{Reason, Status, Workload},
+    workload::{Cause, Reason, Status, Workload},
 };
 use serde::{Deserialize, Serialize};
 
@@ -71,12 +71,21 @@ pub(crate) struct Replica {
     pub(super) result_retries: u8,
     /// Number of providers in a row that could not prepare it.
     pub(super) unprepared: u32,
+    pub(super) failures: Failures,
     pub(super) course: Course,
     /// Set if it runs the tasks of a job.
     pub(super) slot: Option<Slot>,
 }
 
 kernel::rebase!(Replica: state, silence, data, slot);
+
+/// The failures that count towards a replica's `retries`, at all its providers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub(crate) struct Failures {
+    pub(super) count: u32,
+    /// The pause after the latest one, while it lasts. It identifies a report that the provider repeats.
+    pub(super) pause: Option<Span>,
+}
 
 /// What the latest provider of a replica can do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -184,7 +193,7 @@ pub(crate) struct Run {
     pub(crate) status: Status,
     /// Why it last ended; cleared once it has run long enough again.
     pub(crate) restart_reason: Option<String>,
-    /// How often it has failed.
+    /// How often it has failed in this deployment.
     pub(crate) failures: u32,
     /// How often its provider has failed to prepare it; `None` once it has run.
     pub(crate) preparations: Option<u32>,
@@ -211,6 +220,8 @@ pub(crate) struct Course {
     pub(super) node: Option<NodeId>,
     /// Whether it has given up the last place that it has found, to ask for the data that it has left.
     pub(super) has_gone_back: bool,
+    /// The request whose provider has stopped responding.
+    pub(super) unreachable: Option<RequestId>,
 }
 
 /// A cause that keeps a replica from running.
@@ -252,6 +263,12 @@ impl ReplicaData {
 }
 
 impl Run {
+    /// Returns the reason and the pause, if it waits for a restart because its own program has failed.
+    pub(super) fn own_failure(&self) -> Option<(&Reason, Span)> {
+        let Status::BackingOff { reason, delay } = &self.status else { return None };
+        (!matches!(reason.cause, Some(Cause::NotStarted | Cause::Lost | Cause::Exited(0)))).then_some((reason, *delay))
+    }
+
     pub(super) const fn starting() -> Self {
         Self {
             status: Status::Starting,

@@ -165,7 +165,10 @@ impl Manager {
             return;
         }
         let is_open = !unknown && !matches!(peering.phase, Phase::Opening(_));
-        if is_open && let Some(lasts) = peering.silence.record_failure(cx.now, self.config.lease) {
+        let retry = if is_open { retry.min(self.config.longest_check_pause()) } else { retry };
+        // A single failure means little. For a peering that is resuming, a report also ends the wait for the provider's terms.
+        let reports_early = peering.phase == Phase::Open && peering.attempt.failures > 1;
+        if is_open && let Some(lasts) = peering.silence.record_failure(cx.now, self.config.lease, reports_early) {
             cx.emit(Effect::Rear(ToRear::Silent { allocation: peering.allocation, lasts }));
         }
         if peering.record_failure(cx.now, retry, unknown) {

@@ -89,7 +89,10 @@ impl Manager {
             let longest = match replica.on {
                 Placement::Local(_) => self.config.grace,
                 Placement::Remote(contract) => {
-                    self.peerings.get(&contract).filter(|peering| !peering.silence.is_reported)?.longest_grace?
+                    self.peerings
+                        .get(&contract)
+                        .filter(|peering| peering.silence.lasts < self.config.lease)?
+                        .longest_grace?
                 }
             };
             Some(self.config.grace_of(&replica.workload, replica.options.lifetimes).min(longest))

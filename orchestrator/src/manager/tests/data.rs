@@ -164,7 +164,8 @@ fn a_job_waits_for_as_long_as_it_has_run_also_after_a_restart() {
     harness.restart();
     harness.handle(ready(RequestId(1), 5));
     assert_eq!(silent(&mut harness, LONG), [""; 0]);
-    assert_eq!(silent(&mut harness, LONG.times(3)), ["look up 2"]);
+    harness.now = harness.now + LONG.times(4);
+    assert_eq!(silent(&mut harness, LONG.times(5)), ["look up 2"]);
 }
 
 #[test]
