@@ -52,6 +52,11 @@ impl Policy {
         self.row().away
     }
 
+    /// Returns whether it is a compose service that only counts as a job because nothing shows that it is a server.
+    pub fn is_presumed_job(self) -> bool {
+        self.kind == Kind::Job && self.data.resumes && self.restart == Restart::OnFailure && !self.is_bounded
+    }
+
     /// Returns whether it finishes its work, and then frees its capacity.
     pub const fn ends_by_itself(self) -> bool {
         self.row().ends

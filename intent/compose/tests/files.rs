@@ -76,7 +76,7 @@ fn compose_files_outside_of_the_folder_travel_only_with_consent() {
     }
     for listed in ["../compose.yaml:compose.yaml", "compose.yaml:${HOME}/compose.yaml"] {
         let project = web("").file(other.0, other.1).file(".env", &format!("COMPOSE_FILE={listed}"));
-        project.is_refused(&["leads out of /home/ada/My_Shop"]);
+        project.is_refused(&["points outside /home/ada/My_Shop"]);
     }
 }
 
@@ -91,7 +91,7 @@ fn a_variable_in_the_name_of_the_project_counts_as_sent() {
 #[test]
 fn references_cannot_multiply_the_work() {
     let list = |count, item: fn(usize) -> String| (0..count).map(item).collect::<Vec<_>>().join(", ");
-    web(&format!("volumes: [{}]", list(65, |at| format!("/{at}")))).is_refused(&["can have 64 volumes"]);
+    web(&format!("volumes: [{}]", list(65, |at| format!("/{at}")))).is_refused(&["can have at most 64 volumes"]);
     let extending = list(1025, |at| format!("s{at}: {{ extends: s0 }}"));
     sample(&format!("services: {{ {extending} }}")).is_refused(&["can have 1024 services"]);
     assert_eq!(web(&list(100, |at| format!("key{at}: 1"))).is_refused(&[]).lines().count(), 16);
@@ -111,7 +111,9 @@ fn references_cannot_multiply_the_work() {
 #[test]
 fn the_machine_itself_cannot_be_mounted() {
     let mounts = "volumes: ['/var/run/docker.sock:/s', '/:/host:ro', '/sys/fs:/sys', '/tmp/../proc:/p']";
-    let errors = web(mounts).with(|it| it.allowed = vec!["/".into()]).is_refused(&["web: volumes[0]: the engine"]);
+    let errors = web(mounts)
+        .with(|it| it.allowed = vec!["/".into()])
+        .is_refused(&["web: volumes[0]: the host's container engine"]);
     assert_eq!(errors.matches("--without web").count(), 4, "{errors}");
     let clock = web("volumes: ['/etc/localtime:/etc/localtime:ro']").shell("TZ", "Europe/Rome").runs();
     assert_eq!((clock.env("web"), clock.pod("web").volumes.len()), (vec!["TZ=Europe/Rome".to_owned()], 0));

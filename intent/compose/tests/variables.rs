@@ -19,7 +19,7 @@ fn variables_are_replaced_in_all_forms() {
     }
     web("command: [$UNSET]").runs().has_note("UNSET: the variable is not set");
     web("command: ['${KEY:?see the README}']").is_refused(&["web: command[0]", "KEY", "see the README", "line 2"]);
-    web("labels: ['a=${A'], user: '${A%b}'").is_refused(&["has no '}'", "'${A%b}' is no variable"]);
+    web("labels: ['a=${A'], user: '${A%b}'").is_refused(&["has no '}'", "'${A%b}' is not a valid variable"]);
 }
 
 #[test]

@@ -74,6 +74,14 @@ impl Placer {
             )),
             (Provider::Unknown | Provider::Outdated | Provider::Current { .. }, _) => {}
         }
+        // A compose file can't say what a service is, so its owner should see the guess.
+        if replica.policy.is_presumed_job() && !replica.has_volumes() {
+            notes.push(
+                "it counts as a job, so it waits for an unreachable provider for as long as it has run. If it is a \
+                 server, give it 'restart: always'"
+                    .to_owned(),
+            );
+        }
         notes
     }
 }
