@@ -1,6 +1,6 @@
 //! Checks which crates may depend on each other, and which files may use certain libraries and functions.
 //!
-//! `docs/architecture.md` has the diagram. To change a rule, change it there and here, with a decision record; don't
+//! `docs/architecture.md` has the overview. To change a rule, change it there and here, with a decision record; don't
 //! work around it.
 
 use std::{
