@@ -10,8 +10,7 @@ use rear_proto::{
 pub use crate::intent::image_source::*;
 use crate::{
     Manager,
-    intent::selector::selector,
-    intent::{Component, Intent, LocalBuild},
+    intent::{Component, Intent, LocalBuild, selector::selector},
     survey::{Offer, Provider},
 };
 

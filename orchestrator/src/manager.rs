@@ -21,16 +21,16 @@ use crate::{
     intent::Intent,
     intent_state::IntentState,
     messages::{Control, Effect, Input},
-    queue::demand::rank,
-    queue::line::Line,
-    replica::capacity::CapacityState,
-    replica::finished::MAX_LOG_BYTES,
-    replica::finished::SHORT_LOG,
-    replica::finished::replica_of,
-    replica::state::Assignment,
-    rollout::plan::UpdateKind,
-    rollout::submissions::learn_images,
-    rollout::submissions::learn_rules,
+    queue::{demand::rank, line::Line},
+    replica::{
+        capacity::CapacityState,
+        finished::{MAX_LOG_BYTES, SHORT_LOG, replica_of},
+        state::Assignment,
+    },
+    rollout::{
+        plan::UpdateKind,
+        submissions::{learn_images, learn_rules},
+    },
     view::IntentView,
 };
 pub use applications::Destination;
@@ -164,7 +164,7 @@ impl Manager {
     fn report_capacity(&mut self, cx: &mut kernel::Context<'_, Effect>, id: IntentId, capacity: &CapacityState) {
         let inside = self.intents.iter().filter(|(_, state)| state.intent().within == Some(id));
         for inside in inside.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.with(cx, inside, |state, context| state.placer.follow_capacity(context, &mut state.set, capacity));
+            self.with(cx, inside, |state, cx| state.placer.follow_capacity(cx, &mut state.set, capacity));
         }
     }
 
@@ -176,9 +176,9 @@ impl Manager {
         act: impl FnOnce(&mut IntentState, &mut Context<'_>, usize),
     ) {
         let Some(owner) = self.requests.owner(request) else { return };
-        self.with(cx, owner.intent, |state, context| {
+        self.with(cx, owner.intent, |state, cx| {
             if state.set.is_current(owner.replica, request) {
-                act(state, context, owner.replica);
+                act(state, cx, owner.replica);
             }
         });
     }
@@ -187,7 +187,7 @@ impl Manager {
     /// caused the event.
     fn retry_sooner(&mut self, cx: &mut kernel::Context<'_, Effect>, but: Option<IntentId>) {
         for id in self.line.heads().into_iter().filter(|id| Some(*id) != but) {
-            self.with(cx, id, |state, context| state.placer.retry_sooner(context, &mut state.set));
+            self.with(cx, id, |state, cx| state.placer.retry_sooner(cx, &mut state.set));
         }
     }
 
@@ -241,19 +241,19 @@ impl Manager {
             return Err(Refusal::new(Code::Overloaded, text));
         }
         if let Some(run) = intent.run.clone() {
-            self.with(cx, run.of, |state, context| state.schedules.note_run(context, &run.schedule, run.at));
+            self.with(cx, run.of, |state, cx| state.schedules.note_run(cx, &run.schedule, run.at));
         }
         let predecessors = if contract.is_none() { self.predecessors(&intent) } else { Vec::new() };
         let mut state = IntentState::new(id, intent, cx.now, contract);
         for earlier in predecessors {
-            self.with(cx, earlier, |earlier, context| earlier.set.bequeath(context, &mut state.set));
+            self.with(cx, earlier, |earlier, cx| earlier.set.bequeath(cx, &mut state.set));
         }
         self.submissions += 1;
         let number = self.submissions;
         self.intents.insert(id, state);
-        self.with(cx, id, |state, context| {
-            state.placer.submit(context, &mut state.set, number);
-            capacity.iter().for_each(|(_, capacity)| state.placer.follow_capacity(context, &mut state.set, capacity));
+        self.with(cx, id, |state, cx| {
+            state.placer.submit(cx, &mut state.set, number);
+            capacity.iter().for_each(|(_, capacity)| state.placer.follow_capacity(cx, &mut state.set, capacity));
         });
         Ok(())
     }
@@ -268,17 +268,17 @@ impl Manager {
         intent.check().map_err(|invalid| Refusal::new(Code::Malformed, invalid.to_string()))?;
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no live intent {id}")));
         let is_same = self.is_submitted(&id, &intent);
-        self.with(cx, id, |state, context| {
+        self.with(cx, id, |state, cx| {
             result = if is_same {
-                learn_images(context, &mut state.set, &intent);
-                learn_rules(context, &mut state.set, &intent);
+                learn_images(cx, &mut state.set, &intent);
+                learn_rules(cx, &mut state.set, &intent);
                 Ok(())
             } else {
                 let intent = state.submissions.as_stored(&state.set, intent.clone());
-                state.update(context, intent, UpdateKind::Submission { deletes_data })
+                state.update(cx, intent, UpdateKind::Submission { deletes_data })
             };
             if result.is_ok() {
-                state.submissions.renew_pulls(context, &mut state.set, &intent);
+                state.submissions.renew_pulls(cx, &mut state.set, &intent);
             }
         });
         if result.is_ok() {
@@ -302,7 +302,7 @@ impl Manager {
                 }
                 let bytes = |manager: &Self| manager.intents.get(id).map_or(0, |state| state.set.log_bytes());
                 total -= bytes(self);
-                self.with(cx, *id, |state, context| state.set.shorten_logs(context, lines));
+                self.with(cx, *id, |state, cx| state.set.shorten_logs(cx, lines));
                 total += bytes(self);
             }
         }
@@ -341,7 +341,7 @@ impl Manager {
         change: fn(&mut IntentState, &mut Context<'_>) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         let mut result = Err(Refusal::new(Code::NotFound, format!("no provider has data for intent {id}")));
-        self.with(cx, id, |state, context| result = change(state, context));
+        self.with(cx, id, |state, cx| result = change(state, cx));
         result
     }
 
@@ -354,31 +354,31 @@ impl Manager {
             return self.update(cx, id, *intent, true);
         }
         let mut result = Err(Refusal::new(Code::NotFound, format!("there is no intent {id}")));
-        self.with(cx, id, |state, context| {
+        self.with(cx, id, |state, cx| {
             result = match control {
                 Control::Restart(workload) => state
                     .placer
-                    .restart_replicas(context, &mut state.set, workload.as_deref())
+                    .restart_replicas(cx, &mut state.set, workload.as_deref())
                     .inspect(|()| state.submissions.renew()),
-                Control::Scale(replicas) => state.scale(context, &replicas),
+                Control::Scale(replicas) => state.scale(cx, &replicas),
                 Control::Address { workload, port, opened } => {
-                    state.endpoints.address_opened(context, &mut state.set, &workload, &port, opened);
+                    state.endpoints.address_opened(cx, &mut state.set, &workload, &port, opened);
                     Ok(())
                 }
                 Control::LearnImages(intent) => {
-                    learn_images(context, &mut state.set, &intent);
+                    learn_images(cx, &mut state.set, &intent);
                     Ok(())
                 }
                 Control::UpdateDeletingData(_) | Control::Survey(_) => Ok(()),
-                Control::StopTasks => state.job_parts().map(|(batch, set, _)| batch.stop_tasks(context, set)),
-                Control::RetryTasks(repair) => state.retry_job(context, repair),
+                Control::StopTasks => state.job_parts().map(|(batch, set, _)| batch.stop_tasks(cx, set)),
+                Control::RetryTasks(repair) => state.retry_job(cx, repair),
                 Control::LoseResults(tasks) => {
-                    state.job_parts().map(|(batch, set, placer)| batch.lose_results(context, set, placer, &tasks))
+                    state.job_parts().map(|(batch, set, placer)| batch.lose_results(cx, set, placer, &tasks))
                 }
                 Control::Report(news) => {
                     news.into_iter().for_each(|(request, news)| {
                         if let Some(batch) = &mut state.batch {
-                            batch.slot_news(context, &mut state.set, request, news);
+                            batch.slot_news(cx, &mut state.set, request, news);
                         }
                     });
                     Ok(())
@@ -395,7 +395,7 @@ impl Manager {
         deletes_data: bool,
     ) -> Result<(), Refusal> {
         if self.intents.contains_key(&id) {
-            self.with(cx, id, |state, context| state.delete(context, deletes_data));
+            self.with(cx, id, |state, cx| state.delete(cx, deletes_data));
             self.delete_runs(cx, id, deletes_data);
             return Ok(());
         }
@@ -409,7 +409,7 @@ impl Manager {
         let runs = self.intents.iter().filter_map(|(run_id, state)| Some((*run_id, state.intent().run.as_ref()?)));
         let gone = runs.filter(|(_, run)| run.of == id && self.run((*run).clone()).is_none());
         for run in gone.map(|(id, _)| id).collect::<Vec<_>>() {
-            self.with(cx, run, |state, context| state.delete(context, deletes_data));
+            self.with(cx, run, |state, cx| state.delete(cx, deletes_data));
         }
     }
 
@@ -427,79 +427,77 @@ impl Manager {
                 {
                     return self.handle_message(cx, ToOrchestrator::Failed { request, refusal });
                 }
-                self.with_replica(cx, request, |state, context, index| {
-                    state.placer.looked_up(context, &mut state.set, index, request, local)
+                self.with_replica(cx, request, |state, cx, index| {
+                    state.placer.looked_up(cx, &mut state.set, index, request, local)
                 });
             }
             ToOrchestrator::Held { request } => {
-                self.with_replica(cx, request, |state, context, index| {
-                    state.placer.held(context, &mut state.set, index, request)
+                self.with_replica(cx, request, |state, cx, index| {
+                    state.placer.held(cx, &mut state.set, index, request)
                 });
             }
             ToOrchestrator::Ready { request, contract, provider, price, place, data } => {
                 let assignment = Assignment { on: Placement::Remote(contract), node: provider, price: Some(price) };
-                self.with_replica(cx, request, |state, context, index| {
-                    state.ready(context, index, request, assignment, (place, data));
+                self.with_replica(cx, request, |state, cx, index| {
+                    state.ready(cx, index, request, assignment, (place, data));
                 });
             }
             ToOrchestrator::Failed { request, refusal } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with_replica(cx, request, |state, context, index| state.failed(context, index, &refusal));
+                self.with_replica(cx, request, |state, cx, index| state.failed(cx, index, &refusal));
                 self.consider_turn(cx, owner.intent);
             }
             ToOrchestrator::Ended { request, reason, text } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(cx, owner.intent, |state, context| {
+                self.with(cx, owner.intent, |state, cx| {
                     if state.set.is_current(owner.replica, request) {
-                        state.ended(context, owner.replica, reason, text);
+                        state.ended(cx, owner.replica, reason, text);
                     } else {
-                        state.stopped(context, request, false);
+                        state.stopped(cx, request, false);
                     }
                 });
             }
             ToOrchestrator::Silent { request, lasts } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(cx, owner.intent, |state, context| {
-                    state.placer.silent(context, &mut state.set, owner.replica, request, lasts)
+                self.with(cx, owner.intent, |state, cx| {
+                    state.placer.silent(cx, &mut state.set, owner.replica, request, lasts)
                 });
             }
             ToOrchestrator::Heard { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(cx, owner.intent, |state, context| state.set.heard(context, owner.replica, request));
+                self.with(cx, owner.intent, |state, cx| state.set.heard(cx, owner.replica, request));
             }
             ToOrchestrator::Released { request } => {
                 let Some(owner) = self.requests.owner(request) else { return };
                 let mut was_used = false;
-                self.with(cx, owner.intent, |state, context| was_used = state.set.released(context, request));
+                self.with(cx, owner.intent, |state, cx| was_used = state.set.released(cx, request));
                 // Intents that give back reservations would wake each other without a pause.
                 if was_used { self.line.nudge_all() } else { self.retry_sooner(cx, Some(owner.intent)) }
             }
             ToOrchestrator::Status { request, status } => {
-                self.with_replica(cx, request, |state, context, index| state.status(context, index, status));
+                self.with_replica(cx, request, |state, cx, index| state.status(cx, index, status));
             }
             ToOrchestrator::Place { request, place } => {
-                self.with_replica(cx, request, |state, context, index| state.set[index].learn_place(context, place));
+                self.with_replica(cx, request, |state, cx, index| state.set[index].learn_place(cx, place));
             }
             ToOrchestrator::Volumes { request, state: volumes } => {
-                self.with_replica(cx, request, |state, context, index| {
-                    state.set[index].volumes_reported(context, volumes)
-                });
+                self.with_replica(cx, request, |state, cx, index| state.set[index].volumes_reported(cx, volumes));
             }
             ToOrchestrator::Terms { request, data, longest_grace } => {
-                self.with_replica(cx, request, |state, context, index| {
-                    state.set[index].terms_reported(context, data, longest_grace)
+                self.with_replica(cx, request, |state, cx, index| {
+                    state.set[index].terms_reported(cx, data, longest_grace)
                 });
             }
             ToOrchestrator::LastLines { request, lines } => {
-                self.with_replica(cx, request, |state, context, index| state.last_lines(context, index, lines));
+                self.with_replica(cx, request, |state, cx, index| state.last_lines(cx, index, lines));
                 self.bound_logs(cx);
             }
             ToOrchestrator::Undeployed { request, is_confirmed } => {
                 let Some(owner) = self.requests.owner(request) else { return };
-                self.with(cx, owner.intent, |state, context| state.stopped(context, request, is_confirmed));
+                self.with(cx, owner.intent, |state, cx| state.stopped(cx, request, is_confirmed));
             }
             ToOrchestrator::Exposed { request, port, url } => {
-                self.with_replica(cx, request, |state, context, index| state.exposed(context, index, port, url));
+                self.with_replica(cx, request, |state, cx, index| state.exposed(cx, index, port, url));
             }
         }
     }
@@ -514,48 +512,32 @@ impl kernel::Manager for Manager {
         match input {
             Input::Manager(message) => self.handle_message(cx, message),
             Input::Submit { ticket, id, intent, contract } => {
-                let result = self.submit(cx, id, intent, contract);
-                respond(cx, ticket, id, result);
+                respond(ticket, id, self.submit(cx, id, intent, contract), cx)
             }
-            Input::Update { ticket, id, intent } => {
-                let result = self.update(cx, id, intent, false);
-                respond(cx, ticket, id, result);
-            }
-            Input::Delete { ticket, id, deletes_data } => {
-                let result = self.delete(cx, id, deletes_data);
-                respond(cx, ticket, id, result);
-            }
-            Input::DeleteData { ticket, id } => {
-                let result = self.delete_data(cx, id);
-                respond(cx, ticket, id, result);
-            }
+            Input::Update { ticket, id, intent } => respond(ticket, id, self.update(cx, id, intent, false), cx),
+            Input::Delete { ticket, id, deletes_data } => respond(ticket, id, self.delete(cx, id, deletes_data), cx),
+            Input::DeleteData { ticket, id } => respond(ticket, id, self.delete_data(cx, id), cx),
             Input::Restore { ticket, id } => {
-                let result = self.change_data(cx, id, IntentState::restore_deleted);
-                respond(cx, ticket, id, result);
+                respond(ticket, id, self.change_data(cx, id, IntentState::restore_deleted), cx)
             }
-            Input::Control { ticket, id, control } => {
-                let result = self.control(cx, id, control);
-                respond(cx, ticket, id, result);
-            }
+            Input::Control { ticket, id, control } => respond(ticket, id, self.control(cx, id, control), cx),
             Input::CapacityMayBeAvailable => self.retry_sooner(cx, None),
             Input::NotExposed { request, port, why } => {
-                self.with_replica(cx, request, |state, context, index| {
-                    state.set.not_exposed(context, index, &port, &why)
-                });
+                self.with_replica(cx, request, |state, cx, index| state.set.not_exposed(cx, index, &port, &why));
             }
             Input::AccountOpened { request, ports } => {
-                self.with_replica(cx, request, |state, context, index| {
-                    state.placer.account_opened(context, &mut state.set, index, ports)
+                self.with_replica(cx, request, |state, cx, index| {
+                    state.placer.account_opened(cx, &mut state.set, index, ports)
                 });
             }
             Input::AccountFailed { request } => {
-                self.with_replica(cx, request, |state, context, _| state.accounts.account_failed(context.now, request));
+                self.with_replica(cx, request, |state, cx, _| state.accounts.account_failed(cx.now, request));
             }
             Input::Recorded { trace: Trace::Own(number), step } => {
                 let request = RequestId(number);
                 let Some(owner) = self.requests.owner(request) else { return };
                 let began = self.requests.began(request, now, step.at);
-                self.with(cx, owner.intent, |state, context| state.set.recorded(context, owner, request, began, step));
+                self.with(cx, owner.intent, |state, cx| state.set.recorded(cx, owner, request, began, step));
             }
             Input::Recorded { trace: Trace::None | Trace::Served(_), step: _ } => {}
         }
@@ -572,11 +554,11 @@ impl kernel::Manager for Manager {
         self.deleted.iter_mut().for_each(|view| view.arrived.rebase(set));
         for id in self.intents.keys().copied().collect::<Vec<_>>() {
             let waits = self.timers.has(&Timer { intent: id, due: TimerKind::EndOfWait });
-            self.with(cx, id, |state, context| {
-                state.follow_clock(context, set);
-                state.check_schedules_now(context);
+            self.with(cx, id, |state, cx| {
+                state.follow_clock(cx, set);
+                state.check_schedules_now(cx);
                 if waits {
-                    state.placer.queue.set_wait_timer(context, &state.set);
+                    state.placer.queue.set_wait_timer(cx, &state.set);
                 }
             });
         }
@@ -591,27 +573,27 @@ impl kernel::Manager for Manager {
         while let Some(Timer { intent, due }) = self.timers.due(now) {
             match due {
                 TimerKind::EndOfWait => {
-                    self.with(cx, intent, |state, context| state.placer.wait_expired(context, &mut state.set))
+                    self.with(cx, intent, |state, cx| state.placer.wait_expired(cx, &mut state.set))
                 }
                 TimerKind::Replica(replica) => {
                     self.search_ahead_of(cx, intent);
-                    self.with(cx, intent, |state, context| state.placer.retry(context, &mut state.set, replica));
+                    self.with(cx, intent, |state, cx| state.placer.retry(cx, &mut state.set, replica));
                 }
                 TimerKind::Job => self.with(cx, intent, IntentState::job_due),
-                TimerKind::Slots => self.with(cx, intent, |state, context| {
+                TimerKind::Slots => self.with(cx, intent, |state, cx| {
                     if let Some(batch) = &mut state.batch {
-                        batch.check_slots(context, &mut state.set, &mut state.placer);
+                        batch.check_slots(cx, &mut state.set, &mut state.placer);
                     }
                 }),
                 TimerKind::Stable(replica) => {
-                    self.with(cx, intent, |state, context| state.set.clear_restart_reason(context, replica));
+                    self.with(cx, intent, |state, cx| state.set.clear_restart_reason(cx, replica));
                 }
-                TimerKind::IdleData => self.with(cx, intent, |state, context| state.set.tend_idle_data(context)),
+                TimerKind::IdleData => self.with(cx, intent, |state, cx| state.set.tend_idle_data(cx)),
                 TimerKind::Starts => self.with(cx, intent, IntentState::check_starts),
                 TimerKind::Schedules => self.follow_schedules(cx, intent),
-                TimerKind::Drained => self.with(cx, intent, |state, context| state.set.stop_removed(context)),
+                TimerKind::Drained => self.with(cx, intent, |state, cx| state.set.stop_removed(cx)),
                 TimerKind::Accounts => {
-                    self.with(cx, intent, |state, context| state.accounts.request_accounts(context, &state.set))
+                    self.with(cx, intent, |state, cx| state.accounts.request_accounts(cx, &state.set))
                 }
             }
             self.move_line(cx);
@@ -619,7 +601,7 @@ impl kernel::Manager for Manager {
     }
 }
 
-fn respond(cx: &mut kernel::Context<'_, Effect>, ticket: Ticket, id: IntentId, result: Result<(), Refusal>) {
+fn respond(ticket: Ticket, id: IntentId, result: Result<(), Refusal>, cx: &mut kernel::Context<'_, Effect>) {
     cx.emit(Effect::Respond { ticket, result: result.map(|()| id) });
 }
 

@@ -83,7 +83,7 @@ impl Manager {
             }
             let plan = plan(&view, cx.now);
             for run in plan.delete {
-                self.with(cx, run, |state, context| state.delete(context, false));
+                self.with(cx, run, |state, cx| state.delete(cx, false));
             }
             if let Some(at) = plan.start
                 && let Err(refusal) = self.start_run(cx, Run { of: id, schedule: view.schedule.name.clone(), at })
@@ -93,10 +93,10 @@ impl Manager {
             }
             next.extend(plan.next);
         }
-        self.with(cx, id, |state, context| {
-            state.schedules.note_schedule_trouble(context, trouble);
+        self.with(cx, id, |state, cx| {
+            state.schedules.note_schedule_trouble(cx, trouble);
             if let Some(next) = next.into_iter().min() {
-                context.timers.set_earlier(Timer { intent: id, due: TimerKind::Schedules }, next);
+                cx.timers.set_earlier(Timer { intent: id, due: TimerKind::Schedules }, next);
             }
         });
     }

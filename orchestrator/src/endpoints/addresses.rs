@@ -82,10 +82,7 @@ impl Endpoints {
                 self.address(workload, name)?.url()?
             } else {
                 let index = set.replicas().iter().position(|replica| replica.component() == *workload)?;
-                let own = match set[index].state() {
-                    State::Deployed { run, .. } => Some(&*run.endpoints),
-                    _ => None,
-                };
+                let own = set[index].run().map(|run| &*run.endpoints);
                 &set.old_endpoints(index).or(own)?.iter().find(|endpoint| endpoint.name == *name)?.url
             };
             Some(AddressView { workload: workload.clone(), name: name.clone(), url: url.to_owned() })

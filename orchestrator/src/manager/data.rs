@@ -78,7 +78,7 @@ impl Manager {
             ToOrchestrator::Undeployed { is_confirmed: true, .. } => OrderNews::Confirmed,
             _ => OrderNews::Failed,
         };
-        self.with(cx, id, |state, context| state.set.custody.order_news(context, request, news));
+        self.with(cx, id, |state, cx| state.set.custody.order_news(cx, request, news));
         Some(())
     }
 }

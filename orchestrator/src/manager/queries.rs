@@ -10,8 +10,7 @@ use rear_proto::{
 
 use super::{Manager, applications};
 use crate::{
-    endpoints::names::services,
-    endpoints::names::shared_ports,
+    endpoints::names::{services, shared_ports},
     intent::{Intent, MAX_SHARED_PORTS, Protocol},
     intent_state::IntentState,
     rollout::submissions::logins,

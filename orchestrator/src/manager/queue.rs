@@ -36,10 +36,8 @@ impl Manager {
         for id in outdated.map(|state| state.set.id()).collect::<Vec<_>>() {
             let untouched = self.intents.get(&id).filter(|state| drops_workers && state.is_untouched());
             match untouched.and_then(|state| without_worker(state.intent(), providers)) {
-                Some(plain) => self.with(cx, id, |state, context| state.drop_worker(context, plain)),
-                None => self.with(cx, id, |state, context| {
-                    state.placer.note_survey(context, &mut state.set, diagnosis.clone())
-                }),
+                Some(plain) => self.with(cx, id, |state, cx| state.drop_worker(cx, plain)),
+                None => self.with(cx, id, |state, cx| state.placer.note_survey(cx, &mut state.set, diagnosis.clone())),
             }
         }
     }

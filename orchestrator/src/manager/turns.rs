@@ -14,18 +14,14 @@ use kernel::{IntentId, NodeId, Resources, Span, Time};
 
 use super::Manager;
 use crate::{
-    batch::turns::is_retiring,
-    batch::turns::keep_slots,
-    batch::turns::working_slots,
+    batch::turns::{is_retiring, keep_slots, working_slots},
     intent::Constraints,
     intent_state::IntentState,
     messages::Effect,
-    queue::demand::lacking,
-    queue::demand::passing_places,
-    queue::demand::placed,
-    queue::demand::rank,
-    queue::demand::rank_when_running,
-    queue::line::{Claim, Turn},
+    queue::{
+        demand::{lacking, passing_places, placed, rank, rank_when_running},
+        line::{Claim, Turn},
+    },
 };
 
 /// How long smaller intents may pass one that finds no place.
@@ -59,8 +55,7 @@ impl Manager {
             if due.is_empty() {
                 return;
             }
-            due.into_iter()
-                .for_each(|id| self.with(cx, id, |state, context| state.placer.search_now(context, &mut state.set)));
+            due.into_iter().for_each(|id| self.with(cx, id, |state, cx| state.placer.search_now(cx, &mut state.set)));
         }
     }
 
@@ -70,7 +65,7 @@ impl Manager {
             return;
         }
         for ahead in self.line.heads().into_iter().take_while(|head| *head != id).take(MAX_AHEAD) {
-            self.with(cx, ahead, |state, context| state.placer.retry_if_rested(context, &mut state.set));
+            self.with(cx, ahead, |state, cx| state.placer.retry_if_rested(cx, &mut state.set));
         }
     }
 
@@ -78,7 +73,7 @@ impl Manager {
         let Some(turn) = self.line.turn.take() else { return };
         turn.donors.iter().for_each(|donor| self.with(cx, *donor, |state, _| keep_slots(&mut state.set)));
         if was_in_vain {
-            self.with(cx, turn.rank.intent, |state, context| state.placer.queue.postpone_turn(context.now + TURN));
+            self.with(cx, turn.rank.intent, |state, cx| state.placer.queue.postpone_turn(cx.now + TURN));
         }
         self.line.nudge_all();
     }
@@ -109,9 +104,9 @@ impl Manager {
         let named: BTreeSet<_> = donors.keys().copied().collect();
         self.line.turn = Some(Turn { rank, placed, donors: named, holds_line, until, misses: 0 });
         for (donor, slots) in donors {
-            self.with(cx, donor, |state, context| {
+            self.with(cx, donor, |state, cx| {
                 if let Some(batch) = &mut state.batch {
-                    batch.retire(context, &mut state.set, &slots);
+                    batch.retire(cx, &mut state.set, &slots);
                 }
             });
         }

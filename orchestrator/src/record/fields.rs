@@ -8,8 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     intent::{Intent, Kind},
-    replica::set::TargetState,
-    replica::state::{Failures, ReplicaData},
+    replica::{
+        set::TargetState,
+        state::{Failures, ReplicaData},
+    },
     story::RecordedStep,
     view::Times,
 };

@@ -15,9 +15,10 @@ use crate::{
         Component, Condition, Constraints, DataRules, Image, ImageNeeds, Intent, Overlap, Port, Priority, Protocol,
         Run, Schedule, Service, ServicePort, UsedService, Workload,
     },
-    replica::set::TargetState,
-    replica::state::ReplicaData,
-    replica::state::Volumes,
+    replica::{
+        set::TargetState,
+        state::{ReplicaData, Volumes},
+    },
     view::Phase,
 };
 
@@ -85,7 +86,7 @@ impl LegacyRecord {
     }
 
     fn progress(self) -> Progress {
-        let release = |StoredRelease { replica, origin, on }| ReleaseRecord { replica, origin, on: on.into() };
+        let release = |StoredRelease { replica, origin, on }| ReleaseRecord { replica, origin, on };
         let mut progress = Progress {
             arrived: self.arrived,
             number: self.jobs.number,
@@ -98,7 +99,7 @@ impl LegacyRecord {
             releases: self.leaving.into_iter().map(release).collect(),
             steps: self.steps,
             scheduled: self.scheduled.latest,
-            accounts: self.uses.accounts.into_iter().map(Into::into).collect(),
+            accounts: self.uses.accounts,
             deletes_data: self.contact.deletes_data,
             lacks_data_details: self.custody.is_none(),
             ..Progress::default()
@@ -107,7 +108,7 @@ impl LegacyRecord {
             let details = self.custody.as_ref().and_then(|it| it.details.get(index).copied()).unwrap_or_default();
             progress.replicas.push(ReplicaRecord {
                 attempt: replica.round,
-                on: replica.on.map(Into::into),
+                on: replica.on,
                 is_unstarted: self.relations.unstarted.iter().any(|it| usize::from(*it) == index),
                 last_ports: self.added.last_ports.get(index).cloned().unwrap_or_default(),
                 data: self.contact.data.get(index).cloned().flatten().map(|data| restored_data((data, details))),
@@ -127,7 +128,7 @@ impl LegacyRecord {
             for StoredIdleData { component, number, name, service, data, keep, stopping, is_confirmed } in custody.idle
             {
                 let data = restored_data(data);
-                let stopping = stopping.map(Into::into);
+
                 progress.idle.push(IdleRecord { component, number, name, service, data, keep, stopping, is_confirmed });
             }
         }
@@ -238,7 +239,7 @@ struct Uses {
     /// The offered services that the workloads use.
     services: Vec<StoredUse>,
     /// The places of the services whose accounts the workloads have, in the same order.
-    accounts: Vec<StoredPlacement>,
+    accounts: Vec<Placement>,
 }
 
 /// Fields added in version 7.
@@ -377,7 +378,7 @@ struct StoredIdleData {
     data: (StoredData, DataDetails),
     keep: StoredKeep,
     /// The place in which its replica is being stopped.
-    stopping: Option<StoredPlacement>,
+    stopping: Option<Placement>,
     is_confirmed: bool,
 }
 
@@ -510,7 +511,7 @@ struct StoredReplica {
     /// Number of the latest attempt to find a place.
     round: u32,
     /// Place where the replica runs, or will run.
-    on: Option<StoredPlacement>,
+    on: Option<Placement>,
 }
 
 /// An allocation that is being released.
@@ -518,14 +519,7 @@ struct StoredReplica {
 struct StoredRelease {
     replica: u16,
     origin: Key,
-    on: StoredPlacement,
-}
-
-/// Place of a replica.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-enum StoredPlacement {
-    Local(AllocationId),
-    Remote(ContractId),
+    on: Placement,
 }
 
 impl Programs {
@@ -717,15 +711,6 @@ impl From<StoredPhase> for Phase {
             StoredPhase::Failed => Self::Failed,
             StoredPhase::Deleted => Self::Deleted,
             StoredPhase::Succeeded => Self::Succeeded,
-        }
-    }
-}
-
-impl From<StoredPlacement> for Placement {
-    fn from(on: StoredPlacement) -> Self {
-        match on {
-            StoredPlacement::Local(allocation) => Self::Local(allocation),
-            StoredPlacement::Remote(contract) => Self::Remote(contract),
         }
     }
 }

@@ -11,8 +11,7 @@ use super::*;
 use crate::{
     intent::{Component, Intent, Overlap, Protocol, Run, Schedule, Service, ServicePort, UsedService},
     intent_state::IntentState,
-    replica::exit::ReplicaExit,
-    replica::set::TargetState,
+    replica::{exit::ReplicaExit, set::TargetState},
 };
 
 /// An intent that runs on another node, written by version 1.

@@ -7,7 +7,6 @@
 use rear_proto::workload::{Cause, Reason, Status};
 
 use super::{
-    exit::ReplicaExit,
     placer::Placer,
     set::{ReplicaSet, TargetState},
     state::{Assignment, Replica, State},
@@ -49,16 +48,9 @@ impl ReplicaSet {
 
     /// Notes that the contract for the capacity has ended or will end soon.
     pub(super) fn lose_capacity(&mut self, cx: &mut Context<'_>, index: usize, why: String) {
-        let replica = &mut self.replicas[index];
-        if replica.exit.is_none() {
-            let node = replica.place().map(|place| place.node);
+        if self[index].exit.is_none() {
             self.reason = Some(why.clone().into());
-            replica.exit = Some(ReplicaExit {
-                status: Status::Failed { reason: Reason::new(Cause::Lost, why) },
-                node,
-                lines: Vec::new(),
-            });
-            self.unsaved_exits.push(index);
+            self.note_exit(index, Status::Failed { reason: Reason::new(Cause::Lost, why) }, Vec::new());
             cx.mark_changed();
         }
     }
@@ -75,7 +67,7 @@ impl Placer {
             CapacityState::Gone => self.fail(cx, set, "the capacity that it used is gone".to_owned()),
             CapacityState::Open(place) => {
                 for index in 0..set.replicas.len() {
-                    match set.replicas[index].state {
+                    match set[index].state {
                         State::LookingUp { request } => self.place(cx, set, index, request, place.clone(), true),
                         State::Reclaiming { request, .. } => self.place(cx, set, index, request, place.clone(), false),
                         _ => {}

@@ -258,7 +258,7 @@ impl Placer {
         index: usize,
         terms: Option<DataTerms>,
     ) -> bool {
-        let replica = &set.replicas[index];
+        let replica = &set[index];
         let Some(data) = replica.needed_data().copied().filter(|_| !terms.is_some_and(|terms| terms.is_there)) else {
             return false;
         };
@@ -290,7 +290,7 @@ impl Placer {
         if !replica.has_data_to_find() && !replica.policy.runs_once() {
             set.forget_data(cx, index);
             // Other slots run the tasks of a slot again.
-            if !set.replicas[index].is_slot() {
+            if !set[index].is_slot() {
                 self.start_attempt(cx, set, index);
             }
             cx.mark_changed();
@@ -320,7 +320,7 @@ impl Placer {
         index: usize,
         refusal: &Refusal,
     ) -> bool {
-        let Some(&data) = set.replicas[index].needed_data() else { return false };
+        let Some(&data) = set[index].needed_data() else { return false };
         let ReplicaData { place, node, until, .. } = data;
         let replica = &mut set.replicas[index];
         let has_own_data = replica.has_data_to_find();
@@ -330,15 +330,14 @@ impl Placer {
                 return false;
             };
             replica.result_retries = left;
-            set.replicas[index].only_collect();
+            set[index].only_collect();
         }
-        if let Some(request) = set.replicas[index].request() {
+        if let Some(request) = set[index].request() {
             cx.requests.close(request);
-            set.replicas[index].state = State::Empty;
+            set[index].state = State::Empty;
         }
         // A provider that was off still has the data after its time, which is worth the wait. A result alone is not.
-        let is_over =
-            set.replicas[index].policy.runs_once() && !has_own_data && until.is_some_and(|until| until <= cx.now);
+        let is_over = set[index].policy.runs_once() && !has_own_data && until.is_some_and(|until| until <= cx.now);
         if is_over || matches!(place, DataPlace::Local(_)) && refusal.code() == Code::NotFound {
             self.lose_data(cx, set, index);
             return true;
@@ -354,7 +353,7 @@ impl Placer {
             Code::NotFound => ("its offer is no longer available, as when a loan has ended", refusal.to_string()),
             code => (code.sentence(), refusal.to_string()),
         };
-        let replica = &set.replicas[index];
+        let replica = &set[index];
         let awaited = if has_own_data
             || replica.policy.data.keeps_files() && !replica.policy.runs_once()
             || !has_results(replica)
@@ -384,7 +383,7 @@ impl Placer {
         set.reason = Some(Why { text: set.about(index, &why), obstacle: Some(Obstacle::Refused(refusal.code())) });
         let losses = &mut set.replicas[index].losses;
         *losses = losses.saturating_add(1);
-        let delay = backoff(cx.config, *losses, set.replicas[index].origin.0[0]);
+        let delay = backoff(cx.config, *losses, set[index].origin.0[0]);
         let requested = refusal.retry_after.unwrap_or(Span::ZERO).min(cx.config.longest_retry);
         set.wait(cx, index, delay.max(requested));
         cx.mark_changed();
@@ -406,7 +405,7 @@ impl Placer {
             set.give_up_idle(cx, Stop::DeleteData);
             return Ok(());
         }
-        let cut_off: Vec<_> = (0..set.replicas.len()).filter(|index| set.replicas[*index].is_cut_off()).collect();
+        let cut_off: Vec<_> = (0..set.replicas.len()).filter(|index| set[*index].is_cut_off()).collect();
         if cut_off.is_empty() {
             let text = format!("intent '{}' isn't waiting for data at any provider", set.intent.name);
             return Err(Refusal::new(Code::NotFound, text));

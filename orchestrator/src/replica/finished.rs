@@ -67,6 +67,22 @@ impl Replica {
 }
 
 impl ReplicaSet {
+    /// Returns whether a replica may have started where it is. One that claims its place after a restart had, if all had one.
+    pub(super) fn may_have_run(&self, replica: &Replica) -> bool {
+        match replica.state {
+            State::Deployed { .. } | State::Restarting { .. } => true,
+            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
+            _ => false,
+        }
+    }
+
+    /// Records the end of a replica.
+    pub(super) fn note_exit(&mut self, index: usize, status: Status, lines: Vec<LogLine>) {
+        let node = self[index].place().map(|place| place.node);
+        self[index].exit = Some(ReplicaExit { status, node, lines });
+        self.unsaved_exits.push(index);
+    }
+
     /// Counts the failure in a new status, and ends a replica that has failed more often than its workload may.
     pub(super) fn limit_retries(&mut self, cx: &mut Context<'_>, index: usize) {
         let Replica { state: State::Deployed { request, run, .. }, failures, component, slot: None, .. } =
@@ -92,17 +108,14 @@ impl ReplicaSet {
         if !policy.fails_together() || !self.replicas[index].is_ended_pod() {
             return;
         }
-        let has_ended =
-            |replica: &Replica| matches!(&replica.state, State::Deployed { run, .. } if run.status.is_final());
-        let is_other =
-            |replica: &Replica| replica.component == *component && replica.exit.is_none() && !has_ended(replica);
+
+        let is_other = |replica: &Replica| {
+            replica.component == *component && replica.exit.is_none() && replica.final_status().is_none()
+        };
         let others: Vec<_> = (0..self.replicas.len()).filter(|other| is_other(&self.replicas[*other])).collect();
         for other in others {
-            let replica = &mut self.replicas[other];
-            let node = replica.place().map(|place| place.node);
             let reason = Reason::new(Cause::Lost, "another pod of the job has failed");
-            replica.exit = Some(ReplicaExit { status: Status::Failed { reason }, node, lines: Vec::new() });
-            self.unsaved_exits.push(other);
+            self.note_exit(other, Status::Failed { reason }, Vec::new());
             self.stop_and_release(cx, other);
             self.stop_replaced(cx, |replaced| replaced.by == other);
         }
@@ -210,34 +223,22 @@ impl Placer {
         if set.buys_capacity() && set.was_placed {
             return set.lose_capacity(cx, index, why);
         }
-        if set.replicas[index].is_slot() {
+        if set[index].is_slot() {
             return self.replace(cx, set, index, why);
         }
-        let replica = &set.replicas[index];
-        // A replica that claims a place after a restart had used it before, if all replicas had one.
-        let may_have_run = match &replica.state {
-            State::Deployed { run, .. }
-                if run.status == Status::Succeeded || run.status.is_final() && !set.stays_in_place(index) =>
-            {
-                let status = run.status.clone();
-                return self.finish(cx, set, index, status, Vec::new());
-            }
-            State::Deployed { .. } | State::Restarting { .. } => true,
-            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => set.was_placed && !replica.awaits_others,
-            State::Empty
-            | State::Waiting { .. }
-            | State::LookingUp { .. }
-            | State::Acquiring { .. }
-            | State::Held { .. }
-            | State::Buying { .. }
-            | State::Placed { fresh: true, .. } => false,
-        };
+        let replica = &set[index];
+        if let Some(status) =
+            replica.final_status().filter(|it| **it == Status::Succeeded || !set.stays_in_place(index))
+        {
+            return self.finish(cx, set, index, status.clone(), Vec::new());
+        }
+        let may_have_run = set.may_have_run(replica);
         let runs_once = replica.policy.runs_once();
         // It may have started after the last contact.
         if may_have_run && runs_once && replica.data.is_some_and(|data| data.kept_for > Span::ZERO) {
-            set.replicas[index].note_written(cx, Volumes::Likely);
+            set[index].note_written(cx, Volumes::Likely);
         }
-        let may_have_result = set.replicas[index].needed_data().is_some();
+        let may_have_result = set[index].needed_data().is_some();
         if may_have_run && set.is_live() && runs_once && !may_have_result {
             let text = format!(
                 "it lost its provider while it was running, and 'restart: never' prevents running it again: {why}"
@@ -245,7 +246,7 @@ impl Placer {
             let reason = Reason::new(Cause::Lost, text);
             return self.finish(cx, set, index, Status::Failed { reason }, Vec::new());
         }
-        if may_have_run && !may_have_result && set.replicas[index].container_files().is_some() {
+        if may_have_run && !may_have_result && set[index].container_files().is_some() {
             set.leave_data(cx, index);
         }
         self.replace(cx, set, index, why);
@@ -265,11 +266,8 @@ impl Placer {
         {
             return set.replacement_failed(cx, index, reason.text());
         }
-        let replica = &mut set.replicas[index];
-        let node = replica.place().map(|place| place.node);
-        replica.exit = Some(ReplicaExit { status, node, lines });
-        let why = replica.failure();
-        set.unsaved_exits.push(index);
+        set.note_exit(index, status, lines);
+        let why = set[index].failure();
         cx.mark_changed();
         set.stop_and_release(cx, index);
         if let Some(why) = why {

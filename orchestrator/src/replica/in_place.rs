@@ -23,14 +23,10 @@ impl ReplicaSet {
     /// Returns whether a replica goes on, and may have written to persistent volumes. A pod that is not ready writes, too.
     pub(crate) fn may_have_volumes(&self, index: usize) -> bool {
         let replica = &self.replicas[index];
-        let may_have_run = match replica.state {
-            State::Deployed { .. } | State::Restarting { .. } => true,
-            State::Reclaiming { .. } | State::Placed { fresh: false, .. } => self.was_placed && !replica.awaits_others,
-            _ => false,
-        };
+
         replica.has_volumes()
             && replica.exit.is_none()
-            && (may_have_run || replica.own_data().is_some() || self.is_silent(index))
+            && (self.may_have_run(replica) || replica.own_data().is_some() || self.is_silent(index))
     }
 
     /// Returns whether a replica has a copy at a provider that does not respond.

@@ -48,7 +48,7 @@ impl Placer {
         cx.mark_changed();
         set.events.add(cx.now, None, Change::Submitted);
         for index in 0..set.replicas.len() {
-            if !set.replicas[index].is_slot() {
+            if !set[index].is_slot() {
                 self.request_capacity(cx, set, index);
             }
         }

@@ -80,7 +80,7 @@ impl Placer {
         index: usize,
         place: Option<DataPlace>,
     ) -> bool {
-        let replica = &set.replicas[index];
+        let replica = &set[index];
         let is_meant = |idle: &IdleData| {
             let is_same_offer = match (idle.data.place, place) {
                 (DataPlace::Remote(old), Some(DataPlace::Remote(new))) => old.origin == new.origin,

@@ -232,7 +232,7 @@ impl Placer {
             return set.wait(cx, index, cx.config.longest_retry);
         }
         let buys_capacity = set.buys_capacity();
-        let data = set.replicas[index].needed_data().map(|data| data.place);
+        let data = set[index].needed_data().map(|data| data.place);
         let replica = &mut set.replicas[index];
         let request = cx.open(index, replica.attempt);
         replica.phase_times = PhaseTimes::default();
@@ -308,7 +308,7 @@ impl Placer {
             set.slot(index).into_iter().for_each(Slot::note_placement);
         }
         // The provider may still have another version, or the result of the run that has left the data.
-        if !fresh && set.replicas[index].is_changing || set.replicas[index].data.is_some_and(|data| data.is_claimed) {
+        if !fresh && set[index].is_changing || set[index].data.is_some_and(|data| data.is_claimed) {
             set.redeploy(cx, index);
         }
         self.advance(cx, set);
@@ -322,7 +322,7 @@ impl Placer {
             return;
         }
         for index in 0..set.replicas.len() {
-            if matches!(set.replicas[index].state, State::Waiting { .. }) {
+            if matches!(set[index].state, State::Waiting { .. }) {
                 cx.cancel_timer(TimerKind::Replica(index));
                 self.start_attempt(cx, set, index);
             }
@@ -372,7 +372,7 @@ impl Placer {
             self.renew_accounts(cx, set, accounts);
         }
         for index in 0..set.replicas.len() {
-            let replica = &set.replicas[index];
+            let replica = &set[index];
             let is_due = set.awaited(replica).next().is_none();
             if !replica.is_slot() && is_due && (accounts.is_some() || replica.is_service()) {
                 set.deploy(cx, index);
@@ -383,7 +383,7 @@ impl Placer {
 
     /// Handles the loss of a replica's place or reservation: releases the rest of it, and looks for a new place.
     pub(crate) fn replace(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
-        let is_late = self.queue.is_out_of_time(set, cx.now) && !set.replicas[index].is_slot();
+        let is_late = self.queue.is_out_of_time(set, cx.now) && !set[index].is_slot();
         let replica = &mut set.replicas[index];
         let was_adopted = matches!(replica.state, State::Reclaiming { .. });
         if let State::Deployed { run, .. } = &replica.state
@@ -394,13 +394,13 @@ impl Placer {
         replica.losses = replica.losses.saturating_add(1);
         replica.silence = None;
         let losses = replica.losses;
-        self.lost_replicas += u32::from(set.replicas[index].on().is_some());
+        self.lost_replicas += u32::from(set[index].on().is_some());
         set.note_interruption(cx.now);
-        set.replicas[index].note_custody(cx);
+        set[index].note_custody(cx);
         self.note_trouble(set, cx.now, index, Trouble::Lost(why.clone()));
         let why = Why { text: set.about(index, &why), obstacle: Some(Obstacle::Lost) };
         // Nothing depends any more on whether the old workload could be stopped, so don't wait for it.
-        let has_result = set.replicas[index].awaits_result();
+        let has_result = set[index].awaits_result();
         if !has_result {
             set.stop(cx, index, set.keep(index, Stop::Loss));
         }
@@ -412,13 +412,13 @@ impl Placer {
         // The user's contract has ended, and nobody makes another one by hand.
         set.contract = None;
         if planted::is(Bug::LeaveLost) {
-            set.replicas[index].losses = 0;
-        } else if set.replicas[index].needed_data().is_some_and(|data| data.kept_for == Span::ZERO) {
+            set[index].losses = 0;
+        } else if set[index].needed_data().is_some_and(|data| data.kept_for == Span::ZERO) {
             self.lose_data(cx, set, index);
         } else if losses == 1 {
             self.start_attempt(cx, set, index);
         } else {
-            let delay = backoff(cx.config, losses - 1, set.replicas[index].origin.0[0]);
+            let delay = backoff(cx.config, losses - 1, set[index].origin.0[0]);
             let longest = if set.has_run { cx.config.longest_retry } else { longest_pause(set, cx.config) };
             set.wait(cx, index, delay.min(longest));
         }

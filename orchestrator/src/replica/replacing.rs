@@ -152,8 +152,8 @@ impl ReplicaSet {
 impl Placer {
     /// Makes room for a replacement that has found no capacity several times.
     pub(super) fn make_room(&self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize) {
-        if set.replicas[index].losses.max(self.queue.refusals()) >= REFUSALS {
-            let needed = set.intent.architectures(&set.replicas[index].component).to_vec();
+        if set[index].losses.max(self.queue.refusals()) >= REFUSALS {
+            let needed = set.intent.architectures(&set[index].component).to_vec();
             let may_suit =
                 |old: &[String]| needed.is_empty() || old.is_empty() || old.iter().any(|it| needed.contains(it));
             set.stop_replaced(cx, |it| it.by == index && it.left.is_none() && may_suit(&it.architectures));

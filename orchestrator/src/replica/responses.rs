@@ -183,7 +183,7 @@ impl Placer {
         request: RequestId,
         local: Option<AllocationId>,
     ) {
-        match (&set.replicas[index].state, local) {
+        match (&set[index].state, local) {
             (State::LookingUp { .. }, found) => {
                 cx.record_step(request, Action::ResourcesLookedUp);
                 match found {
@@ -211,9 +211,9 @@ impl Placer {
 
     pub(crate) fn held(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, request: RequestId) {
         // REAR also holds another place when the purchased one turned out unusable.
-        if matches!(set.replicas[index].state, State::Acquiring { .. } | State::Buying { .. }) {
-            set.replicas[index].state = State::Held { request };
-            set.replicas[index].course.end_search();
+        if matches!(set[index].state, State::Acquiring { .. } | State::Buying { .. }) {
+            set[index].state = State::Held { request };
+            set[index].course.end_search();
             set.replicas[index].phase_times.discovered.get_or_insert(cx.now.since(set.arrived));
             cx.changed = true;
             self.advance(cx, set);
@@ -229,7 +229,7 @@ impl Placer {
         place: Assignment,
         data: (Option<DataPlace>, Option<DataTerms>),
     ) {
-        match set.replicas[index].state {
+        match set[index].state {
             State::Acquiring { .. } | State::Buying { .. } => {
                 if self.left_without_data(cx, set, index, data.1) || self.goes_back(cx, set, index, data.0) {
                     return;
@@ -239,7 +239,7 @@ impl Placer {
                 self.place(cx, set, index, request, place, true);
             }
             State::Reclaiming { .. } => {
-                data.0.into_iter().for_each(|place| set.replicas[index].learn_place(cx, place));
+                data.0.into_iter().for_each(|place| set[index].learn_place(cx, place));
                 self.place(cx, set, index, request, place, false);
             }
             _ => {}
@@ -253,7 +253,7 @@ impl Placer {
         index: usize,
         refusal: &Refusal,
     ) {
-        match set.replicas[index].state {
+        match set[index].state {
             State::LookingUp { .. } | State::Acquiring { .. } | State::Held { .. } | State::Buying { .. } => {
                 self.refused(cx, set, index, refusal);
             }
@@ -287,7 +287,7 @@ impl Placer {
 
     /// Looks for another provider for a replica that its present one can't run.
     pub(crate) fn move_on(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
-        if let Some(request) = set.replicas[index].request() {
+        if let Some(request) = set[index].request() {
             set.avoid_offer(cx, index, request);
         }
         self.replace(cx, set, index, why);

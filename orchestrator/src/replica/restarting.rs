@@ -67,7 +67,7 @@ impl Placer {
         let is_named =
             |replica: &Replica| name.is_none_or(|name| replica.workload.name == name || replica.component == name);
         let is_meant = |index: &usize| {
-            let replica = &set.replicas[*index];
+            let replica = &set[*index];
             (runs(replica) || name.is_some() && replica.policy.data.resumes && replica.exit.is_some())
                 && is_named(replica)
                 && !replica.is_service()
@@ -80,16 +80,16 @@ impl Placer {
                 format!("intent '{}' has no running workload{which}", set.intent.name),
             ));
         }
-        if let Some(once) = meant.iter().map(|index| &set.replicas[*index]).find(|it| !it.policy.may_repeat()) {
+        if let Some(once) = meant.iter().map(|index| &set[*index]).find(|it| !it.policy.may_repeat()) {
             let text = format!("workload '{}' has 'restart: never': submit it again instead", once.workload.name);
             return Err(Refusal::new(Code::Closed, text));
         }
 
         for index in meant {
-            set.replicas[index].renews_images = true;
-            set.replicas[index].failures.count = 0;
+            set[index].renews_images = true;
+            set[index].failures.count = 0;
             cx.is_dirty = true;
-            if set.replicas[index].exit.is_some() { self.run_again(cx, set, index) } else { set.redeploy(cx, index) }
+            if set[index].exit.is_some() { self.run_again(cx, set, index) } else { set.redeploy(cx, index) }
         }
         Ok(())
     }

@@ -149,7 +149,7 @@ impl Placer {
         // `lasts` leaves out the time that this node has slept, which must not count as work at the provider.
         let since = set[index].silence.map_or(cx.now - lasts, |silence| silence.since);
         let patience = set.patience(cx.config.lease, index, since);
-        let replica = &mut set[index];
+        let replica = &mut set.replicas[index];
         // A replica with data only looks for another path to it.
         let until = patience.filter(|_| !replica.has_data_to_find()).map(|after| cx.now - lasts + after);
         if let Some(silence) = replica.place().map(|place| Silence { node: place.node, since, until }) {

@@ -116,7 +116,7 @@ impl ReplicaSet {
 impl Placer {
     /// Looks for another provider for a slot. The present one keeps any results for its usual time.
     pub(crate) fn move_slot(&mut self, cx: &mut Context<'_>, set: &mut ReplicaSet, index: usize, why: String) {
-        set.replicas[index].forget_results();
+        set[index].forget_results();
         self.move_on(cx, set, index, why);
     }
 
@@ -128,7 +128,7 @@ impl Placer {
         index: usize,
         refusal: &Refusal,
     ) -> bool {
-        if !set.replicas[index].is_slot() || set.placed_slots() == 0 {
+        if !set[index].is_slot() || set.placed_slots() == 0 {
             return false;
         }
         self.pause_slot(cx, set, index, refusal.retry_after.unwrap_or(Span::ZERO));

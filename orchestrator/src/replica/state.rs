@@ -319,34 +319,18 @@ impl Replica {
     }
 
     /// Returns where it has capacity.
-    pub(crate) const fn on(&self) -> Option<Placement> {
-        match &self.state {
-            State::Empty
-            | State::Waiting { .. }
-            | State::LookingUp { .. }
-            | State::Acquiring { .. }
-            | State::Held { .. }
-            | State::Buying { .. } => None,
-            State::Reclaiming { on, .. } => Some(*on),
-            State::Placed { place, .. } | State::Deployed { place, .. } | State::Restarting { place, .. } => {
-                Some(place.on)
-            }
-        }
+    pub(crate) fn on(&self) -> Option<Placement> {
+        if let State::Reclaiming { on, .. } = self.state { Some(on) } else { self.place().map(|place| place.on) }
+    }
+
+    /// Returns the state of its workload, once that is deployed.
+    pub(crate) const fn run(&self) -> Option<&Run> {
+        if let State::Deployed { run, .. } = &self.state { Some(run) } else { None }
     }
 
     /// Returns whether it has capacity, a reservation, or an open request that may yield some.
     pub(crate) const fn may_get_capacity(&self) -> bool {
-        match self.state {
-            State::Empty | State::Waiting { .. } => false,
-            State::LookingUp { .. }
-            | State::Acquiring { .. }
-            | State::Held { .. }
-            | State::Buying { .. }
-            | State::Reclaiming { .. }
-            | State::Placed { .. }
-            | State::Deployed { .. }
-            | State::Restarting { .. } => true,
-        }
+        self.request().is_some()
     }
 
     /// Returns whether it runs with all ports reachable, or has succeeded.
@@ -354,22 +338,12 @@ impl Replica {
         if let Some(exit) = &self.exit {
             return matches!(exit.status, Status::Succeeded);
         }
-        match &self.state {
-            State::Deployed { run, .. } => match run.status {
-                Status::Running if self.is_service() => run.ports.is_some(),
-                Status::Running => run.endpoints.len() >= self.workload.ports.len(),
-                Status::Succeeded => true,
-                Status::Starting | Status::Failed { .. } | Status::BackingOff { .. } | Status::Stopped => false,
-            },
-            State::Empty
-            | State::Waiting { .. }
-            | State::LookingUp { .. }
-            | State::Acquiring { .. }
-            | State::Held { .. }
-            | State::Buying { .. }
-            | State::Reclaiming { .. }
-            | State::Placed { .. }
-            | State::Restarting { .. } => false,
+        let Some(run) = self.run() else { return false };
+        match run.status {
+            Status::Running if self.is_service() => run.ports.is_some(),
+            Status::Running => run.endpoints.len() >= self.workload.ports.len(),
+            Status::Succeeded => true,
+            Status::Starting | Status::Failed { .. } | Status::BackingOff { .. } | Status::Stopped => false,
         }
     }
 
@@ -435,7 +409,7 @@ impl Replica {
 
     pub(crate) fn view(&self, standing: Standing, notes: Vec<String>) -> WorkloadView {
         let place = self.place();
-        let run = if let State::Deployed { run, .. } = &self.state { Some(run) } else { None };
+        let run = self.run();
         let status = self.exit.as_ref().map(|exit| &exit.status).or_else(|| run.map(|run| &run.status));
         WorkloadView {
             name: self.workload.name.clone(),
@@ -482,8 +456,7 @@ impl Replica {
 
     /// Returns how its program has ended, while it still holds its capacity.
     pub(crate) fn final_status(&self) -> Option<&Status> {
-        let State::Deployed { run, .. } = &self.state else { return None };
-        run.status.is_final().then_some(&run.status)
+        self.run().map(|run| &run.status).filter(|status| status.is_final())
     }
 
     /// Chooses the workload for its next deployment.

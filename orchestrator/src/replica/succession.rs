@@ -128,7 +128,7 @@ impl Placer {
         self.queue.forget_need();
         self.wait_anew(set, cx.now);
         for index in 0..set.replicas.len() {
-            let replica = &set.replicas[index];
+            let replica = &set[index];
             if matches!(replica.state, State::Empty) && replica.exit.is_none() && !replica.is_slot() {
                 if claimants.contains(&index) {
                     set.claim_data(cx, index);

@@ -52,14 +52,14 @@ impl ReplicaSet {
 impl Placer {
     /// Notes the cause for which a replica has no place.
     pub(super) fn note_trouble(&self, set: &mut ReplicaSet, now: Time, index: usize, trouble: Trouble) {
-        let replica = &set.replicas[index];
+        let replica = &set[index];
         // It has left a provider that could not start it, which explains more than the search for another one.
         if replica.unprepared > 0 && matches!(replica.course.trouble, Some(Trouble::Ended(_))) {
             return;
         }
         let text = self.sentence(set, replica, &trouble);
         let change = if matches!(trouble, Trouble::Lost(_)) { Change::Lost(text) } else { Change::Waiting(text) };
-        set.replicas[index].course.trouble = Some(trouble);
+        set[index].course.trouble = Some(trouble);
         set.note_event(now, index, change);
     }
 }

@@ -10,7 +10,6 @@
 use rear_proto::{local::Placement, workload::Status};
 
 use super::{
-    exit::ReplicaExit,
     placer::Placer,
     set::ReplicaSet,
     state::{Replica, Run, State},
@@ -96,7 +95,7 @@ impl Placer {
         self.known_accounts = places;
         cx.mark_changed();
         for index in 0..set.replicas.len() {
-            let replica = &set.replicas[index];
+            let replica = &set[index];
             let may_run = match &replica.state {
                 State::Deployed { run, .. } => !run.status.is_final(),
                 State::Placed { fresh, .. } => !fresh,
@@ -131,14 +130,10 @@ impl Placer {
             return;
         }
         for index in 0..set.replicas.len() {
-            let replica = &mut set.replicas[index];
-            if replica.exit.is_some() {
-                continue;
+            if set[index].exit.is_none() {
+                set.note_exit(index, Status::Succeeded, Vec::new());
+                set.stop_and_release(cx, index);
             }
-            let node = replica.place().map(|place| place.node);
-            replica.exit = Some(ReplicaExit { status: Status::Succeeded, node, lines: Vec::new() });
-            set.unsaved_exits.push(index);
-            set.stop_and_release(cx, index);
         }
     }
 

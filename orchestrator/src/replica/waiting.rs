@@ -85,7 +85,7 @@ impl Placer {
         }
         if refusal.retry_after.is_some() && set.replicas.iter().any(Replica::may_get_capacity) {
             // The provider limits concurrent orders of one buyer; it accepts the others afterwards.
-            set.replicas[index].is_queued = true;
+            set[index].is_queued = true;
             set.wait(cx, index, pause);
             return self.advance(cx, set);
         }
@@ -93,7 +93,7 @@ impl Placer {
         cx.is_dirty |= set.replicas.iter().any(|replica| replica.on().is_some());
         (0..set.replicas.len()).for_each(|index| set.stop_and_release(cx, index));
         for index in 0..set.replicas.len() {
-            if !set.replicas[index].is_slot() {
+            if !set[index].is_slot() {
                 set.wait(cx, index, pause);
             }
         }
@@ -106,7 +106,7 @@ impl Placer {
         }
         let soonest = self.queue.soonest_retry().max(cx.now);
         for index in 0..set.replicas.len() {
-            if let State::Waiting { until } = set.replicas[index].state
+            if let State::Waiting { until } = set[index].state
                 && until > soonest
                 && until != Time::MAX
             {
@@ -150,7 +150,7 @@ impl Placer {
         let is_extra = !cx.line.is_empty() && rank(set).claim == Claim::MoreSlots;
         let Some(refusal) = self.queue.join_behind(cx, set, index) else { return false };
         cx.cancel_timer(TimerKind::Replica(index));
-        set.replicas[index].state = State::Waiting { until: Time::MAX };
+        set[index].state = State::Waiting { until: Time::MAX };
         if !is_extra {
             let obstacle = Some(Obstacle::Refused(refusal.code()));
             set.reason = Some(Why { text: set.about(index, &refusal), obstacle });
