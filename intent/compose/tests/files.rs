@@ -93,7 +93,7 @@ fn references_cannot_multiply_the_work() {
     let list = |count, item: fn(usize) -> String| (0..count).map(item).collect::<Vec<_>>().join(", ");
     web(&format!("volumes: [{}]", list(65, |at| format!("/{at}")))).is_refused(&["can have at most 64 volumes"]);
     let extending = list(1025, |at| format!("s{at}: {{ extends: s0 }}"));
-    sample(&format!("services: {{ {extending} }}")).is_refused(&["can have 1024 services"]);
+    sample(&format!("services: {{ {extending} }}")).is_refused(&["can have at most 1024 services"]);
     assert_eq!(web(&list(100, |at| format!("key{at}: 1"))).is_refused(&[]).lines().count(), 16);
 
     let (mounts, declared) = (list(500, |at| format!("'a:/{at}'")), list(500, |at| format!("{at:01000}: {{}}")));
