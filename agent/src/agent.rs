@@ -2,6 +2,7 @@
 
 mod clock;
 mod commands;
+mod networks;
 mod requests;
 
 use std::collections::BTreeMap;
@@ -15,8 +16,8 @@ use crate::{
     config::Config,
     event::{Batch, Event, Output},
     input_queue::InputQueue,
-    managers::{ALL, ManagerInput, Managers},
-    route::{self, Destination, Sender, routed},
+    managers::{ALL, Managers},
+    route::{self, Destination, ManagerInput, Sender, routed},
     trace::StepCollector,
 };
 
@@ -109,6 +110,7 @@ impl Agent {
         self.deliver(now, started, &mut batch);
         let started = routed(route::orchestrator, |out| self.managers.orchestrator.start(now, starts, out));
         self.deliver(now, started, &mut batch);
+        self.with_networks(now, |networks, tables| networks.start(tables, starts));
         self.finish_batch(now, batch)
     }
 
@@ -149,6 +151,7 @@ impl Agent {
     pub fn wake(&mut self, now: Time) -> Batch {
         let removal = self.removal();
         self.managers.orchestrator.refuse_runs(removal);
+        self.with_networks(now, |networks, tables| networks.wake(tables));
         let mut batch = Batch::default();
         for &manager in ALL {
             if self.wakes[manager as usize].is_some_and(|(at, _)| at <= now) {
@@ -338,6 +341,7 @@ impl Agent {
     /// Runs until the queue is empty, and adds to each response the steps that were done for it.
     fn finish_batch(&mut self, now: Time, mut batch: Batch) -> Batch {
         self.run(now, &mut batch);
+        self.note_changed_intents(now, &batch);
         self.plan_wakes();
         for output in &mut batch.outputs {
             match output {

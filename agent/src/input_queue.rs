@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use kernel::Rng;
 
-use crate::managers::ManagerInput;
+use crate::route::ManagerInput;
 
 /// The pending inputs of all managers.
 #[derive(Debug, Default)]

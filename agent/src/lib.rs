@@ -10,6 +10,15 @@
 //! One event goes in, the managers run until the queue is empty, and one [`Batch`] comes out: rows to store, and outputs
 //! such as messages to send. The host of an [`Agent`] (the daemon, a test or a simulation) must store the rows before
 //! it carries out the outputs that make promises ([`Output::promises`]).
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `event.rs`, `command.rs`, `config.rs` | events, outputs and batches; operators' commands; settings |
+//! | `agent.rs`, `agent/` | the loop; commands, requests of nodes, clock changes and networks |
+//! | `managers.rs`, `input_queue.rs` | the list of managers; their inputs, in an order on which no result depends |
+//! | `route.rs` | maps each effect to an input, a row or an output |
+//! | `trace.rs` | collects the steps of workflows |
+//! | `invariants.rs` | checks for tests and debug builds |
 #![warn(missing_docs)]
 
 mod agent;

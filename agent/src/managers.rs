@@ -6,12 +6,12 @@ use rear_proto::{RecordError, Table, local::NodeIdentity};
 
 use crate::{
     config::Config,
-    route::{self, Destination, routed},
+    route::{self, Destination, ManagerInput, routed},
 };
 
 /// Defines everything that has a part for each manager. `route` must have a function with the name of each.
 macro_rules! managers {
-    ($($(#[$doc:meta])* $variant:ident: $name:ident($input:ty) $(=> $unbox:tt)?,)*) => {
+    ($($(#[$doc:meta])* $variant:ident: $name:ident $(=> $unbox:tt)?,)*) => {
         /// The managers, for reading their tables.
         #[derive(Debug)]
         pub struct Managers {
@@ -24,11 +24,6 @@ macro_rules! managers {
             $($variant,)*
         }
 
-        /// An input for one manager.
-        #[derive(Debug)]
-        pub(crate) enum ManagerInput {
-            $($variant($input),)*
-        }
 
         /// All managers, in the order in which they are woken.
         pub(crate) const ALL: &[ManagerId] = &[$(ManagerId::$variant),*];
@@ -76,24 +71,24 @@ macro_rules! managers {
     };
 }
 
-// Large inputs are in boxes, so that the queue stays small; `*` takes them out.
+// `*` takes an input out of its box.
 managers! {
     /// Members.
-    Federation: federation(federation::Input),
+    Federation: federation,
     /// Models, images and components.
-    Library: library(Box<library::Input>) => *,
+    Library: library => *,
     /// Flavours, allocations, ratings.
-    Rear: rear(rear::Input),
+    Rear: rear,
     /// Candidates, endpoints.
-    Discovery: discovery(discovery::Input),
+    Discovery: discovery,
     /// Reservations, contracts.
-    Contract: contract(contract::Input),
+    Contract: contract,
     /// Routers.
-    Network: network(network::Input),
+    Network: network,
     /// Peerings, workloads.
-    Vfabric: vfabric(vfabric::Input),
+    Vfabric: vfabric,
     /// Intents.
-    Orchestrator: orchestrator(Box<orchestrator::Input>) => *,
+    Orchestrator: orchestrator => *,
 }
 
 impl Managers {

@@ -13,7 +13,6 @@ use vfabric::messages::Target;
 use crate::{
     command::CommandResponse,
     event::{Output, Watch},
-    managers::ManagerInput,
 };
 
 /// The managers that send requests to other nodes.
@@ -22,6 +21,19 @@ pub(crate) enum Sender {
     Discovery,
     Contract,
     Federation,
+}
+
+/// An input for one manager. Large ones are in boxes, so that the queue stays small.
+#[derive(Debug)]
+pub(crate) enum ManagerInput {
+    Federation(federation::Input),
+    Library(Box<library::Input>),
+    Rear(rear::Input),
+    Discovery(discovery::Input),
+    Contract(contract::Input),
+    Network(network::Input),
+    Vfabric(vfabric::Input),
+    Orchestrator(Box<orchestrator::Input>),
 }
 
 /// The result of routing an effect.

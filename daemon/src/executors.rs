@@ -54,6 +54,10 @@ impl Executors {
 }
 
 impl Executor for Executors {
+    fn perform_network_action(&mut self, action: daemon_channels::tunnel::NetworkAction) {
+        self.tunnels.perform_network_action(action);
+    }
+
     fn prepare(&mut self, output: &Output) {
         if let Output::SendContractRequest { contract, .. } = output {
             self.tunnels.expect_request(contract);

@@ -18,10 +18,16 @@
 //! under joined contracts, since a relay never sends any in the channel. The manager does not inspect traffic or decide
 //! whether a contract lives. It stores no rows: after a restart Contract deploys the routers again, with the same keys,
 //! since these are derived.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `manager.rs`, `messages.rs`, `config.rs` | virtual routers; their inputs and effects; their settings |
+//! | `networks.rs` | names and connections in the networks of federations, which need no contract |
 
 pub mod config;
 mod manager;
 pub mod messages;
+pub mod networks;
 
 pub use config::Config;
 pub use manager::{Manager, RouterView};

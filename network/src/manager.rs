@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::{
-    ContractId, NodeId, Time, Wake,
+    ClockCorrection, ContractId, NodeId, Time, Wake,
     planted::{self, Bug},
 };
 use manager_messages::{ToContract, ToNetwork, ToVfabric};
@@ -12,11 +12,14 @@ use rear_proto::{Action, Code, Refusal, Signer, Trace, local::Side, tunnel};
 use crate::{
     config::Config,
     messages::{Context, Effect, Input, RelayRoute, Route},
+    networks::Networks,
 };
 
 /// The virtual routers of a node.
 #[derive(Debug)]
 pub struct Manager {
+    /// They read the tables of other managers, so the agent passes inputs to them and wakes them directly.
+    pub networks: Networks,
     config: Config,
     signer: Signer,
     /// By contract; a router that joins two contracts is listed under its front contract, the one that this node sold.
@@ -66,8 +69,14 @@ pub struct RouterView {
 
 impl Manager {
     /// Creates a manager without routers. `signer` has the node's key, from which each router's secret is derived.
-    pub const fn new(config: Config, signer: Signer) -> Self {
-        Self { config, signer, routers: BTreeMap::new(), fronts: BTreeMap::new() }
+    pub fn new(config: Config, signer: Signer) -> Self {
+        Self {
+            networks: Networks::new(signer.clone()),
+            config,
+            signer,
+            routers: BTreeMap::new(),
+            fronts: BTreeMap::new(),
+        }
     }
 
     /// Returns the virtual routers, by contract.
@@ -241,8 +250,12 @@ impl kernel::Manager for Manager {
     }
 
     fn next_wake(&self) -> Option<Wake> {
-        None
+        self.networks.next_wake()
     }
 
     fn wake(&mut self, _now: Time, _out: &mut Vec<Effect>) {}
+
+    fn clock_set(&mut self, set: &ClockCorrection, _out: &mut Vec<Effect>) {
+        self.networks.clock_set(set);
+    }
 }

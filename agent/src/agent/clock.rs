@@ -7,10 +7,7 @@ use orchestrator::Input;
 use rear_proto::{Code, Refusal};
 
 use super::Agent;
-use crate::{
-    event::Batch,
-    managers::{ALL, ManagerInput},
-};
+use crate::{event::Batch, managers::ALL, route::ManagerInput};
 
 impl Agent {
     /// Tells Federation and Contract that the clock jumped.

@@ -6,7 +6,7 @@ use orchestrator::view::LogPlace;
 use rear_proto::{Code, Refusal, local::Side, workload::LogLine};
 
 use super::Agent;
-use crate::{command::Command, managers::ManagerInput};
+use crate::{command::Command, route::ManagerInput};
 
 impl Agent {
     /// Returns the log lines that the operator requests, if the replica has ended and its intent stores them.

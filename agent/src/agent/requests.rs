@@ -10,8 +10,7 @@ use rear_proto::{
 use super::{Agent, PendingRequest};
 use crate::{
     event::{Batch, Output},
-    managers::ManagerInput,
-    route::Sender,
+    route::{ManagerInput, Sender},
 };
 
 impl Agent {

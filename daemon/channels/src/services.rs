@@ -3,14 +3,16 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use daemon_host::host::AgentHandle;
 use futures::{FutureExt as _, future::BoxFuture};
 use kernel::{ContractId, Key};
+use network::networks::Replica;
 use orchestrator::intent::Protocol;
+use parking_lot::Mutex;
 use rear_proto::{Refusal, local::Placement};
 use runtime::{Driver, MorePorts, Name, NamedPort, Names, Network, Stream};
 use tokio::sync::watch;
@@ -71,10 +73,6 @@ impl KnownServices {
 enum User {
     Own(Instance),
     Customer(ContractId, Instance),
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ServiceNetwork {
@@ -208,7 +206,7 @@ impl Network for WorkloadNetwork {
         let names = Arc::new(watch::Sender::new(Arc::default()));
         let receiver = names.subscribe();
         let (sender, mut known) = watch::channel(None);
-        lock(&self.0.workloads).insert(id.to_owned(), known.clone());
+        self.0.workloads.lock().insert(id.to_owned(), known.clone());
         let (network, id) = (Arc::clone(&self.0), id.to_owned());
         let (mut changes, output) = (known.clone(), Arc::clone(&names));
         tokio::spawn(async move {
@@ -225,7 +223,7 @@ impl Network for WorkloadNetwork {
                 () = copying => {}
                 () = output.closed() => {}
             }
-            lock(&network.workloads).remove(&id);
+            network.workloads.lock().remove(&id);
         });
         if let Ok(Ok(services)) = tokio::time::timeout(FIRST_TIMEOUT, known.wait_for(Option::is_some)).await {
             names.send_replace(Arc::new(services.as_ref().map(|known| names_of(&known.list)).unwrap_or_default()));
@@ -253,7 +251,7 @@ impl Network for WorkloadNetwork {
 
 impl WorkloadNetwork {
     fn known(&self, id: &str) -> Option<Arc<KnownServices>> {
-        lock(&self.0.workloads).get(id).and_then(|known| known.borrow().clone())
+        self.0.workloads.lock().get(id).and_then(|known| known.borrow().clone())
     }
 
     async fn open_with(&self, protocol: Protocol, id: &str, name: &str, port: u16) -> io::Result<Box<dyn Stream>> {
@@ -262,10 +260,8 @@ impl WorkloadNetwork {
         let mut to = ServicePort { service: name.to_owned(), port, backend: None };
         match parts.user_of(id).await.ok_or(io::ErrorKind::NotConnected)? {
             User::Own(Instance { allocation, workload }) => {
-                let services = parts.tunnels.services_of(Placement::Local(allocation), &workload, None).await;
-                let services = services.ok_or(io::ErrorKind::NotConnected)?;
-                let stream = parts.tunnels.open_own_service(&services, None, protocol, &to).await.map_err(refused)?;
-                Ok(parts.tunnels.end_with_network(Placement::Local(allocation), workload, services, name, stream))
+                let from = Replica { on: Placement::Local(allocation), workload };
+                parts.tunnels.open_own_service(from, protocol, &to).await.map_err(refused)
             }
             User::Customer(contract, Instance { workload, .. }) => {
                 let known = self.known(id).ok_or(io::ErrorKind::NotConnected)?;
@@ -300,9 +296,9 @@ mod tests {
         drop(lists);
         let stored = Mutex::new(Vec::new());
         let keep = &stored;
-        let store = |list| async move { lock(keep).push(list) }.boxed();
+        let store = |list| async move { keep.lock().push(list) }.boxed();
         assert!(for_latest(latest, store).await);
-        assert_eq!(*lock(&stored), [7]);
+        assert_eq!(*stored.lock(), [7]);
     }
 
     #[test]

@@ -14,6 +14,7 @@ use std::{
 };
 
 use kernel::{ContractId, Key};
+use network::networks::Replica;
 use orchestrator::{
     intent::Protocol,
     services::{AllPorts, Backend, PortView, ServiceView, Services},
@@ -162,29 +163,28 @@ impl Tunnels {
         Ok(admission.attach(while_busy(max_wait(protocol, OPEN_TIMEOUT), attempt).await?))
     }
 
-    /// Opens a connection to a service of this node's own intent, for a workload under the `recipient`'s contract or on this
-    /// node.
+    /// Opens a connection to a service of this node's own intent, for one of its replicas.
     ///
     /// # Errors
     /// When the service has no such port, or none of its replicas can be reached.
     pub(crate) async fn open_own_service(
         &self,
-        services: &Services,
-        recipient: Option<ContractId>,
+        from: Replica,
         protocol: Protocol,
         to: &ServicePort,
     ) -> Result<Box<dyn Stream>, Refusal> {
+        let services = self.services_of(from.on, &from.workload, None).await.ok_or(Code::NotFound)?;
         if protocol.is_tcp() && services.network_names.iter().any(|known| known.name == to.service) {
-            return self.open_network_name(&services.networks, &to.service, to.port).await;
+            return self.open_network_name(from, to.service.clone(), to.port).await;
         }
         let unknown = || Refusal::new(Code::NotFound, format!("there is no port {} of '{}'", to.port, to.service));
         let service = services.services.iter().find(|service| service.name == to.service);
         let backends = &service.and_then(|service| service.backends(protocol, to.port)).ok_or_else(unknown)?;
-        let is_preferred = |backend: &&Backend| match (backend.on, recipient) {
-            (Placement::Remote(contract), Some(recipient)) => {
+        let is_preferred = |backend: &&Backend| match (backend.on, from.on) {
+            (Placement::Remote(contract), Placement::Remote(recipient)) => {
                 self.token(contract, recipient, &backend.workload) == to.backend
             }
-            (Placement::Local(_), _) | (_, None) => false,
+            (Placement::Local(_), _) | (_, Placement::Local(_)) => false,
         };
         let preferred = to.backend.and_then(|_| backends.iter().find(is_preferred));
         let Some(backend) = preferred.or_else(|| self.0.rotation.next(backends)) else {
@@ -328,10 +328,8 @@ pub(super) async fn connect(
             let stream = opened.map_err(|error| Refusal::new(Code::Unavailable, error.to_string()))?;
             return Ok((_slot, stream));
         }
-        let services =
-            Tunnels(Arc::clone(state)).services_of(Placement::Remote(router.contract), &workload, None).await;
-        let services = services.ok_or_else(|| Refusal::from(Code::NotFound))?;
-        Ok((_slot, Tunnels(Arc::clone(state)).open_own_service(&services, Some(router.contract), protocol, &to).await?))
+        let from = Replica { on: Placement::Remote(router.contract), workload };
+        Ok((_slot, Tunnels(Arc::clone(state)).open_own_service(from, protocol, &to).await?))
     };
     let (_slot, mut replica) = match opened.await {
         Ok(opened) => opened,

@@ -3,17 +3,15 @@
 //! Anybody can open streams. So peers that have never passed take turns to ask the agent, and a refusal holds until the agent's
 //! tables change.
 
-use std::{collections::BTreeSet, sync::Mutex};
+use std::collections::BTreeSet;
 
 use federation::NetworkCaller;
 use kernel::NodeId;
+use network::networks::wire::{Envelope, MAX_PARTNER_REQUEST, MAX_REQUEST, Request};
+use parking_lot::Mutex;
 use rear_proto::Code;
 use tokio::{io::AsyncRead, sync::Semaphore};
 
-use super::{
-    lock,
-    messages::{Envelope, MAX_PARTNER_REQUEST, MAX_REQUEST, Request},
-};
 use crate::tunnel::{failure::Failure, messages::read};
 
 /// Maximum number of remembered peers of each kind: more than a large domain has. When it is reached, the gate forgets them,
@@ -62,18 +60,18 @@ impl Gate {
         version: u64,
         asking: impl Future<Output = Option<NetworkCaller>>,
     ) -> Option<NetworkCaller> {
-        let is_refused = || lock(&self.peers).is_refused(&peer, version);
+        let is_refused = || self.peers.lock().is_refused(&peer, version);
         if is_refused() {
             return None;
         }
-        let has_passed = lock(&self.peers).passed.contains(&peer);
+        let has_passed = self.peers.lock().passed.contains(&peer);
         let _turn = if has_passed { None } else { Some(self.turn.acquire().await.ok()?) };
         // Another stream of the peer may have had its turn in the meantime.
         if is_refused() {
             return None;
         }
         let caller = asking.await;
-        lock(&self.peers).record(peer, version, caller.is_some());
+        self.peers.lock().record(peer, version, caller.is_some());
         caller
     }
 }
@@ -105,10 +103,11 @@ mod tests {
     use std::{cell::Cell, future::pending};
 
     use futures::FutureExt as _;
+    use network::networks::wire::Entry;
     use rear_proto::Extensions;
 
     use super::*;
-    use crate::tunnel::{messages::write, networks::messages::Entry};
+    use crate::tunnel::messages::write;
 
     const PEER: NodeId = NodeId([1; 32]);
 

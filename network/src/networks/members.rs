@@ -2,15 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use futures::future::join_all;
 use kernel::{NodeId, Span, Time};
 use rear_proto::{Code, Refusal};
-use tokio::time::timeout;
 
-use super::{
-    directory::each_once,
-    messages::{Entry, HOP_TIMEOUT},
-};
+use super::{directory::each_once, wire::Entry};
 
 /// How long the names of a member outlast its last response: a restart of its supernode, and the next announcements to that.
 const LIFETIME: Span = Span::secs(30);
@@ -29,18 +24,6 @@ struct Listing {
     sources: Vec<NodeId>,
     /// Whether a later request has found no supernode.
     has_failed: bool,
-}
-
-/// Asks all supernodes of a member at once, so that a silent one hides no other.
-pub(super) async fn ask_all<F: Future<Output = Result<Vec<Entry>, Refusal>>>(
-    supernodes: Vec<NodeId>,
-    ask: impl Fn(NodeId) -> F,
-) -> Responses {
-    let asking = supernodes.into_iter().map(|node| {
-        let response = timeout(HOP_TIMEOUT, ask(node));
-        async move { (node, response.await.unwrap_or_else(|_| Err(Code::Timeout.into()))) }
-    });
-    join_all(asking).await
 }
 
 impl MemberNames {
@@ -89,11 +72,12 @@ mod tests {
         members.record(now, "lab", "alpha", &vec![(FIRST, response.map_err(Refusal::from))]).len()
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn silent_supernode_hides_no_names_and_gets_connections_last() {
-        let ask = |node| async move { if node == FIRST { std::future::pending().await } else { Ok(trainer()) } };
-        let (mut members, mut supernodes) = (MemberNames::default(), [FIRST, SECOND]);
-        assert_eq!(members.record(NOW, "lab", "alpha", &ask_all(supernodes.to_vec(), ask).await), trainer());
+    #[test]
+    fn silent_supernode_hides_no_names_and_gets_connections_last() {
+        let responses = vec![(FIRST, Err(Code::Timeout.into())), (SECOND, Ok(trainer()))];
+        let mut members = MemberNames::default();
+        let mut supernodes = [FIRST, SECOND];
+        assert_eq!(members.record(NOW, "lab", "alpha", &responses), trainer());
         members.sort("lab", "alpha", &mut supernodes);
         assert_eq!(supernodes, [SECOND, FIRST]);
     }

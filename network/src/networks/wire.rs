@@ -1,36 +1,36 @@
 //! The request and the response at the start of a network's stream.
 
-use std::time::Duration;
-
-use orchestrator::intent::MAX_SHARED_PORTS;
-use rear_proto::{Extensions, Refusal, limits::partner_name};
+use kernel::Span;
+use rear_proto::{Code, Extensions, Refusal, limits::partner_name};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of names of one domain in one network, so that no member displaces the names of the others.
-pub(super) const MAX_DOMAIN_NAMES: usize = 64;
+pub const MAX_DOMAIN_NAMES: usize = 64;
 /// Maximum number of names that a node announces, and that a workload finds: with those of its intent, they fit into one list of
 /// services.
-pub(super) const MAX_NAMES: usize = 256;
+pub const MAX_NAMES: usize = 256;
+/// Maximum number of ports of a name: all that a workload may share.
+pub const MAX_SHARED_PORTS: usize = 16;
 /// Maximum length of a request and of a response: [`MAX_NAMES`] of the longest names, with room for extensions.
-pub(super) const MAX_REQUEST: u32 = 128 << 10;
-pub(super) const MAX_RESPONSE: u32 = MAX_REQUEST;
+pub const MAX_REQUEST: u32 = 128 << 10;
+pub const MAX_RESPONSE: u32 = MAX_REQUEST;
 /// Maximum length of a partner's request. Partners announce nothing, so it has two labels and two keys, and room for extensions.
-pub(super) const MAX_PARTNER_REQUEST: u32 = 4 << 10;
+pub const MAX_PARTNER_REQUEST: u32 = 4 << 10;
 
 /// How long a node may take to respond without asking another one.
-pub(super) const HOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a replica may take to accept a connection, as for services of its own intent. Each hop before it adds [`HOP_TIMEOUT`].
-pub(super) const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const HOP_TIMEOUT: Span = Span::secs(3);
+/// How long a replica may take to accept a connection, as for services of its own intent.
+const REPLICA_TIMEOUT: Span = Span::secs(5);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Envelope<T> {
-    pub(super) body: T,
+pub struct Envelope<T> {
+    pub body: T,
     /// For future fields.
-    pub(super) extensions: Extensions,
+    pub extensions: Extensions,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Request {
+pub enum Request {
     /// To a supernode of the own domain: all names that the sender shares, each with its network.
     Announce(Vec<(String, Entry)>),
     /// To a supernode. A node of its domain gets the full names of all members, a partner the short ones of this domain.
@@ -42,7 +42,7 @@ pub(super) enum Request {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Response {
+pub enum Response {
     Done,
     Names(Vec<Entry>),
     Refused(Refusal),
@@ -50,26 +50,40 @@ pub(super) enum Response {
 
 /// A shared name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub struct Entry {
     /// Short, as `trainer`, or full, as `trainer.alpha`.
-    pub(super) name: String,
+    pub name: String,
     /// Each with whether a replica accepts connections there.
-    pub(super) ports: Vec<(u16, bool)>,
+    pub ports: Vec<(u16, bool)>,
     /// The X25519 key of the node that shares it. Each name has another, so partners can't tell the nodes apart.
-    pub(super) key: [u8; 32],
+    pub key: [u8; 32],
 }
 
 /// A new connection to a shared name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Connection {
-    pub(super) network: String,
+pub struct Connection {
+    pub network: String,
     /// Full up to the first supernode, and short after it.
-    pub(super) name: String,
-    pub(super) port: u16,
+    pub name: String,
+    pub port: u16,
     /// The key of the [`Entry`].
-    pub(super) key: [u8; 32],
+    pub key: [u8; 32],
     /// The X25519 key of the end that connects.
-    pub(super) client: [u8; 32],
+    pub client: [u8; 32],
+}
+
+impl Response {
+    /// Returns the names in the response to [`Request::List`].
+    ///
+    /// # Errors
+    /// For any other response.
+    pub fn into_names(self) -> Result<Vec<Entry>, Refusal> {
+        match self {
+            Self::Names(names) => Ok(names),
+            Self::Refused(refusal) => Err(refusal),
+            Self::Done => Err(Code::Malformed.into()),
+        }
+    }
 }
 
 impl Entry {
@@ -81,6 +95,16 @@ impl Entry {
             && self.ports.len() <= MAX_SHARED_PORTS
             && self.ports.iter().all(|(port, _)| *port != 0)
     }
+}
+
+/// Returns the time limit for a connection that is so many hops away from the node that shares its name.
+pub(super) const fn connect_timeout(hops: u64) -> Span {
+    Span(REPLICA_TIMEOUT.0 + hops * HOP_TIMEOUT.0)
+}
+
+/// The refusal for a name or a port that nobody shares.
+pub(super) fn not_shared(name: &str, port: u16) -> Refusal {
+    Refusal::new(Code::NotFound, format!("nobody shares port {port} of '{}' in the network", name.escape_debug()))
 }
 
 #[cfg(test)]

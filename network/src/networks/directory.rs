@@ -1,13 +1,13 @@
 //! The names that the nodes of a domain have announced to a supernode.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use kernel::{NodeId, Span, Time};
 
-use super::messages::{Entry, MAX_DOMAIN_NAMES, MAX_NAMES};
+use super::wire::{Entry, MAX_DOMAIN_NAMES, MAX_NAMES};
 
 /// Time between two announcements of a node. A restarted supernode knows all names again after it.
-pub(super) const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const ANNOUNCE_INTERVAL: Span = Span::secs(5);
 /// How long an announcement lasts: two may get lost.
 const LIFETIME: Span = Span::secs(16);
 
