@@ -22,10 +22,10 @@
 //! | `dial.rs`, `serve.rs` | the two sides of a stream: initiator and responder |
 //! | `connect.rs`, `carry.rs` | opening an encrypted stream; copying data between it and a workload |
 //! | `direct.rs` | streams without a relay, which need no second encryption |
-//! | `spare.rs`, `standby.rs` | streams that are ready before they are needed |
+//! | `spare.rs`, `standby.rs` | the stream that is ready before it is needed; the task that opens and holds it |
 //! | `zero_rtt.rs` | the first request to a distant end, inside the handshake |
 //! | `services.rs`, `service_list.rs` | connections between the workloads of one intent; the list of their names |
-//! | `networks.rs` | names and connections in the networks of federations, without a contract |
+//! | `networks.rs` | streams in the networks of federations, without a contract |
 //! | `more_ports.rs` | UDP ports and all TCP ports in the lists of services |
 //! | `library.rs` | requests of providers to the library of their customer |
 //! | `accounts.rs` | accounts at offered services, for the workloads that use them |
@@ -77,13 +77,14 @@ mod zero_rtt;
 
 use std::{
     io,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::Ordering},
     time::Duration,
 };
 
 use daemon_library::Library;
 use kernel::{ContractId, Digest, NodeId, Span};
 use network::messages::{RelayRoute, Route};
+pub use network::networks::Action as NetworkAction;
 use orchestrator::intent::Protocol;
 use rear_proto::{
     Refusal,
@@ -188,10 +189,12 @@ impl Tunnels {
         self.0.routers.remove(contract);
     }
 
-    /// Opens the stream for a contract's first request in advance. The remote end acts on no stream without a purpose.
+    /// Opens the spare stream for a contract's first request. The remote end acts on no stream without a purpose.
     pub fn expect_request(&self, contract: &ContractId) {
-        if let Some(router) = self.0.routers.of(contract) {
-            dial::connect_early(&self.0, &router);
+        if let Some(router) = self.0.routers.of(contract)
+            && !router.has_requested.load(Ordering::Relaxed)
+        {
+            standby::open(&self.0, &router);
         }
     }
 
@@ -276,16 +279,17 @@ impl Tunnels {
     /// Serves one stream opened by a peer, in its own task.
     fn accept_grouped(&self, peer: NodeId, grouping: Grouping, stream: Box<dyn Stream>) {
         let state = Arc::clone(&self.0);
-        self.0.tasks.spawn(async move {
-            let stop = state.stop.clone();
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => {}
-                served = serve::serve(&state, peer, grouping, stream) => if let Err(failure) = served {
-                    tracing::debug!(%peer, %failure, "stream of a contract failed");
-                }
+        self.spawn(async move {
+            if let Err(failure) = serve::serve(&state, peer, grouping, stream).await {
+                tracing::debug!(%peer, %failure, "stream of a contract failed");
             }
         });
+    }
+
+    /// Runs a task until the tunnel closes.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // Without the box, the wrapper would hold room for the task twice.
+        self.0.tasks.spawn(self.0.stop.clone().run_until_cancelled_owned(Box::pin(task)));
     }
 
     /// Opens a stream to a port of a replica at the remote end of a contract. Waits up to `max_wait` for one of the

@@ -54,8 +54,8 @@ pub struct LiveOutput {
 
 /// Reads a message.
 pub(crate) async fn read<T: DeserializeOwned>(from: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
-    let length = from.read_u32().await?;
-    Ok(serde_json::from_slice(&read_bytes(from, length.into(), MAX_MESSAGE.into()).await?)?)
+    let body = daemon_host::frame::read(from, MAX_MESSAGE).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+    Ok(serde_json::from_slice(&body)?)
 }
 
 /// Reads the bytes that a worker has announced, if they are within a limit.

@@ -32,16 +32,15 @@ pub(super) async fn prove(
     timeout(state.timeouts.proof, secure::initiate(stream, &router.keys, &router.contract)).await?
 }
 
-/// Writes the purpose of a stream, without flushing. `keeps` offers to keep the stream after the response to a request.
+/// Writes the purpose of a stream, without flushing.
 pub(super) async fn write_purpose(
     state: &TunnelState,
     router: &Router,
     stream: &mut Secure<MeteredStream>,
     purpose: Purpose,
-    keeps: bool,
 ) -> Result<(), Failure> {
     let opening = Opening::from(purpose).by(state.environment.run_number()).at(direct::hop(state, router));
-    messages::write(stream, &if keeps { opening.offer_to_keep() } else { opening }, MAX_MESSAGE).await
+    messages::write(stream, &opening, MAX_MESSAGE).await
 }
 
 /// Waits until the remote end has accepted a stream, which is cut from now on when that end restarts.

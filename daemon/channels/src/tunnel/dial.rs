@@ -1,7 +1,7 @@
 //! The initiator: sends requests and components, and opens connections.
 
 use std::{
-    sync::{Arc, PoisonError, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -11,12 +11,7 @@ use rear_proto::{
     fabric::{FabricRequest, FabricRequestMessage, FabricResponseMessage},
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };
-use tokio::{
-    io::AsyncWriteExt as _,
-    sync::OwnedSemaphorePermit,
-    time::{sleep, timeout},
-};
-use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use tokio::{io::AsyncWriteExt as _, sync::OwnedSemaphorePermit, time::timeout};
 
 use super::{
     TunnelState,
@@ -25,8 +20,8 @@ use super::{
     messages::{self, Purpose, Verdict},
     metered::MeteredStream,
     router::Router,
-    secure::Secure,
-    spare, standby, zero_rtt,
+    secure::{Kind, Secure},
+    standby, zero_rtt,
 };
 
 /// How long the remote end may take to accept or refuse a component: it may be waiting for a free slot.
@@ -37,64 +32,6 @@ pub(super) fn module_time(size: u64) -> Duration {
     Duration::from_secs(30 + size / (128 << 10))
 }
 
-/// The task that opens a stream before its request. It closes a stream that waits too long: the remote end waits only seconds for its
-/// purpose.
-pub(super) struct EarlyStream {
-    task: AbortOnDropHandle<Result<Option<Secure<MeteredStream>>, Failure>>,
-    /// Cancelled when the stream is open, or has failed.
-    done: CancellationToken,
-    /// Cancelled when a request wants the stream.
-    wanted: CancellationToken,
-}
-
-/// Starts to open the stream for a contract's first request, unless that was sent.
-pub(super) fn connect_early(state: &Arc<TunnelState>, router: &Arc<Router>) {
-    let mut early = router.early.lock().unwrap_or_else(PoisonError::into_inner);
-    if early.is_none() && !router.has_requested.load(Ordering::Relaxed) {
-        let (shared, router) = (Arc::clone(state), Arc::clone(router));
-        let (done, wanted) = (CancellationToken::new(), CancellationToken::new());
-        let (connecting, request) = (done.clone().drop_guard(), wanted.clone());
-        let task = AbortOnDropHandle::new(state.tasks.spawn(async move {
-            let opening = async {
-                let expiry = sleep(shared.timeouts.opening / 2);
-                let stream = connect(&shared, &router, None).await?;
-                drop(connecting);
-                tokio::select! {
-                    biased;
-                    () = expiry, if !request.is_cancelled() => Ok(None),
-                    () = request.cancelled() => Ok(Some(stream)),
-                }
-            };
-            router.stop.run_until_cancelled(opening).await.unwrap_or(Err(Failure::NoRouter))
-        }));
-        *early = Some(EarlyStream { task, done, wanted });
-    }
-}
-
-/// Returns whether a request should travel inside a handshake of its own. The early stream then serves the next one.
-async fn is_worth_zero_rtt(state: &TunnelState, router: &Router, message: &FabricRequestMessage) -> bool {
-    if !router.zero_rtt.may_carry(message) {
-        return false;
-    }
-    let early = router.early.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(|early| early.done.clone());
-    match early {
-        Some(done) => timeout(state.timeouts.near, done.cancelled()).await.is_err(),
-        None => router.zero_rtt.has_served(),
-    }
-}
-
-/// Takes the stream that was opened in advance, unless it has failed or expired before this call.
-async fn take_early(router: &Router) -> Result<Option<Secure<MeteredStream>>, Failure> {
-    let Some(early) = router.early.lock().unwrap_or_else(PoisonError::into_inner).take() else { return Ok(None) };
-    let is_old = early.done.is_cancelled();
-    early.wanted.cancel();
-    match early.task.await.unwrap_or(Err(Failure::NoRouter)) {
-        Ok(stream) => Ok(stream.and_then(|mut stream| (!spare::has_failed(&mut stream)).then_some(stream))),
-        Err(_) if is_old => Ok(None),
-        Err(failure) => Err(failure),
-    }
-}
-
 /// Sends one request and returns its response, both within their size limits.
 pub(super) async fn request(
     state: &Arc<TunnelState>,
@@ -102,31 +39,50 @@ pub(super) async fn request(
     message: &FabricRequestMessage,
 ) -> Result<FabricResponseMessage, Failure> {
     let is_first = !router.has_requested.swap(true, Ordering::Relaxed);
-    if is_worth_zero_rtt(state, router, message).await
-        && let Some(response) = zero_rtt::request(state, router, message).await?
+    // Rather than wait for a distant end's handshake, it leaves the spare stream to the next request.
+    if router.zero_rtt.may_carry(message)
+        && (router.zero_rtt.has_served() || (is_first && router.spare.takes_longer_than(state.timeouts.near).await))
+        && let Some(response) = request_in_handshake(state, router, message).await?
     {
         response.validate().map_err(Failure::Refused)?;
         return Ok(response);
     }
-    let keeps = !state.timeouts.spare.is_zero() && (is_first || !is_regular(message));
-    let mut stream = match take_early(router).await? {
-        Some(early) => early,
-        None if is_regular(message) => connect(state, router, None).await?,
-        None => take_or_connect(state, router, None).await?,
+    let mut stream = if is_first || !is_regular(message) {
+        take_or_connect(state, router, None).await?
+    } else {
+        connect(state, router, None).await?
     };
-    write_purpose(state, router, &mut stream, Purpose::Fabric, keeps).await?;
+    write_purpose(state, router, &mut stream, Purpose::Fabric).await?;
     messages::write(&mut stream, message, MAX_REQUEST).await?;
     stream.flush().await?;
     let response: FabricResponseMessage = messages::read(&mut stream, MAX_ANSWER).await?;
     response.validate().map_err(Failure::Refused)?;
-    if keeps {
-        standby::adopt(state, router, stream);
-    }
     Ok(response)
 }
 
-/// Returns whether a message belongs to the regular check of a contract. It takes no spare stream, and causes none after the first
-/// check: there may be thousands of idle contracts.
+/// Sends a request inside a handshake, and returns its response; `None` if it must take an ordinary stream.
+async fn request_in_handshake(
+    state: &TunnelState,
+    router: &Router,
+    message: &FabricRequestMessage,
+) -> Result<Option<FabricResponseMessage>, Failure> {
+    if !router.zero_rtt.claim_sending() {
+        return Ok(None);
+    }
+    let mut handshake = router.zero_rtt.handshake(&router.keys, true)?;
+    let hello = [&Kind::ZeroRtt.header(&router.contract)[..], &zero_rtt::seal(&mut handshake, message)?].concat();
+    let mut stream = connect::open(state, router, None).await?;
+    let exchange = async {
+        stream.write_all(&hello).await?;
+        stream.flush().await?;
+        zero_rtt::read(&mut handshake, &mut stream).await.inspect(|_| router.zero_rtt.complete(&handshake))
+    };
+    let response = timeout(state.timeouts.proof, exchange).await?;
+    Ok(response.inspect_err(|failure| tracing::debug!(%failure, "cannot send a request inside a handshake")).ok())
+}
+
+/// Returns whether a message belongs to the regular check of a contract. Only the first check takes or causes a spare
+/// stream: there may be thousands of idle contracts.
 pub(super) const fn is_regular(message: &FabricRequestMessage) -> bool {
     matches!(message.request, FabricRequest::ResourceRequest { .. })
 }
@@ -192,19 +148,17 @@ async fn connect(
     standby::watch_first(state, router, connect::prove(state, router, stream)).await
 }
 
-/// Takes the spare stream or opens one.
+/// Takes the spare stream or opens one, and prepares the next.
 async fn take_or_connect(
     state: &Arc<TunnelState>,
     router: &Arc<Router>,
     permit: Option<Arc<OwnedSemaphorePermit>>,
 ) -> Result<Secure<MeteredStream>, Failure> {
-    match router.spare.take().await {
-        Some(mut stream) => {
-            stream.get_mut().resume(permit);
-            Ok(*stream)
-        }
-        None => connect(state, router, permit).await,
-    }
+    let spare = router.spare.take().await?;
+    standby::prepare(state, router);
+    let Some(mut stream) = spare else { return connect(state, router, permit).await };
+    stream.get_mut().resume(permit);
+    Ok(*stream)
 }
 
 /// Takes the spare stream or opens one, and writes its purpose, without flushing.
@@ -222,7 +176,6 @@ async fn open(
         | Purpose::Library { .. } => connect(state, router, permit).await?,
         _ => take_or_connect(state, router, permit).await?,
     };
-    write_purpose(state, router, &mut stream, purpose, false).await?;
-    standby::prepare(state, router);
+    write_purpose(state, router, &mut stream, purpose).await?;
     Ok(stream)
 }

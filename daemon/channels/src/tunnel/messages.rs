@@ -1,8 +1,8 @@
 //! The first messages on an encrypted stream: its purpose, and whether the responder accepts it.
 //!
-//! Each message is its length (`u32`, big-endian) and its body. The length is checked against a limit before anything
-//! is allocated, and the buffer grows only with the data that arrives.
+//! Each message is its length (`u32`, big-endian) and its body.
 
+use daemon_host::frame;
 use kernel::{Digest, Key};
 use rear_proto::{
     Extensions, Refusal,
@@ -11,7 +11,7 @@ use rear_proto::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt as _},
     time::timeout,
 };
 
@@ -19,8 +19,6 @@ use super::{failure::Failure, limits::TRANSFER_TIMEOUT};
 
 /// Maximum length of an opening and of a verdict: names and a sentence, with room for extensions.
 pub(super) const MAX_MESSAGE: u32 = 16 << 10;
-/// Maximum buffer to allocate before the data arrives, even if a message claims to be longer.
-const MAX_PREALLOCATION: usize = 64 << 10;
 
 /// The number of a node's run. No two runs of a node share one, even if an older copy of its data was restored. Streams
 /// to an earlier run are dead.
@@ -155,12 +153,6 @@ impl Opening {
         self.get(opening::HOP) == Some(hop)
     }
 
-    /// Offers to keep the stream after the response.
-    pub(super) fn offer_to_keep(mut self) -> Self {
-        self.mark(opening::KEEPS);
-        self
-    }
-
     /// Returns whether the initiator offers to keep the stream after the response.
     pub(super) fn keeps(&self) -> bool {
         self.has(opening::KEEPS)
@@ -241,17 +233,11 @@ pub(super) async fn write<T: Serialize>(
 
 /// Reads one message of up to `limit` bytes.
 pub(super) async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin), limit: u32) -> Result<T, Failure> {
-    let length = stream.read_u32().await?;
-    let size = length as usize;
-    if length > limit {
-        return Err(Failure::TooLarge { size, limit: limit as usize });
-    }
-    let mut body = Vec::with_capacity(size.min(MAX_PREALLOCATION));
-    stream.take(u64::from(length)).read_to_end(&mut body).await?;
-    if body.len() < size {
-        return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
-    }
-    Ok(codec::decode(&body)?)
+    let body = frame::read(stream, limit).await.map_err(|error| match error.downcast() {
+        Ok(frame::TooLarge(size)) => Failure::TooLarge { size, limit: limit as usize },
+        Err(error) => Failure::Broken(error),
+    })?;
+    Ok(codec::decode(&body.ok_or(Failure::Broken(std::io::ErrorKind::UnexpectedEof.into()))?)?)
 }
 
 /// Sends a verdict at once.

@@ -2,13 +2,14 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, OnceLock, PoisonError, atomic::AtomicBool},
+    sync::{Arc, OnceLock, atomic::AtomicBool},
     time::Duration,
 };
 
 use kernel::{ContractId, NodeId};
 use network::messages::{RelayRoute, Route};
 use orchestrator::intent::Protocol;
+use parking_lot::Mutex;
 use rear_proto::{Code, Refusal, local::Side};
 use runtime::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -16,7 +17,6 @@ use tokio_util::{io::InspectReader, sync::CancellationToken};
 use zeroize::Zeroizing;
 
 use super::{
-    dial::EarlyStream,
     failure::Failure,
     limits::{INBOUND, STANDBY},
     meter::{Meter, MeterReporter},
@@ -58,12 +58,8 @@ pub(super) struct Router {
     pub(super) meter: Arc<Meter>,
     /// The stream that is ready for this node's next request.
     pub(super) spare: Spare,
-    /// Whether a spare stream has been opened before, or has failed.
-    pub(super) has_tried_spare: AtomicBool,
     /// Whether this node has sent a request.
     pub(super) has_requested: AtomicBool,
-    /// The stream that is being opened for the first request.
-    pub(super) early: Mutex<Option<EarlyStream>>,
     pub(super) zero_rtt: ZeroRtt,
     /// Whether the remote end gives accounts at services to workloads; `None` until it has said so.
     gives_accounts: Mutex<Option<bool>>,
@@ -108,11 +104,11 @@ impl Router {
     }
 
     pub(super) fn gives_accounts(&self) -> Option<bool> {
-        *self.gives_accounts.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.gives_accounts.lock()
     }
 
     pub(super) fn note_gives_accounts(&self, does: bool) {
-        *self.gives_accounts.lock().unwrap_or_else(PoisonError::into_inner) = Some(does);
+        *self.gives_accounts.lock() = Some(does);
     }
 
     /// Refuses streams at the consumer's end, which runs no workloads under this contract.
@@ -168,7 +164,7 @@ impl Routers {
     pub(super) fn install(&self, route: Route) {
         let Route { contract, side, peer, secret, remote_key, streams } = route;
         let keys = Keys { secret: Zeroizing::new(secret), remote: remote_key };
-        let mut entries = self.lock();
+        let mut entries = self.entries.lock();
         let old = match entries.get(&contract) {
             Some(Entry::End(old)) => Some(Arc::clone(old)),
             Some(Entry::Relay(_)) | None => None,
@@ -198,9 +194,7 @@ impl Routers {
             // The meter counts all traffic of a contract, across changes of its keys.
             meter: old.map_or_else(|| self.meter(contract), |old| Arc::clone(&old.meter)),
             spare: Spare::default(),
-            has_tried_spare: AtomicBool::new(false),
             has_requested: AtomicBool::new(false),
-            early: Mutex::default(),
             zero_rtt: ZeroRtt::default(),
             gives_accounts: Mutex::default(),
             is_far: AtomicBool::new(false),
@@ -215,7 +209,7 @@ impl Routers {
 
     /// Installs a router that joins two contracts. If it exists already, it stays with its streams.
     pub(super) fn join(&self, route: &RelayRoute) {
-        let mut entries = self.lock();
+        let mut entries = self.entries.lock();
         let old = match entries.get(&route.front) {
             Some(Entry::Relay(old)) if old.front() == route.front => Some(Arc::clone(old)),
             Some(Entry::Relay(_) | Entry::End(_)) | None => None,
@@ -233,12 +227,12 @@ impl Routers {
 
     /// Removes a router and ends its streams; at a relay, either of the two contracts identifies it.
     pub(super) fn remove(&self, contract: ContractId) {
-        clear(&mut self.lock(), contract);
+        clear(&mut self.entries.lock(), contract);
     }
 
     /// Returns the router of a contract if this node is one of its ends.
     pub(super) fn of(&self, contract: &ContractId) -> Option<Arc<Router>> {
-        match self.lock().get(contract)? {
+        match self.entries.lock().get(contract)? {
             Entry::End(router) => Some(Arc::clone(router)),
             Entry::Relay(_) => None,
         }
@@ -247,7 +241,7 @@ impl Routers {
     /// Returns where to pass a stream that `peer` has opened for a contract; `None` unless it is the contract's other
     /// party.
     pub(super) fn destination(&self, contract: ContractId, peer: NodeId) -> Option<Destination> {
-        match self.lock().get(&contract)? {
+        match self.entries.lock().get(&contract)? {
             Entry::End(router) if router.peer == peer => Some(Destination::Local(Arc::clone(router))),
             Entry::End(_) => None,
             Entry::Relay(relay) => relay.next_hop(contract, peer).map(Destination::NextHop),
@@ -256,10 +250,6 @@ impl Routers {
 
     fn meter(&self, contract: ContractId) -> Arc<Meter> {
         Meter::new(contract, Arc::clone(&self.reporter))
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Entries> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -8,7 +8,6 @@ use rear_proto::{
     Code, Refusal,
     fabric::{FabricRequestMessage, FabricResponse, FabricResponseMessage},
     limits::{MAX_DEADLINE, MAX_LABEL},
-    local::Placement,
     wire::frame::{MAX_ANSWER, MAX_REQUEST},
 };
 use runtime::Stream;
@@ -67,7 +66,7 @@ pub(super) async fn serve(
     };
     let mut admitted = match timeout(state.timeouts.opening, opening).await?? {
         Open::Local(admitted) => *admitted,
-        Open::ZeroRtt(router, stream) => return zero_rtt::serve(state, &router, stream).await,
+        Open::ZeroRtt(router, stream) => return request_in_handshake(state, &router, stream).await,
         Open::Relayed(joined) => return joined.copy().await,
         Open::Network(stream) => {
             return Tunnels(Arc::clone(state)).networks().map_err(Failure::Refused)?.serve(peer, stream).await;
@@ -99,7 +98,7 @@ struct Admitted {
     permit: OwnedSemaphorePermit,
     stream: Secure<MeteredStream>,
     purpose: Purpose,
-    /// Whether the initiator keeps the stream after the response to a request.
+    /// Whether the initiator keeps the stream after the response to a request, as version 0.3 does.
     keeps: bool,
 }
 
@@ -109,8 +108,11 @@ async fn admit(state: &Arc<TunnelState>, router: Arc<Router>, stream: Box<dyn St
     let metered = router.metered(stream, None);
     metered.has_read(secure::HEADER);
     let mut stream = secure::respond(metered, &router.keys).await?;
+    // It may be a spare stream.
+    stream.get_mut().rest();
     let opening = messages::read(&mut stream, MAX_MESSAGE);
     let opening: Opening = standby::watch_first(state, &router, opening).await?;
+    stream.get_mut().resume(None);
     direct::compare(state, &router, &opening, &mut stream);
     let keeps = opening.keeps();
     stream.get_mut().cut_at(router.remote.record_run(opening.run_number()));
@@ -159,15 +161,7 @@ impl Admitted {
                 }
                 Purpose::Services { workload } => services::follow(state, &router, stream, workload).await,
                 Purpose::Service { workload, to } => {
-                    let (tunnels, on) = (Tunnels(Arc::clone(state)), Placement::Remote(router.contract));
-                    let (user, name) = (workload.clone(), to.service.clone());
-                    tokio::select! {
-                        biased;
-                        () = Box::pin(tunnels.network_left(on, &user, None, &name)) => {
-                            Err(Failure::Refused(Code::NotAMember.into()))
-                        }
-                        served = services::connect(state, &router, permit, stream, Protocol::Tcp, workload, to) => served,
-                    }
+                    services::connect(state, &router, permit, stream, Protocol::Tcp, workload, to).await
                 }
                 Purpose::UdpService { workload, to } => {
                     services::connect(state, &router, permit, stream, Protocol::Udp, workload, to).await
@@ -193,8 +187,27 @@ impl Admitted {
     }
 }
 
+/// Serves a stream whose handshake contains a request.
+async fn request_in_handshake(state: &TunnelState, router: &Router, stream: Box<dyn Stream>) -> Result<(), Failure> {
+    let _permit = router.inbound.try_acquire().map_err(|_| Failure::Busy)?;
+    let mut stream = router.metered(stream, None);
+    stream.has_read(secure::HEADER);
+    let mut handshake = router.zero_rtt.handshake(&router.keys, false)?;
+    let message = timeout(state.timeouts.opening, zero_rtt::read(&mut handshake, &mut stream)).await??;
+    if !router.zero_rtt.may_carry(&message) || !router.zero_rtt.claim_serving() {
+        return Err(Failure::Unexpected);
+    }
+    let response = zero_rtt::seal(&mut handshake, &respond(state, router, message, &mut stream).await?)?;
+    router.zero_rtt.complete(&handshake);
+    let sending = async {
+        stream.write_all(&response).await?;
+        stream.shutdown().await
+    };
+    Ok(timeout(TRANSFER_TIMEOUT, sending).await??)
+}
+
 /// Returns the agent's response to a request, unless the initiator closes the stream before.
-pub(super) async fn respond(
+async fn respond(
     state: &TunnelState,
     router: &Router,
     message: FabricRequestMessage,

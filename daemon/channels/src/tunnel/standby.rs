@@ -1,15 +1,16 @@
-//! Prepares spare streams, so that a request needs one round trip instead of three.
+//! Opens and holds the spare stream, so that a request needs one round trip instead of two.
 //!
 //! ```text
 //!  initiator                               responder
+//!     │  ◄────  handshake  ────►            │   waits a few seconds for an opening
+//!     │     … if no request has come …      │
 //!     │  encrypted: opening, Standby  ────► │   keeps the stream, apart from its limit for requests
 //!     │  ◄────  encrypted: Go               │   (an earlier version closes it)
 //!     │            … later …                │
 //!     │  encrypted: opening           ────► │   serves it like any other stream
 //! ```
-//! Each end of a contract that is in use has one if the other end is far away, and replaces it when it is taken. Only requests
-//! that are repeated after a failure use them, since the path of an old stream may have broken. After a failure it waits
-//! before the next try, since the remote end may have an earlier version.
+//! Each end opens one for its first request, and replaces it when it is taken if the other end is far away. Only requests that
+//! are repeated after a failure use it, since the path of an old stream may have broken.
 
 use std::{
     pin::pin,
@@ -18,9 +19,10 @@ use std::{
 };
 
 use tokio::{
-    sync::OwnedSemaphorePermit,
-    time::{sleep, timeout},
+    io::AsyncReadExt as _,
+    time::{Sleep, sleep, timeout},
 };
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
     TunnelState,
@@ -30,31 +32,32 @@ use super::{
     metered::MeteredStream,
     router::Router,
     secure::Secure,
+    spare::{Outcome, Signals},
 };
 
 /// How long a contract without requests keeps its spare stream.
 pub(super) const SPARE_LIFETIME: Duration = Duration::from_secs(60);
 
-/// Pause after the first failure.
-const FIRST_RETRY_PAUSE: Duration = Duration::from_secs(1);
-
-/// Opens a spare stream in the background, unless there is one or the remote end is near.
-pub(super) fn prepare(state: &Arc<TunnelState>, router: &Arc<Router>) {
-    let lifetime = state.timeouts.spare;
-    if lifetime.is_zero() || !router.is_far.load(Ordering::Relaxed) {
-        return;
-    }
-    let Ok(permit) = Arc::clone(&state.spares).try_acquire_owned() else { return };
-    if !router.spare.start() {
-        return;
-    }
-    let (state, router) = (Arc::clone(state), Arc::clone(router));
-    state.tasks.clone().spawn(async move {
-        tokio::select! {
-            () = router.stop.cancelled() => router.spare.fail(),
-            () = hold(&state, &router, permit, lifetime) => {}
-        }
+/// Opens a spare stream in the background, unless there is one.
+pub(super) fn open(state: &Arc<TunnelState>, router: &Arc<Router>) {
+    router.spare.fill(|signals| {
+        let permit = Arc::clone(&state.spares).try_acquire_owned().ok();
+        let shared = Arc::clone(state);
+        let router = Arc::clone(router);
+        AbortOnDropHandle::new(state.tasks.spawn(async move {
+            let lifetime = if permit.is_some() { shared.timeouts.spare } else { Duration::ZERO };
+            let holding = Box::pin(hold(&shared, &router, signals, lifetime));
+            router.stop.run_until_cancelled(holding).await.unwrap_or(Ok(None))
+        }))
     });
+}
+
+/// Opens a spare stream for a request that may never come: only to a distant end, and within the node's limit.
+pub(super) fn prepare(state: &Arc<TunnelState>, router: &Arc<Router>) {
+    let is_allowed = !state.timeouts.spare.is_zero() && state.spares.available_permits() > 0;
+    if is_allowed && router.is_far.load(Ordering::Relaxed) {
+        open(state, router);
+    }
 }
 
 /// Waits for a step of the first handshake with a remote end. If it takes long, the remote end is far away, and a spare stream is
@@ -65,7 +68,7 @@ pub(super) async fn watch_first<T>(
     handshake: impl Future<Output = T>,
 ) -> T {
     let mut handshake = pin!(handshake);
-    if !router.has_tried_spare.load(Ordering::Relaxed) {
+    if !router.is_far.load(Ordering::Relaxed) {
         if let Ok(done) = timeout(state.timeouts.near, &mut handshake).await {
             return done;
         }
@@ -75,60 +78,37 @@ pub(super) async fn watch_first<T>(
     handshake.await
 }
 
-/// Opens a spare stream, and keeps it until it is taken or its lifetime has ended.
-async fn hold(state: &TunnelState, router: &Router, permit: OwnedSemaphorePermit, lifetime: Duration) {
-    let opened = open(state, router).await;
-    // The remote end of a new contract may learn of it a moment later.
-    let is_first = !router.has_tried_spare.swap(true, Ordering::Relaxed);
-    match opened {
-        Ok(stream) => keep(router, permit, stream, lifetime).await,
-        Err(failure) => {
-            tracing::debug!(%failure, "cannot open a spare stream");
-            drop(permit);
-            router.spare.fail();
-            sleep(if is_first { FIRST_RETRY_PAUSE.min(lifetime) } else { lifetime }).await;
-            router.spare.recover();
-        }
-    }
-}
-
-/// Keeps an accepted stream until it is taken or its lifetime has ended.
-async fn keep(router: &Router, permit: OwnedSemaphorePermit, mut stream: Secure<MeteredStream>, lifetime: Duration) {
-    stream.get_mut().rest();
-    if let Some(taken) = router.spare.keep(permit, Box::new(stream))
-        && timeout(lifetime, taken).await.is_err()
-    {
-        router.spare.expire();
-    }
-}
-
-/// Keeps the stream of a request that has its response as the spare one, if the remote end keeps it, too, and there is no other.
-pub(super) fn adopt(state: &Arc<TunnelState>, router: &Arc<Router>, stream: Secure<MeteredStream>) {
-    let Ok(permit) = Arc::clone(&state.spares).try_acquire_owned() else { return };
-    if !router.spare.start() {
-        return;
-    }
-    // The next request may come before the remote end has said so.
-    router.spare.authenticated();
-    let (state, router) = (Arc::clone(state), Arc::clone(router));
-    state.tasks.clone().spawn(async move {
-        let adopting = async {
-            match read_verdict(&router, stream).await {
-                Ok(stream) => keep(&router, permit, stream, state.timeouts.spare).await,
-                Err(_) => router.spare.recover(),
-            }
-        };
-        tokio::select! {
-            () = router.stop.cancelled() => router.spare.fail(),
-            () = adopting => {}
-        }
-    });
-}
-
-async fn open(state: &TunnelState, router: &Router) -> Result<Secure<MeteredStream>, Failure> {
+/// Opens a stream, and holds it until it is wanted or has expired.
+async fn hold(state: &Arc<TunnelState>, router: &Arc<Router>, signals: Signals, lifetime: Duration) -> Outcome {
+    let opening = signals.opened.drop_guard();
+    // Standing by takes a round trip, for which a request would have to wait. So it begins as late as the responder allows.
+    let patience = sleep(state.timeouts.opening / 2);
     let stream = connect::open(state, router, None).await?;
-    let mut stream = connect::prove(state, router, stream).await?;
-    router.spare.authenticated();
-    write_purpose(state, router, &mut stream, Purpose::Standby, false).await?;
-    read_verdict(router, stream).await
+    let mut stream = watch_first(state, router, connect::prove(state, router, stream)).await?;
+    drop(opening);
+    stream.get_mut().rest();
+    if is_wanted(&mut stream, &signals.wanted, patience).await? {
+        return Ok(Some(Box::new(stream)));
+    }
+    if lifetime.is_zero() {
+        return Ok(None);
+    }
+    write_purpose(state, router, &mut stream, Purpose::Standby).await?;
+    let mut stream = read_verdict(router, stream).await?;
+    Ok(is_wanted(&mut stream, &signals.wanted, sleep(lifetime)).await?.then(|| Box::new(stream)))
+}
+
+/// Returns whether a request comes for the stream before it expires.
+async fn is_wanted(
+    stream: &mut Secure<MeteredStream>,
+    wanted: &CancellationToken,
+    expiry: Sleep,
+) -> Result<bool, Failure> {
+    tokio::select! {
+        biased;
+        // Nothing arrives before the purpose is stated, so this means that the stream has ended.
+        _ = stream.read_u8() => Err(Failure::Unexpected),
+        () = expiry, if !wanted.is_cancelled() => Ok(false),
+        () = wanted.cancelled() => Ok(true),
+    }
 }

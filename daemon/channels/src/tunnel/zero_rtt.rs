@@ -10,26 +10,18 @@ use std::sync::{
 };
 
 use rear_proto::{
-    fabric::{FabricRequest, FabricRequestMessage, FabricResponseMessage},
+    fabric::{FabricRequest, FabricRequestMessage},
     wire::codec,
     workload::Status,
 };
-use runtime::Stream;
 use serde::{Serialize, de::DeserializeOwned};
 use snow::HandshakeState;
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    time::timeout,
-};
+use tokio::io::AsyncReadExt as _;
 
 use super::{
-    TunnelState, connect,
     failure::Failure,
-    limits::TRANSFER_TIMEOUT,
     metered::MeteredStream,
-    router::Router,
-    secure::{HANDSHAKE, HEADER, Keys, Kind},
-    serve::respond,
+    secure::{HANDSHAKE, Keys, Kind},
 };
 
 /// The use of such requests at one end of a contract.
@@ -43,6 +35,16 @@ pub(super) struct ZeroRtt {
 }
 
 impl ZeroRtt {
+    /// Returns whether this end may send one, which it may only once.
+    pub(super) fn claim_sending(&self) -> bool {
+        !self.has_sent.swap(true, Ordering::Relaxed)
+    }
+
+    /// Returns whether this end may serve one, which it may only once.
+    pub(super) fn claim_serving(&self) -> bool {
+        !self.has_served.swap(true, Ordering::Relaxed)
+    }
+
     /// Returns whether the remote end has sent one: then it is far away, and all nodes in between know them.
     pub(super) fn has_served(&self) -> bool {
         self.has_served.load(Ordering::Relaxed)
@@ -68,49 +70,9 @@ impl ZeroRtt {
     }
 
     /// Notes a complete handshake; the first one is that of the peering.
-    fn complete(&self, handshake: &HandshakeState) {
+    pub(super) fn complete(&self, handshake: &HandshakeState) {
         self.peering.get_or_init(|| handshake.get_handshake_hash().to_vec());
     }
-}
-
-/// Sends a request, and returns its response; `None` if it must take an ordinary stream.
-pub(super) async fn request(
-    state: &TunnelState,
-    router: &Router,
-    message: &FabricRequestMessage,
-) -> Result<Option<FabricResponseMessage>, Failure> {
-    if router.zero_rtt.has_sent.swap(true, Ordering::Relaxed) {
-        return Ok(None);
-    }
-    let mut handshake = router.zero_rtt.handshake(&router.keys, true)?;
-    let hello = [&Kind::ZeroRtt.header(&router.contract)[..], &seal(&mut handshake, message)?].concat();
-    let mut stream = connect::open(state, router, None).await?;
-    let exchange = async {
-        stream.write_all(&hello).await?;
-        stream.flush().await?;
-        read(&mut handshake, &mut stream).await.inspect(|_| router.zero_rtt.complete(&handshake))
-    };
-    let response = timeout(state.timeouts.proof, exchange).await?;
-    Ok(response.inspect_err(|failure| tracing::debug!(%failure, "cannot send a request inside a handshake")).ok())
-}
-
-/// Serves such a stream after its header.
-pub(super) async fn serve(state: &TunnelState, router: &Router, stream: Box<dyn Stream>) -> Result<(), Failure> {
-    let _permit = router.inbound.try_acquire().map_err(|_| Failure::Busy)?;
-    let mut stream = router.metered(stream, None);
-    stream.has_read(HEADER);
-    let mut handshake = router.zero_rtt.handshake(&router.keys, false)?;
-    let message = timeout(state.timeouts.opening, read(&mut handshake, &mut stream)).await??;
-    if !router.zero_rtt.may_carry(&message) || router.zero_rtt.has_served.swap(true, Ordering::Relaxed) {
-        return Err(Failure::Unexpected);
-    }
-    let response = seal(&mut handshake, &respond(state, router, message, &mut stream).await?)?;
-    router.zero_rtt.complete(&handshake);
-    let sending = async {
-        stream.write_all(&response).await?;
-        stream.shutdown().await
-    };
-    Ok(timeout(TRANSFER_TIMEOUT, sending).await??)
 }
 
 /// Returns the next message of a handshake with a value in it, after its length.
@@ -124,7 +86,10 @@ pub(super) fn seal(handshake: &mut HandshakeState, value: &impl Serialize) -> Re
 }
 
 /// Reads the next message of a handshake, and returns the value in it.
-async fn read<T: DeserializeOwned>(handshake: &mut HandshakeState, stream: &mut MeteredStream) -> Result<T, Failure> {
+pub(super) async fn read<T: DeserializeOwned>(
+    handshake: &mut HandshakeState,
+    stream: &mut MeteredStream,
+) -> Result<T, Failure> {
     let mut message = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut message).await?;
     let mut payload = vec![0; message.len()];

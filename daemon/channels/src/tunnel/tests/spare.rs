@@ -1,52 +1,76 @@
 //! Spare streams, with which a request needs no new stream.
 
+use rear_proto::extensions::{Extended as _, opening};
+use tokio::io::AsyncWriteExt as _;
+
 use super::*;
-use crate::tunnel::standby::SPARE_LIFETIME;
+use crate::tunnel::{
+    connect,
+    messages::{self, MAX_MESSAGE, Opening, Purpose, Verdict},
+    standby::SPARE_LIFETIME,
+};
+
+const MOMENT: Duration = Duration::from_millis(1);
 
 fn pair_with_spares() -> (End, End) {
-    // Each handshake takes longer than none.
-    pair_at(Timeouts { spare: SPARE_LIFETIME, near: Duration::ZERO, ..Timeouts::default() })
+    pair_at(Timeouts { spare: SPARE_LIFETIME, ..Timeouts::default() })
+}
+
+/// Lets virtual time pass, and returns whether a request then succeeds without a new stream.
+async fn has_spare_after(pause: Duration, end: &mut End) -> bool {
+    tokio::time::sleep(pause).await;
+    end.fake.dial_hangs.store(true, Ordering::Relaxed);
+    end.requests(9);
+    tokio::time::timeout(MOMENT, end.answer(9)).await == Ok(Ok(done()))
 }
 
 #[tokio::test(start_paused = true)]
-async fn request_needs_no_new_stream_while_a_spare_one_is_there() {
+async fn spare_stream_serves_the_first_request_until_it_expires() {
+    for (pause, is_there) in [(MOMENT, true), (SPARE_LIFETIME, true), (SPARE_LIFETIME * 2, false)] {
+        let (mut consumer, _provider) = pair_with_spares();
+        consumer.tunnels.expect_request(&CONTRACT);
+        assert_eq!(has_spare_after(pause, &mut consumer).await, is_there, "{pause:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_distant_end_gets_further_spare_streams() {
+    for is_far in [false, true] {
+        let (mut consumer, _provider) = pair_with_spares();
+        consumer.tunnels.0.routers.of(&CONTRACT).unwrap().is_far.store(is_far, Ordering::Relaxed);
+        consumer.requests(1);
+        assert_eq!(consumer.answer(1).await, Ok(done()));
+        consumer.tunnels.expect_request(&CONTRACT);
+        assert_eq!(has_spare_after(MOMENT, &mut consumer).await, is_far);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn spare_stream_is_not_counted_and_its_refusal_fails_no_request() {
     let (mut consumer, mut provider) = pair_with_spares();
+    provider.tunnels.0.routers.of(&CONTRACT).unwrap().standby.close();
+    consumer.tunnels.expect_request(&CONTRACT);
+    let reports = async { tokio::join!(consumer.metered(0), provider.metered(0)) };
+    tokio::time::timeout(Timeouts::default().opening / 3, reports).await.unwrap();
+    tokio::time::sleep(Timeouts::default().opening).await;
     consumer.requests(1);
-    assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
     assert_eq!(consumer.answer(1).await, Ok(done()));
-    // A spare stream that is ready doesn't count as open.
-    consumer.metered(0).await;
-    consumer.fake.dial_hangs.store(true, Ordering::Relaxed);
-    consumer.requests(2);
-    assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(2).await, Ok(done()));
 }
 
 #[tokio::test(start_paused = true)]
-async fn spare_streams_are_not_counted_and_end_after_a_while() {
-    let (mut consumer, mut provider) = pair_with_spares();
-    consumer.requests(1);
-    assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(1).await, Ok(done()));
-    consumer.metered(0).await;
-    tokio::time::advance(SPARE_LIFETIME + Duration::from_secs(1)).await;
-    // Without a spare stream, this request waits for a new one.
-    consumer.fake.dial_hangs.store(true, Ordering::Relaxed);
-    consumer.tunnels.request(2, CONTRACT, message(FabricRequest::Close), Span::secs(5));
-    assert_eq!(consumer.refusal(2).await.code(), Code::Timeout);
-}
-
-#[tokio::test(start_paused = true)]
-async fn stream_of_a_request_serves_the_next_one() {
-    // The remote end is near, so no other stream is prepared.
-    let (mut consumer, mut provider) = pair_at(Timeouts { spare: SPARE_LIFETIME, ..Timeouts::default() });
-    consumer.requests(1);
-    assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-    assert_eq!(consumer.answer(1).await, Ok(done()));
-    consumer.fake.dial_hangs.store(true, Ordering::Relaxed);
-    for id in 2..6 {
-        consumer.requests(id);
-        assert!(matches!(provider.next_event().await, TestEvent::Request(_)));
-        assert_eq!(consumer.answer(id).await, Ok(done()));
+async fn provider_keeps_the_stream_of_a_request_for_a_customer_of_version_0_3() {
+    let (consumer, _provider) = pair_with_spares();
+    let state = &consumer.tunnels.0;
+    let router = state.routers.of(&CONTRACT).unwrap();
+    let stream = connect::open(state, &router, None).await.unwrap();
+    let mut stream = connect::prove(state, &router, stream).await.unwrap();
+    let mut keeping = Opening::from(Purpose::Fabric);
+    keeping.mark(opening::KEEPS);
+    for _ in 0..3 {
+        messages::write(&mut stream, &keeping, MAX_MESSAGE).await.unwrap();
+        messages::write(&mut stream, &message(FabricRequest::Close), MAX_MESSAGE).await.unwrap();
+        stream.flush().await.unwrap();
+        assert_eq!(messages::read::<FabricResponseMessage>(&mut stream, MAX_MESSAGE).await.unwrap(), done());
+        assert_eq!(messages::verdict(&mut stream).await.unwrap(), Verdict::Go);
     }
 }

@@ -40,8 +40,8 @@ async fn is_answered(end: &End, from: NodeId, hello: &[u8]) -> bool {
     soon(local.read_to_end(&mut Vec::new())).await.unwrap() > 0
 }
 
-/// Starts an early stream whose handshake never ends.
-async fn hold_early_stream(consumer: &End) {
+/// Starts a spare stream whose handshake never ends.
+async fn hold_spare_stream(consumer: &End) {
     consumer.fake.dial_hangs.store(true, Ordering::Relaxed);
     consumer.tunnels.expect_request(&CONTRACT);
     tokio::task::yield_now().await;
@@ -51,7 +51,7 @@ async fn hold_early_stream(consumer: &End) {
 #[tokio::test(start_paused = true)]
 async fn distant_ends_wait_for_no_handshake_before_the_peering_and_the_first_status() {
     let Chain { mut consumer, near: _near, far: _far, mut provider } = Chain::at(QUICK);
-    hold_early_stream(&consumer).await;
+    hold_spare_stream(&consumer).await;
     exchange(&mut consumer, &mut provider, peering()).await;
     assert!(has_served(&provider) && !has_served(&consumer));
     for _ in 0..2 {
@@ -72,7 +72,7 @@ async fn near_ends_use_ordinary_streams() {
 #[tokio::test(start_paused = true)]
 async fn a_request_takes_an_ordinary_stream_if_a_relay_closes_its_own() {
     let Chain { mut consumer, near: _near, far, mut provider } = Chain::at(QUICK);
-    hold_early_stream(&consumer).await;
+    hold_spare_stream(&consumer).await;
     exchange(&mut consumer, &mut provider, peering()).await;
     let is_new = |part: &[u8]| part[..6] == Kind::ZeroRtt.header(&CONTRACT)[..6];
     let earlier = Tap::new(move |at, part| vec![if at.part == 0 && is_new(&part) { Vec::new() } else { part }]);
@@ -106,7 +106,7 @@ async fn the_agent_hears_of_no_replayed_handshake_and_of_no_other_request_in_one
 async fn only_a_running_status_of_the_current_peering_is_served() {
     let peered = async || {
         let (mut consumer, mut provider) = pair();
-        hold_early_stream(&consumer).await;
+        hold_spare_stream(&consumer).await;
         exchange(&mut consumer, &mut provider, peering()).await;
         (consumer, provider)
     };
