@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     fs, io,
     path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
@@ -16,6 +16,7 @@ use daemon_files::measure::free_space;
 use daemon_host::host::AgentHandle;
 use kernel::Digest;
 use orchestrator::intent::{Component, Image, Intent};
+use parking_lot::Mutex;
 use rear_proto::{Code, Refusal, pod::Bundle};
 
 use crate::modules::Modules;
@@ -69,7 +70,7 @@ impl Bundles {
 
     /// Returns a bundle's bytes, if it is here.
     pub fn load(&self, digest: &Digest) -> Option<Arc<Vec<u8>>> {
-        let received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let received = self.received.lock();
         let found = received.iter().find(|(known, _)| known == digest).map(|(_, bytes)| Arc::clone(bytes));
         found.or_else(|| fs::read(self.path(digest)).ok().filter(|bytes| Digest::of(bytes) == *digest).map(Arc::new))
     }
@@ -94,7 +95,7 @@ impl Bundles {
             return Err(Refusal::new(Code::Malformed, "the pod's ConfigMaps and Secrets don't match their digest"));
         }
         Bundle::decode(&bytes)?;
-        let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut received = self.received.lock();
         received.retain(|(known, _)| *known != digest);
         received.push_back((digest, Arc::new(bytes)));
         while received.iter().map(|(_, bytes)| bytes.len()).sum::<usize>() > MAX_RECEIVED {

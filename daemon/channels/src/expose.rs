@@ -24,13 +24,14 @@ mod udp;
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    sync::{Arc, Mutex, Once, PoisonError},
+    sync::{Arc, Once},
     time::Duration,
 };
 
 use daemon_host::host::AgentHandle;
 use kernel::RequestId;
 use orchestrator::{intent::Protocol, services::Backend};
+use parking_lot::Mutex;
 use places::{ListenerPlace, Patience, Seated};
 use rear_proto::local::{LocalPort, Placement};
 use runtime::Stream;
@@ -223,7 +224,7 @@ impl Expose {
 
     /// Closes a request's ports and all their connections.
     pub fn unexpose(&self, request: RequestId) {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if let Some(opened) = open.remove(&request) {
             opened.all.cancel();
         }
@@ -231,12 +232,12 @@ impl Expose {
 
     /// Closes all ports.
     pub fn close(&self) {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         std::mem::take(&mut *open).into_values().for_each(|opened| opened.all.cancel());
     }
 
     fn stop_of(&self, request: RequestId, name: &str) -> CancellationToken {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let opened = open.entry(request).or_default();
         let stop = opened.all.child_token();
         if let Some(former) = opened.one.insert(name.to_owned(), stop.clone()) {

@@ -3,8 +3,9 @@
 use std::{
     collections::VecDeque,
     io::{self, Write},
-    sync::{Mutex, PoisonError},
 };
+
+use parking_lot::Mutex;
 
 /// Number of lines to keep.
 const LINES: usize = 2000;
@@ -15,7 +16,7 @@ static RECENT: Mutex<VecDeque<String>> = Mutex::new(VecDeque::new());
 
 /// Returns the kept lines, oldest first and without colours.
 pub fn lines() -> String {
-    let recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+    let recent = RECENT.lock();
     recent.iter().map(|line| plain(line)).collect()
 }
 
@@ -40,7 +41,7 @@ impl<W: Write> Write for Recorder<W> {
         if length > MAX_LINE {
             text.push_str("…\n");
         }
-        let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = RECENT.lock();
         if recent.len() >= LINES {
             recent.pop_front();
         }

@@ -4,14 +4,11 @@
 //! The successor claims the port at once, before the old owner closes it. It decides later, since only the agent knows whether
 //! it succeeds that owner.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 
 use kernel::{IntentId, RequestId};
 use orchestrator::intent::Protocol;
+use parking_lot::Mutex;
 use places::ListenerPlaces;
 use runtime::Stream;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -128,20 +125,16 @@ pub(super) struct ServedPort {
 }
 
 impl OpenPorts {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Number, Holder>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Registers the owner of a port from now on.
     pub(super) fn serve(&self, number: Number, owner: Owner) -> ServedPort {
         let (sender, claims) = mpsc::channel(CLAIMS);
-        self.lock().insert(number, Holder { owner: owner.clone(), claims: sender });
+        self.0.lock().insert(number, Holder { owner: owner.clone(), claims: sender });
         ServedPort { ports: self.clone(), number, owner, claims }
     }
 
     /// Claims a port for another owner; `None` if this node doesn't serve it.
     pub(super) fn claim(&self, number: Number) -> Option<Claim> {
-        let ports = self.lock();
+        let ports = self.0.lock();
         let holder = ports.get(&number)?;
         let (decision, decided) = oneshot::channel();
         holder.claims.try_send(decided).ok()?;
@@ -150,7 +143,7 @@ impl OpenPorts {
 
     /// Returns whether this node serves the port.
     pub(super) fn has(&self, number: Number) -> bool {
-        self.lock().contains_key(&number)
+        self.0.lock().contains_key(&number)
     }
 }
 
@@ -175,7 +168,7 @@ impl ServedPort {
 
 impl Drop for ServedPort {
     fn drop(&mut self) {
-        let mut ports = self.ports.lock();
+        let mut ports = self.ports.0.lock();
         if ports.get(&self.number).is_some_and(|holder| holder.owner == self.owner) {
             ports.remove(&self.number);
         }

@@ -6,6 +6,8 @@
 
 /// Maximum length of a request's head; longer ones pass.
 const MAX_HEAD: usize = 32 * 1024;
+/// Maximum number of its headers: several times what browsers send.
+const MAX_HEADERS: usize = 100;
 /// Browsers that resolve all names under `localhost`. Safari does not.
 const BROWSERS: [&str; 2] = ["Chrome/", "Firefox/"];
 /// Headers that proxies add. A proxy's user may be on another machine.
@@ -38,24 +40,23 @@ pub(super) fn decide(bytes: &[u8], host: &str) -> Start {
     if !bytes.starts_with(GET) || bytes.len() > MAX_HEAD {
         return Start::Passes;
     }
-    let line_end = bytes.windows(2).position(|pair| pair == b"\r\n");
-    // Other protocols have lines that start alike.
-    if line_end.is_some_and(|end| !bytes[..end].ends_with(b" HTTP/1.1")) {
-        return Start::Passes;
+    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
+    let mut request = httparse::Request::new(&mut headers);
+    match request.parse(bytes) {
+        _ if request.version == Some(0) => Start::Passes,
+        Ok(httparse::Status::Partial) => Start::Undecided,
+        Ok(httparse::Status::Complete(_)) => redirect(&request, host).map_or(Start::Passes, Start::Redirected),
+        // Other protocols have lines that start alike.
+        Err(_) => Start::Passes,
     }
-    let Some(end) = bytes.windows(4).position(|four| four == b"\r\n\r\n") else { return Start::Undecided };
-    let response = std::str::from_utf8(&bytes[..end]).ok().and_then(|head| redirect(head, host));
-    response.map_or(Start::Passes, Start::Redirected)
 }
 
 /// Returns the redirect if a browser on this machine opens a page at the bare address.
-fn redirect(head: &str, host: &str) -> Option<String> {
-    let mut lines = head.split("\r\n");
-    let path = lines.next()?.split(' ').nth(1)?;
-    let headers: Vec<_> = lines.filter_map(|line| line.split_once(':')).collect();
+fn redirect(request: &httparse::Request<'_, '_>, host: &str) -> Option<String> {
+    let path = request.path?;
     let header = |wanted: &str| {
-        let found = headers.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted));
-        found.map(|(_, value)| value.trim())
+        let found = request.headers.iter().find(|header| header.name.eq_ignore_ascii_case(wanted));
+        found.map(|header| std::str::from_utf8(header.value).unwrap_or_default())
     };
     let is_browser = BROWSERS.iter().any(|browser| header("user-agent").is_some_and(|agent| agent.contains(browser)));
     let opens_page = header("sec-fetch-mode") == Some("navigate");

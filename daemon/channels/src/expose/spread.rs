@@ -5,16 +5,14 @@
 
 use std::{
     io,
-    sync::{
-        Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicUsize, Ordering},
-    },
+    sync::atomic::{AtomicUsize, Ordering},
     time::Duration,
 };
 
 use daemon_host::clock::Stopwatch;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use orchestrator::{intent::Protocol, services::Backend};
+use parking_lot::Mutex;
 use runtime::Stream;
 use tokio::{
     sync::watch,
@@ -79,7 +77,7 @@ impl Spread {
 
     /// Returns the replicas in the order in which the next connection tries them: in turn, and those that have failed last.
     fn order(&self, ready: &[Backend]) -> Vec<Backend> {
-        let mut failed = self.failed();
+        let mut failed = self.failed.lock();
         failed.retain(|(backend, _)| ready.contains(backend));
         let (mut last, mut first): (Vec<_>, Vec<_>) =
             ready.iter().cloned().partition(|backend| failed.iter().any(|(known, _)| known == backend));
@@ -133,13 +131,9 @@ impl Spread {
 
     /// Notes whether a replica has accepted a connection.
     fn note(&self, backend: &Backend, has_accepted: bool) {
-        let mut failed = self.failed();
+        let mut failed = self.failed.lock();
         failed.retain(|(known, _)| known != backend);
         failed.extend((!has_accepted).then(|| (backend.clone(), Stopwatch::start())));
-    }
-
-    fn failed(&self) -> MutexGuard<'_, Vec<(Backend, Stopwatch)>> {
-        self.failed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -165,7 +159,7 @@ mod tests {
     #[async_trait::async_trait]
     impl Opener for Replicas {
         async fn open_with(&self, _: Protocol, _: &Target, port: u16, _: Duration) -> io::Result<Box<dyn Stream>> {
-            self.0.lock().unwrap().push(port);
+            self.0.lock().push(port);
             match port {
                 GONE => Err(io::Error::other("it has gone")),
                 SILENT => std::future::pending().await,
@@ -196,8 +190,8 @@ mod tests {
             reached.push(visit(&spread, &replicas).await.unwrap());
         }
         assert_eq!(reached, [80, 81, 80, 81, 80, 81]);
-        assert_eq!(replicas.0.lock().unwrap()[..4], [GONE, SILENT, 80, 81]);
-        assert_eq!(replicas.0.lock().unwrap().len(), 8, "only the first connection tries the failed replicas");
+        assert_eq!(replicas.0.lock()[..4], [GONE, SILENT, 80, 81]);
+        assert_eq!(replicas.0.lock().len(), 8, "only the first connection tries the failed replicas");
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,13 +4,10 @@
 //! agent learns of the connection only afterwards. So a request that was refused because its sender is no member is
 //! retried once the sender's HELLO has arrived.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use kernel::NodeId;
+use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
 
 /// How long a request of an unknown peer waits for its HELLO, which follows a moment later; a lost packet delays it by
@@ -24,29 +21,29 @@ pub(super) struct HelloTracker(Arc<Mutex<BTreeMap<NodeId, watch::Sender<bool>>>>
 impl HelloTracker {
     /// Records a new connection.
     pub(super) fn connected(&self, peer: NodeId) {
-        self.lock().entry(peer).or_insert_with(|| watch::Sender::new(false));
+        self.0.lock().entry(peer).or_insert_with(|| watch::Sender::new(false));
     }
 
     /// Forgets a disconnected peer; [`wait`](Self::wait) returns `false` for it.
     pub(super) fn disconnected(&self, peer: &NodeId) {
-        self.lock().remove(peer);
+        self.0.lock().remove(peer);
     }
 
     /// Records that the agent has processed a peer's HELLO.
     pub(super) fn hello_received(&self, peer: &NodeId) {
-        if let Some(received) = self.lock().get(peer) {
+        if let Some(received) = self.0.lock().get(peer) {
             received.send_replace(true);
         }
     }
 
     /// Returns whether a peer is connected.
     pub(super) fn is_connected(&self, peer: &NodeId) -> bool {
-        self.lock().contains_key(peer)
+        self.0.lock().contains_key(peer)
     }
 
     /// Returns whether a peer is connected but has not sent HELLO yet.
     pub(super) fn awaits_hello(&self, peer: &NodeId) -> bool {
-        self.lock().get(peer).is_some_and(|received| !*received.borrow())
+        self.0.lock().get(peer).is_some_and(|received| !*received.borrow())
     }
 
     /// Waits a while for a peer's HELLO; returns whether it has arrived.
@@ -55,12 +52,8 @@ impl HelloTracker {
     }
 
     async fn wait_for(&self, peer: &NodeId, limit: Duration) -> bool {
-        let Some(mut received) = self.lock().get(peer).map(watch::Sender::subscribe) else { return false };
+        let Some(mut received) = self.0.lock().get(peer).map(watch::Sender::subscribe) else { return false };
         matches!(timeout(limit, received.wait_for(|received| *received)).await, Ok(Ok(_)))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, watch::Sender<bool>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

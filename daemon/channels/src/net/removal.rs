@@ -5,11 +5,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use kernel::NodeId;
+use parking_lot::Mutex;
 use tokio::{
     sync::Notify,
     time::{sleep, timeout},
@@ -36,14 +37,14 @@ struct State {
 impl RemovalNotices {
     /// Records that this node's HELLO to `to` was answered or has failed.
     pub(super) fn hello_ended(&self, to: &NodeId) {
-        if let Some(pending) = self.lock().pending.get(to) {
+        if let Some(pending) = self.0.lock().pending.get(to) {
             pending.notify_one();
         }
     }
 
     /// Blocks a removed node after its notice: now if it is connected, otherwise when it reconnects.
     pub(super) fn remove(&self, handle: &Handle, node: NodeId, is_connected: bool) {
-        self.lock().removed.insert(node);
+        self.0.lock().removed.insert(node);
         if is_connected {
             self.notify_and_block(handle.clone(), node);
         }
@@ -51,7 +52,7 @@ impl RemovalNotices {
 
     /// Records a new connection; the agent is about to send HELLO on it.
     pub(super) fn connected(&self, handle: &Handle, node: NodeId) {
-        if self.lock().removed.contains(&node) {
+        if self.0.lock().removed.contains(&node) {
             self.notify_and_block(handle.clone(), node);
         }
     }
@@ -59,7 +60,7 @@ impl RemovalNotices {
     fn notify_and_block(&self, handle: Handle, node: NodeId) {
         let pending = Arc::new(Notify::new());
         {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             if state.pending.contains_key(&node) {
                 return;
             }
@@ -69,14 +70,10 @@ impl RemovalNotices {
         // Not spawned on the node's own tracker: shutdown would wait for it.
         tokio::spawn(async move {
             let _ = timeout(NOTICE_TIMEOUT, pending.notified()).await;
-            this.lock().pending.remove(&node);
+            this.0.lock().pending.remove(&node);
             handle.block(node);
             sleep(BLOCKED_FOR).await;
             handle.unblock(node);
         });
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

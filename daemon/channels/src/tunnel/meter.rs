@@ -4,13 +4,14 @@ use std::{
     collections::BTreeMap,
     pin::pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use kernel::ContractId;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -84,7 +85,7 @@ impl Meter {
         }
         let before = self.awaited.fetch_and(!seen, Ordering::AcqRel);
         if before != 0 && (before & !seen) == 0 {
-            self.reporter.urgent.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::clone(self));
+            self.reporter.urgent.lock().push(Arc::clone(self));
             self.reporter.urgent_news.notify_one();
         }
     }
@@ -104,7 +105,7 @@ impl Meter {
     fn list(self: &Arc<Self>) {
         // If it is listed already, the reporter has yet to read it, and will see this count.
         if !self.listed.swap(true, Ordering::AcqRel) {
-            let mut changed = self.reporter.changed.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut changed = self.reporter.changed.lock();
             changed.insert(self.contract, Arc::clone(self));
             drop(changed);
             self.reporter.news.notify_one();
@@ -137,7 +138,7 @@ impl MeterReporter {
         let reporting = async {
             loop {
                 self.news.notified().await;
-                let changed = std::mem::take(&mut *self.changed.lock().unwrap_or_else(PoisonError::into_inner));
+                let changed = std::mem::take(&mut *self.changed.lock());
                 for (contract, meter) in changed {
                     environment.metered(contract, meter.read()).await;
                 }
@@ -148,7 +149,7 @@ impl MeterReporter {
                         () = &mut pause => break,
                         () = self.urgent_news.notified() => {}
                     }
-                    let urgent = std::mem::take(&mut *self.urgent.lock().unwrap_or_else(PoisonError::into_inner));
+                    let urgent = std::mem::take(&mut *self.urgent.lock());
                     for meter in urgent {
                         if meter.listed.load(Ordering::Acquire) {
                             environment.metered(meter.contract, meter.read()).await;

@@ -4,9 +4,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError, Weak},
+    sync::{Arc, Weak},
 };
 
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use super::limits::INBOUND;
@@ -32,7 +33,7 @@ impl Openings {
     }
 
     fn of(&self, workload: &str) -> Arc<Semaphore> {
-        let mut workloads = self.workloads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut workloads = self.workloads.lock();
         workloads.get(workload).and_then(Weak::upgrade).unwrap_or_else(|| {
             let turns = Arc::new(Semaphore::new(OF_WORKLOAD));
             workloads.retain(|_, turns| turns.strong_count() > 0);

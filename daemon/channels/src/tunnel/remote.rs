@@ -4,8 +4,7 @@
 //! sends the number of its current run with each stream. When the remote end reports a new run, the streams to the
 //! previous one are cut: pending requests fail at once, and their slots are free.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::messages::RunNumber;
@@ -37,7 +36,7 @@ impl RemoteEnd {
     /// Records the run that the remote end has just reported, and returns a token that is cancelled when that run has
     /// ended. `None` stands for the last reported run.
     pub(super) fn record_run(&self, run_number: Option<RunNumber>) -> CancellationToken {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         if let Some(run_number) = run_number
             && current.run_number.replace(run_number).is_some_and(|before| before != run_number)
         {

@@ -1,12 +1,10 @@
 //! Shares the streams between two nodes among the contracts that are relayed over them. A peer accepts a limited number
 //! of streams in all, and one contract must not use them all up.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use kernel::NodeId;
+use parking_lot::Mutex;
 
 /// A contract's streams with a peer may be at most this many times the free ones. So a single contract gets three
 /// quarters of all streams, and any number of greedy contracts leave some for the next one.
@@ -34,7 +32,7 @@ impl StreamShares {
 
     /// Takes a slot between two peers for a contract that has `has` slots already; `None` if that is over its share.
     pub(super) fn acquire(self: &Arc<Self>, peers: [NodeId; 2], has: usize) -> Option<StreamSlot> {
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         let left = |peer| self.most.saturating_sub(open.get(peer).copied().unwrap_or(0));
         if peers.iter().any(|peer| has >= left(peer) * SHARE) {
             return None;
@@ -48,7 +46,7 @@ impl StreamShares {
 
 impl Drop for StreamSlot {
     fn drop(&mut self) {
-        let mut open = self.shares.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.shares.open.lock();
         for peer in self.peers {
             if let Some(count) = open.get_mut(&peer) {
                 *count -= 1;
@@ -92,6 +90,6 @@ mod tests {
             "streams to other peers must not count"
         );
         drop((second, third));
-        assert!(shares.open.lock().is_ok_and(|open| open.is_empty()), "peers without streams must be forgotten");
+        assert!(shares.open.lock().is_empty(), "peers without streams must be forgotten");
     }
 }

@@ -1,13 +1,10 @@
 //! The decode pool, which reads large messages: checking hundreds of signatures takes milliseconds. That must not block
 //! the serving tasks, and no peer may use more than its share of the pool.
 
-use std::{
-    collections::BTreeMap,
-    num::NonZero,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, num::NonZero, sync::Arc};
 
 use kernel::{NodeId, Span};
+use parking_lot::Mutex;
 use rear_proto::{Code, Refusal, RequestMessage, ResponseMessage, signed::VerifiedCache};
 use tokio::sync::Semaphore;
 use transport::Protocol;
@@ -99,7 +96,7 @@ impl DecodePool {
     }
 
     fn take_slot(&self, peer: NodeId) -> Option<PoolSlot> {
-        let mut busy = self.0.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut busy = self.0.busy.lock();
         let slots = busy.entry(peer).or_default();
         if *slots >= PER_PEER {
             return None;
@@ -111,7 +108,7 @@ impl DecodePool {
 
 impl Drop for PoolSlot {
     fn drop(&mut self) {
-        let mut busy = self.pool.0.busy.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut busy = self.pool.0.busy.lock();
         if let Some(slots) = busy.get_mut(&self.peer) {
             *slots -= 1;
             if *slots == 0 {
@@ -136,7 +133,7 @@ mod tests {
         drop(slots);
         assert!(pool.take_slot(one).is_some());
         drop(others);
-        assert!(pool.0.busy.lock().unwrap().is_empty(), "peers without messages must be forgotten");
+        assert!(pool.0.busy.lock().is_empty(), "peers without messages must be forgotten");
     }
 
     #[tokio::test]
