@@ -9,6 +9,22 @@
 //! A run is a function of its scenario and seed: the same two always give the same run, to the byte. Nothing here reads
 //! a clock, opens a socket, or asks the system for randomness; only the search and the report use threads and a
 //! stopwatch.
+//!
+//! | subject | file |
+//! |---|---|
+//! | from scenario to run | `scenario.rs`, `plan.rs`, `world.rs` |
+//! | tests that control it step by step | `world/control.rs`, `simulations/tests/agents/` |
+//! | a new kind of fault | `scenario/fault_table.rs`, `scenario/faults.rs`, `plan/acts.rs`, `world/fault_injection.rs` |
+//! | the same fault outside of the simulator | `simulations/stack/src/fault_schedule.rs`, `simulations/tombolo-sim/src/processes/schedule.rs` |
+//! | nodes that misbehave, here and in `stack` | `misbehaviour/byzantine.rs` |
+//! | measuring the harm that they do | `misbehaviour/watch.rs`, `run/comparison.rs` |
+//! | simulated job workers, whose tasks only take up time | `world/jobs.rs` |
+//! | checks of invariants | `audit.rs`, `audit/` |
+//! | planted bugs | `kernel/src/planted.rs`, `simulations/tests/mutations.rs` |
+//!
+//! - Observers can stop a run, but not influence it.
+//! - Each part of a plan has its own random generator. Faults and intents keep their numbers when shrinking removes others.
+//! - A new check needs a planted bug that only it finds.
 #![warn(missing_docs)]
 
 pub mod audit;

@@ -15,11 +15,11 @@ use std::{
     collections::BTreeMap,
     num::NonZeroUsize,
     ops::{ControlFlow, Range},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use kernel::Span;
+use parking_lot::Mutex;
 
 pub use command::command;
 pub use indices::{Indices, ParseIndicesError};
@@ -114,11 +114,11 @@ pub fn search_with(
         let mut gave_up = false;
         let memory = MemoryGrowth::new(of == 1);
         let result = run_once(run, seed, memory, &mut |progress| {
-            lock(&shared).running.insert(number, progress);
+            shared.lock().running.insert(number, progress);
             gave_up = is_unneeded();
             if gave_up { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        let mut shared = lock(&shared);
+        let mut shared = shared.lock();
         shared.running.remove(&number);
         let outcome = match result {
             Ok(outcome) => outcome,
@@ -139,10 +139,10 @@ pub fn search_with(
         None
     };
     let failed = first_failure(of, threads, &test, &mut || {
-        let progress = lock(&shared).progress(of);
+        let progress = shared.lock().progress(of);
         on_progress(&progress)
     });
-    let shared = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let shared = shared.into_inner();
     let (until, failed) = match failed {
         Some((_, Err(error))) => return Err(error),
         Some((number, Ok(failure))) => (number, Some(failure)),
@@ -272,10 +272,6 @@ impl SharedResults {
         let events = self.running.values().fold(self.events, |sum, progress| sum.saturating_add(progress.events));
         SearchProgress { passed, of, events, share: (done / of.max(1) as f64).min(1.0) }
     }
-}
-
-fn lock(shared: &Mutex<SharedResults>) -> std::sync::MutexGuard<'_, SharedResults> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

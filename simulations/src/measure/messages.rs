@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 /// that frequent names are found first.
 #[derive(Debug, Default)]
 pub(super) struct Messages {
-    slots: Vec<Slot>,
+    slots: Vec<MessageTally>,
 }
 
 #[derive(Debug)]
-struct Slot {
+struct MessageTally {
     name: &'static str,
     asks_for_flavours: bool,
     count: u64,
@@ -22,7 +22,7 @@ struct Slot {
 impl Messages {
     /// Counts a message; returns whether it is a LIST request.
     pub(super) fn add(&mut self, name: &'static str, bytes: u32) -> bool {
-        let same = |slot: &Slot| std::ptr::eq(slot.name, name);
+        let same = |slot: &MessageTally| std::ptr::eq(slot.name, name);
         let at = match self.slots.iter().position(same) {
             Some(0) => 0,
             Some(at) => {
@@ -31,7 +31,7 @@ impl Messages {
             }
             None => {
                 let asks_for_flavours = name == "LIST_FLAVOURS";
-                self.slots.push(Slot { name, asks_for_flavours, count: 0, bytes: 0 });
+                self.slots.push(MessageTally { name, asks_for_flavours, count: 0, bytes: 0 });
                 self.slots.len() - 1
             }
         };

@@ -3,13 +3,14 @@
 use std::{
     ops::ControlFlow,
     sync::{
-        Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
         mpsc::{self, RecvTimeoutError},
     },
     thread,
     time::Duration,
 };
+
+use parking_lot::Mutex;
 
 /// The interval at which the caller decides whether to continue.
 const TICK: Duration = Duration::from_millis(100);
@@ -46,7 +47,7 @@ pub(super) fn first_failure<A: Send>(
                     }
                     if let Some(result) = test(number, &is_unneeded) {
                         lowest.fetch_min(number, Ordering::Relaxed);
-                        let mut best = best.lock().unwrap_or_else(PoisonError::into_inner);
+                        let mut best = best.lock();
                         if best.as_ref().is_none_or(|(at, _)| number < *at) {
                             *best = Some((number, result));
                         }
@@ -62,7 +63,7 @@ pub(super) fn first_failure<A: Send>(
             }
         }
     });
-    best.into_inner().unwrap_or_else(PoisonError::into_inner)
+    best.into_inner()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 use agent::{Batch, Command, Event, Output};
 use kernel::{ContractId, Span, Ticket};
+use network::networks;
 use rear_proto::{
     Request, RequestMessage,
     fabric::{FabricRequest, FabricRequestMessage},
@@ -182,6 +183,18 @@ impl World {
         let batch = it.agent.as_mut()?.handle(now, event);
         self.plan_wake(node);
         Some(batch)
+    }
+
+    /// Passes inputs about networks to a node's agent, and returns all its actions since the last call. The world carries out
+    /// none of them: the test plays the streams.
+    pub fn drive_networks(&mut self, node: NodeNo, inputs: Vec<networks::Input>) -> Vec<networks::Action> {
+        let now = self.now;
+        let it = self.node_mut(node);
+        let Some(agent) = &mut it.agent else { return Vec::new() };
+        inputs.into_iter().for_each(|input| agent.handle_network_input(it.clock.read_and_store(now), input));
+        let actions = agent.take_network_actions();
+        self.plan_wake(node);
+        actions
     }
 
     /// Returns an unused ticket of a node.
