@@ -26,7 +26,7 @@ fn stored_book(seller: &Node) -> Value {
     let frames = ledger::Frames::open(&seller.dir().join(ledger::LEDGER)).unwrap();
     let rows = frames.map_while(Result::ok).flat_map(|frame| frame.rows).collect();
     let signer = DataDir::new(seller.dir()).signer().unwrap();
-    Prefix::FLUIDOS.read(&signer, &rows).unwrap().remove(&signer.id()).unwrap()
+    Prefix::FLUIDOS.read::<kernel::NodeId, _>(&signer, &rows).unwrap().remove(&signer.id()).unwrap()
 }
 
 struct Market {
