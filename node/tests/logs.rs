@@ -68,7 +68,7 @@ async fn a_followed_log_goes_on_over_restarts_of_both_daemons() {
     pair.provider.kill().await.unwrap();
     pair.provider.start().await.unwrap();
     visit(&running(&pair.consumer, &id).await, "five").await;
-    line_with(&mut notes, "follows from its start").await;
+    line_with(&mut notes, "has started this log again").await;
     line_with(&mut lines, "served /five").await;
 
     pair.consumer.expect(&["delete", &id]).await.unwrap();
