@@ -2,7 +2,7 @@
 
 use axum::{
     Router,
-    extract::{DefaultBodyLimit, Request, State as Extract},
+    extract::{DefaultBodyLimit, Request},
     handler::Handler,
     http::{Method, StatusCode, header},
     middleware::{self, Next},
@@ -22,6 +22,14 @@ use super::{
 /// Maximum size of the body of a call without a token: enough for a code and a key.
 const MAX_PUBLIC_BODY: usize = 4 << 10;
 
+/// A handler that can describe its inputs and its output.
+pub(super) trait Endpoint<T>: Handler<T, State> + Documented<T> {}
+
+impl<T, H: Handler<T, State> + Documented<T>> Endpoint<T> for H {}
+
+/// A sentence about a call, for the reference.
+type Purpose = &'static str;
+
 /// A call of the API.
 pub(super) struct Route {
     pub(super) method: Method,
@@ -31,7 +39,7 @@ pub(super) struct Route {
     /// The part of the API to which it belongs.
     pub(super) group: &'static str,
     /// Its purpose.
-    pub(super) text: &'static str,
+    pub(super) text: Purpose,
     /// Describes its inputs and its output.
     pub(super) describe: fn(&mut Operation<'_>),
     /// The type of its rows, if it returns a list of which callers can choose parts.
@@ -41,13 +49,19 @@ pub(super) struct Route {
 /// Routes, each with its scope and its documentation.
 pub(super) struct Routes {
     router: Router<State>,
+    prefix: &'static str,
     group: &'static str,
     pub(super) listed: Vec<Route>,
 }
 
 impl Routes {
     pub(super) fn new() -> Self {
-        Self { router: Router::new(), group: "", listed: Vec::new() }
+        Self::under("")
+    }
+
+    /// Begins a list whose paths all get this prefix.
+    pub(super) fn under(prefix: &'static str) -> Self {
+        Self { router: Router::new(), prefix, group: "", listed: Vec::new() }
     }
 
     /// Begins another part of the API.
@@ -55,19 +69,15 @@ impl Routes {
         Self { group, ..self }
     }
 
-    pub(super) fn get<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
-    where
-        T: 'static,
-        H: Handler<T, State> + Documented<T>,
-    {
+    pub(super) fn get<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
         self.add(Method::GET, Some(scope), path, on(MethodFilter::GET, handler), text, H::describe)
     }
 
     /// Adds a `GET` call that returns a list.
-    pub(super) fn list<T, H, A>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
+    pub(super) fn list<T, H, A>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self
     where
         T: 'static,
-        H: Handler<T, State> + Documented<T> + Lister<A>,
+        H: Endpoint<T> + Lister<A>,
     {
         let rows = RowType::of::<H::Row>();
         let handler = list::with_parts(on(MethodFilter::GET, handler), rows);
@@ -76,45 +86,31 @@ impl Routes {
         routes
     }
 
-    pub(super) fn post<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
-    where
-        T: 'static,
-        H: Handler<T, State> + Documented<T>,
-    {
+    pub(super) fn post<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
         self.add(Method::POST, Some(scope), path, on(MethodFilter::POST, handler), text, H::describe)
     }
 
-    pub(super) fn put<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
-    where
-        T: 'static,
-        H: Handler<T, State> + Documented<T>,
-    {
+    pub(super) fn put<T: 'static, H: Endpoint<T>>(self, scope: Scope, path: &str, handler: H, text: Purpose) -> Self {
         self.add(Method::PUT, Some(scope), path, on(MethodFilter::PUT, handler), text, H::describe)
     }
 
-    pub(super) fn delete<T, H>(self, scope: Scope, path: &str, handler: H, text: &'static str) -> Self
-    where
-        T: 'static,
-        H: Handler<T, State> + Documented<T>,
-    {
+    pub(super) fn delete<T: 'static, H: Endpoint<T>>(
+        self,
+        scope: Scope,
+        path: &str,
+        handler: H,
+        text: Purpose,
+    ) -> Self {
         self.add(Method::DELETE, Some(scope), path, on(MethodFilter::DELETE, handler), text, H::describe)
     }
 
     /// Adds a `GET` call that needs no token.
-    pub(super) fn public<T, H>(self, path: &str, handler: H, text: &'static str) -> Self
-    where
-        T: 'static,
-        H: Handler<T, State> + Documented<T>,
-    {
+    pub(super) fn public<T: 'static, H: Endpoint<T>>(self, path: &str, handler: H, text: Purpose) -> Self {
         self.add(Method::GET, None, path, on(MethodFilter::GET, handler), text, H::describe)
     }
 
     /// Adds a `POST` call that needs no token, and so takes only a small body in JSON.
-    pub(super) fn public_post<T, H>(self, path: &str, handler: H, text: &'static str) -> Self
-    where
-        T: 'static,
-        H: Handler<T, State> + Documented<T>,
-    {
+    pub(super) fn public_post<T: 'static, H: Endpoint<T>>(self, path: &str, handler: H, text: Purpose) -> Self {
         let handler: MethodRouter<State> =
             on(MethodFilter::POST, handler).layer(DefaultBodyLimit::max(MAX_PUBLIC_BODY));
         self.add(Method::POST, None, path, handler.layer(middleware::from_fn(require_json)), text, H::describe)
@@ -127,7 +123,7 @@ impl Routes {
         scope: Option<Scope>,
         path: &str,
         handler: MethodRouter<State>,
-        text: &'static str,
+        text: Purpose,
         describe: fn(&mut Operation<'_>),
     ) -> Self {
         let handler = match scope {
@@ -136,9 +132,10 @@ impl Routes {
             }
             None => handler,
         };
-        let group = self.group;
-        self.listed.push(Route { method, path: path.to_owned(), scope, group, text, describe, rows: None });
-        Self { router: self.router.route(path, handler), ..self }
+        let path = format!("{}{path}", self.prefix);
+        self.router = self.router.route(&path, handler);
+        self.listed.push(Route { method, path, scope, group: self.group, text, describe, rows: None });
+        self
     }
 
     /// Adds the routes of another list.
@@ -147,9 +144,9 @@ impl Routes {
         Self { router: self.router.merge(other.router), ..self }
     }
 
-    /// Changes the router, such as by a layer for all routes so far.
-    pub(super) fn map(self, change: impl FnOnce(Router<State>) -> Router<State>) -> Self {
-        Self { router: change(self.router), ..self }
+    /// Limits the bodies of all routes so far.
+    pub(super) fn limit(self, limit: DefaultBodyLimit) -> Self {
+        Self { router: self.router.layer(limit), ..self }
     }
 
     pub(super) fn into_router(self) -> Router<State> {
@@ -158,11 +155,7 @@ impl Routes {
 }
 
 /// Rejects requests without a valid token, and notes the caller of the others.
-pub(super) async fn authorise(
-    Extract(state): Extract<State>,
-    mut request: Request,
-    next: Next,
-) -> Result<Response, Problem> {
+pub(super) async fn authorise(state: State, mut request: Request, next: Next) -> Result<Response, Problem> {
     let sent = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).and_then(bearer);
     let Some(caller) = sent.and_then(|sent| state.0.tokens.caller(sent)) else {
         return Err(Problem::unauthorised(sent.is_some()));

@@ -1,7 +1,6 @@
 //! `POST /v1/applications`: runs an application from Kubernetes manifests, or changes the one that runs already.
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, UrlQuery},
     problem::Problem,
@@ -18,7 +17,7 @@ use super::{
 };
 
 pub(crate) async fn apply(
-    Extract(state): Extract<State>,
+    state: State,
     UrlQuery(query): UrlQuery<SubmitQuery>,
     Json(body): Json<ApplicationBody>,
 ) -> Answer<Applied> {

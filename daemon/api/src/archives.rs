@@ -1,6 +1,5 @@
 //! `/v1/archives`: removes contracts from the ledger, after `tombolo archive` has stored them in a file.
 
-use axum::extract::State as Extract;
 use daemon_http::body::Json;
 use rear_proto::{Code, Refusal};
 
@@ -10,7 +9,7 @@ use super::{
     schema::{ArchiveBody, Deal},
 };
 
-pub(crate) async fn add(Extract(state): Extract<State>, Json(body): Json<ArchiveBody>) -> Answer<Deal> {
+pub(crate) async fn add(state: State, Json(body): Json<ArchiveBody>) -> Answer<Deal> {
     let malformed = |_| Refusal::new(Code::Malformed, "the manifest must consist of hexadecimal digits");
     state.0.agent.remove_archived(hex::decode(body.manifest).map_err(malformed)?).await?;
     Ok(axum::Json(Deal::Released { released: true }))

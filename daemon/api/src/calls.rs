@@ -281,21 +281,22 @@ pub(super) fn guarded(modules: usize) -> Routes {
         .post(Operate, "/v1/library/subscriptions", library::subscribe, "Subscribes to a partner's library")
         .delete(Operate, "/v1/library/subscriptions/{id}", library::unsubscribe, "Ends a subscription")
         .post(Operate, "/v1/library/subscriptions/{id}/run", library::ask, "Asks the partner now")
-        .merge(interconnect::routes())
-        .map(|router| router.layer(DefaultBodyLimit::max(MAX_BODY)));
+        .merge(interconnect::routes(""))
+        .merge(interconnect::routes("/auth"))
+        .limit(DefaultBodyLimit::max(MAX_BODY));
     // The library has a limit of its own.
     let blobs = Routes::new()
         .group("Library")
         .post(Operate, "/v1/library/blobs", library::upload, "Stores a file")
-        .map(|router| router.layer(DefaultBodyLimit::disable()));
+        .limit(DefaultBodyLimit::disable());
     let components = Routes::new()
         .group("Intents")
         .post(Operate, "/v1/modules", routes::upload, "Stores a component for an intent")
-        .map(|router| router.layer(DefaultBodyLimit::max(modules)));
+        .limit(DefaultBodyLimit::max(modules));
     let bundles = Routes::new()
         .group("Intents")
         .post(Operate, "/v1/bundles", routes::upload_bundle, "Stores the ConfigMaps and Secrets of a pod")
-        .map(|router| router.layer(DefaultBodyLimit::max(MAX_BUNDLE)));
+        .limit(DefaultBodyLimit::max(MAX_BUNDLE));
     let manifests = Routes::new()
         .group("Intents")
         .post(
@@ -304,7 +305,7 @@ pub(super) fn guarded(modules: usize) -> Routes {
             manifests::submit,
             "Runs the intents or Kubernetes manifests in the request body",
         )
-        .map(|router| router.layer(DefaultBodyLimit::max(MAX_MANIFESTS)));
+        .limit(DefaultBodyLimit::max(MAX_MANIFESTS));
     api.merge(manifests).merge(blobs).merge(components).merge(bundles)
 }
 

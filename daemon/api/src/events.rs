@@ -12,7 +12,6 @@ use std::{
 use agent::Watch;
 use axum::{
     Extension,
-    extract::State as Extract,
     http::HeaderMap,
     response::{
         IntoResponse, Response, Sse,
@@ -175,7 +174,7 @@ pub(crate) struct EventsQuery {
 ///
 /// If the client may have missed events, it first receives an event `missed`, and should then read the tables again.
 pub(crate) async fn stream(
-    Extract(state): Extract<State>,
+    state: State,
     headers: HeaderMap,
     Extension(caller): Extension<Caller>,
     UrlQuery(query): UrlQuery<EventsQuery>,

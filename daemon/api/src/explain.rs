@@ -8,7 +8,6 @@ mod remedies;
 use std::{collections::BTreeMap, time::Duration};
 
 use agent::{Command, CommandResponse, Managers};
-use axum::extract::State as Extract;
 use daemon_host::clock::Stopwatch;
 use daemon_http::{body::Path, problem::Problem};
 use discovery::messages::{Discovered, Why};
@@ -41,7 +40,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// Number of offers requested from other nodes.
 const REQUESTED: usize = 256;
 
-pub(crate) async fn explain(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Explanation> {
+pub(crate) async fn explain(state: State, Path(id): Path<String>) -> Answer<Explanation> {
     let id = resolve::intent(&state, &id).await?;
     // While the node tries to place the intent, it holds capacity, which seems to be taken.
     let watch = Stopwatch::start();
@@ -109,7 +108,7 @@ async fn workload(
 ) -> Result<ExplainedWorkload, Problem> {
     let has_given_up =
         intent.phase == Phase::Failed && intent.workloads.iter().all(|workload| workload.cause.is_none());
-    let has_ended = matches!(intent.phase, Phase::Failed | Phase::Succeeded | Phase::Deleted);
+    let has_ended = intent.phase.has_ended();
     let mut public = selector.clone();
     public.filters.retain(|filter| !matches!(filter, Filter::Price(_)));
     let command = Command::Discover { selector: public, k: REQUESTED, explain: true };

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use agent::{Command, CommandResponse, Managers};
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, Path, parsed},
     problem::Problem,
@@ -40,7 +39,7 @@ const STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(500
 const LASTS: Span = Span::secs(86_400);
 
 /// Lists all known federations.
-pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Federation>>, Problem> {
+pub(crate) async fn list(state: State) -> Result<Page<Vec<Federation>>, Problem> {
     if let Some(federations) = of_supernode(&state, None).await? {
         return Ok(Page::of(&federations));
     }
@@ -83,7 +82,7 @@ pub(crate) async fn added_to_status(state: &State, page: Page<[Status; 1]>) -> P
 }
 
 /// Returns one federation with its signed decisions, so that anybody can verify them.
-pub(crate) async fn show(Extract(state): Extract<State>, Path(which): Path<String>) -> Answer<Federation> {
+pub(crate) async fn show(state: State, Path(which): Path<String>) -> Answer<Federation> {
     let unknown = || Problem::not_found(format!("there is no federation '{which}' here"));
     if let Some(known) = of_supernode(&state, None).await? {
         let known: Vec<_> = known
@@ -120,7 +119,7 @@ const fn default_statute() -> FederationRules {
 }
 
 /// Proposes a new federation, with this domain and the given partners as members.
-pub(crate) async fn create(Extract(state): Extract<State>, Json(body): Json<CreateFederationBody>) -> Answer<Proposed> {
+pub(crate) async fn create(state: State, Json(body): Json<CreateFederationBody>) -> Answer<Proposed> {
     check_supernode(&state).await?;
     let mut members = vec![own(&state).await?];
     for name in &body.members {
@@ -135,7 +134,7 @@ pub(crate) async fn create(Extract(state): Extract<State>, Json(body): Json<Crea
 
 /// Submits a proposal to a federation.
 pub(crate) async fn propose(
-    Extract(state): Extract<State>,
+    state: State,
     Path(which): Path<String>,
     Json(body): Json<ProposeBody>,
 ) -> Answer<Proposed> {
@@ -176,11 +175,7 @@ pub(crate) async fn propose(
 }
 
 /// Votes on a proposal, identified by its id or the beginning of it.
-pub(crate) async fn vote(
-    Extract(state): Extract<State>,
-    Path(proposal): Path<String>,
-    Json(body): Json<VoteBody>,
-) -> Answer<Proposed> {
+pub(crate) async fn vote(state: State, Path(proposal): Path<String>, Json(body): Json<VoteBody>) -> Answer<Proposed> {
     check_supernode(&state).await?;
     let open = state.0.agent.read(|managers, _| all_proposals(managers)).await?;
     let open: Vec<_> = open.into_iter().map(|id| NamedObject::new(id, "proposed")).collect();
@@ -192,7 +187,7 @@ pub(crate) async fn vote(
 }
 
 /// Deletes a federation that has ended.
-pub(crate) async fn delete(Extract(state): Extract<State>, Path(which): Path<String>) -> Answer<FederationDeleted> {
+pub(crate) async fn delete(state: State, Path(which): Path<String>) -> Answer<FederationDeleted> {
     check_supernode(&state).await?;
     let id = find(&state, &which).await?;
     drop(govern(&state, FederationAction::Delete(id)).await?);

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_channels::tunnel::{PodPlace, Tunnels};
 use daemon_http::{body::Path, problem::Problem};
 use futures::future::join_all;
@@ -15,7 +14,7 @@ use super::{State, answer::Answer, resolve, schema::ReplicaGpu};
 /// Time for the answer of a provider: people wait for it.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(super) async fn of_intent(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Vec<ReplicaGpu>> {
+pub(super) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Vec<ReplicaGpu>> {
     let id = resolve::intent(&state, &id).await?;
     let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no network"))?;
     let replicas = state.0.agent.read(move |managers, _| with_gpus(managers, &id)).await?;

@@ -6,7 +6,7 @@ use agent::Managers;
 use axum::{
     Extension,
     body::Body,
-    extract::{FromRequestParts, State as Extract},
+    extract::FromRequestParts,
     http::{HeaderMap, HeaderName, StatusCode, request::Parts},
     response::{IntoResponse, Response},
 };
@@ -128,11 +128,7 @@ fn target(managers: &Managers, id: &IntentId, wanted: Option<&str>, name: Option
             names.join(", ")
         )));
     }
-    let place = match on {
-        Placement::Local(allocation) => PodPlace::Here(allocation),
-        Placement::Remote(contract) => PodPlace::There(contract),
-    };
-    Ok(Target { place, workload, container })
+    Ok(Target { place: pod_place(on), workload, container })
 }
 
 /// Returns the place of a replica, if it has one.
@@ -142,6 +138,13 @@ fn placement(managers: &Managers, id: &IntentId, replica: &orchestrator::view::W
         let mut here = managers.rear.living().map(|allocation| Placement::Local(allocation.id));
         here.find(|on| managers.vfabric.request_at(*on, &replica.name) == Some(request))
     })
+}
+
+pub(super) const fn pod_place(on: Placement) -> PodPlace {
+    match on {
+        Placement::Local(allocation) => PodPlace::Here(allocation),
+        Placement::Remote(contract) => PodPlace::There(contract),
+    }
 }
 
 async fn first_line(stream: &mut (impl AsyncBufRead + Unpin)) -> String {
@@ -215,7 +218,7 @@ pub(crate) struct ExecQuery {
 }
 
 pub(crate) async fn exec(
-    Extract(state): Extract<State>,
+    state: State,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     UrlQuery(ExecQuery { command, workload, container, stdin, tty }): UrlQuery<ExecQuery>,
@@ -256,7 +259,7 @@ pub(crate) struct FilesQuery {
 }
 
 pub(crate) async fn read(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(FilesQuery { path, workload, container }): UrlQuery<FilesQuery>,
 ) -> Result<Body, Problem> {
@@ -268,7 +271,7 @@ pub(crate) async fn read(
 }
 
 pub(crate) async fn write(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(FilesQuery { path, workload, container }): UrlQuery<FilesQuery>,
     archive: Body,
@@ -308,7 +311,7 @@ pub(crate) struct RestartQuery {
 }
 
 pub(crate) async fn restart(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(RestartQuery { workload }): UrlQuery<RestartQuery>,
 ) -> Answer<Submitted> {

@@ -11,7 +11,6 @@ mod named;
 use std::collections::BTreeSet;
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{AnyCase, parsed},
     problem::Problem,
@@ -31,7 +30,7 @@ use super::{
     State,
     access::Routes,
     answer::{Answer, make_secret, operate, pending_reason},
-    schema::Scope,
+    schema::Scope::Admin,
     zones,
 };
 
@@ -61,63 +60,34 @@ pub(crate) struct InterconnectBody {
 }
 
 /// Returns the routes of the interconnect.
-pub(super) fn routes() -> Routes {
-    let mut router = Routes::new().group("Operators' interconnect");
-    for before in ["", "/auth"] {
-        let path = |path: &str| format!("{before}{path}");
-        router = router
-            .post(
-                Scope::Admin,
-                &path("/federator/self/create"),
-                create_self,
-                "Describes this domain, and returns the secret for partners",
-            )
-            .post(Scope::Admin, &path("/federator/self/update"), update_self, "Changes that description")
-            .post(Scope::Admin, &path("/federator/self/delete"), delete_self, "Deletes that description")
-            .post(Scope::Admin, &path("/federator/self/show"), show_self, "This domain's description")
-            .post(Scope::Admin, &path("/federator/self/generateapikey"), new_key, "Creates a new secret for partners")
-            .post(Scope::Admin, &path("/federator/self/zone/create"), create_zone, "Creates a zone")
-            .post(Scope::Admin, &path("/federator/self/zone/delete"), delete_zone, "Deletes a zone")
-            .post(Scope::Admin, &path("/federator/self/zone/show"), show_own_zones, "This domain's zones")
-            .post(Scope::Admin, &path("/federator/self/zone/share"), share, "Shares a zone with a partner")
-            .post(Scope::Admin, &path("/federator/self/zone/unshare"), unshare, "Stops sharing a zone with a partner")
-            .post(
-                Scope::Admin,
-                &path("/federator/partner/zone/register"),
-                register_zones,
-                "Registers for zones of a partner",
-            )
-            .post(
-                Scope::Admin,
-                &path("/federator/partner/zone/deregister"),
-                deregister_zones,
-                "Ends registrations for zones",
-            )
-            .post(Scope::Admin, &path("/federation/create"), federations::create, "Adds a partner")
-            .post(Scope::Admin, &path("/federation/delete"), federations::delete, "Removes a partner")
-            .post(Scope::Admin, &path("/federation/show"), federations::show, "The partners")
-            .post(Scope::Admin, &path("/federation/register"), federations::register, "Registers with a partner")
-            .post(Scope::Admin, &path("/federation/deregister"), federations::deregister, "Ends a registration")
-            .post(
-                Scope::Admin,
-                &path("/federation/partner/setapikey"),
-                federations::set_key,
-                "Changes the secret for a partner",
-            )
-            .post(
-                Scope::Admin,
-                &path("/federation/self/zone/show"),
-                federations::show_shared,
-                "Zones that this domain shares",
-            )
-            .post(
-                Scope::Admin,
-                &path("/federation/partner/zone/show"),
-                federations::show_offered,
-                "Zones that partners share",
-            );
-    }
-    router
+pub(super) fn routes(prefix: &'static str) -> Routes {
+    Routes::under(prefix)
+        .group("Operators' interconnect")
+        .post(
+            Admin,
+            "/federator/self/create",
+            create_self,
+            "Describes this domain, and returns the secret for partners",
+        )
+        .post(Admin, "/federator/self/update", update_self, "Changes that description")
+        .post(Admin, "/federator/self/delete", delete_self, "Deletes that description")
+        .post(Admin, "/federator/self/show", show_self, "This domain's description")
+        .post(Admin, "/federator/self/generateapikey", new_key, "Creates a new secret for partners")
+        .post(Admin, "/federator/self/zone/create", create_zone, "Creates a zone")
+        .post(Admin, "/federator/self/zone/delete", delete_zone, "Deletes a zone")
+        .post(Admin, "/federator/self/zone/show", show_own_zones, "This domain's zones")
+        .post(Admin, "/federator/self/zone/share", share, "Shares a zone with a partner")
+        .post(Admin, "/federator/self/zone/unshare", unshare, "Stops sharing a zone with a partner")
+        .post(Admin, "/federator/partner/zone/register", register_zones, "Registers for zones of a partner")
+        .post(Admin, "/federator/partner/zone/deregister", deregister_zones, "Ends registrations for zones")
+        .post(Admin, "/federation/create", federations::create, "Adds a partner")
+        .post(Admin, "/federation/delete", federations::delete, "Removes a partner")
+        .post(Admin, "/federation/show", federations::show, "The partners")
+        .post(Admin, "/federation/register", federations::register, "Registers with a partner")
+        .post(Admin, "/federation/deregister", federations::deregister, "Ends a registration")
+        .post(Admin, "/federation/partner/setapikey", federations::set_key, "Changes the secret for a partner")
+        .post(Admin, "/federation/self/zone/show", federations::show_shared, "Zones that this domain shares")
+        .post(Admin, "/federation/partner/zone/show", federations::show_offered, "Zones that partners share")
 }
 
 impl InterconnectBody {
@@ -148,7 +118,7 @@ async fn own_federator(state: &State) -> Result<Option<Federator>, Problem> {
 
 // -- the domain itself ------------------------------------------------------------------------------------
 
-async fn create_self(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn create_self(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     if let Some(own_federator) = own_federator(&state).await? {
         return Err(Problem::malformed(format!(
             "self federator already exists, for operator '{}'",
@@ -184,7 +154,7 @@ async fn address(state: &State) -> Result<Option<String>, Problem> {
     Ok(addresses.first().map(|address| format!("{address}/p2p/{id}")))
 }
 
-async fn update_self(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn update_self(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     let own_federator = body.itself().found(&state).await?;
     let federator = Federator {
         mcc: body.mcc.or(own_federator.mcc),
@@ -196,13 +166,13 @@ async fn update_self(Extract(state): Extract<State>, AnyCase(body): AnyCase<Inte
     message("Updated self federator attributes")
 }
 
-async fn delete_self(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn delete_self(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.itself().found(&state).await?;
     operate(&state, OperatorCommand::DeleteDescription).await?;
     message("Deleted self federator successfully")
 }
 
-async fn show_self(Extract(state): Extract<State>, filter: Filter) -> Answer {
+async fn show_self(state: State, filter: Filter) -> Answer {
     let address = address(&state).await?;
     let own_federator = own_federator(&state).await?;
     let shown = own_federator.iter().map(|own_federator| federator(own_federator, address.clone())).collect();
@@ -216,24 +186,20 @@ fn federator(it: &Federator, address: Option<String>) -> Value {
     })
 }
 
-async fn new_key(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn new_key(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.itself().found(&state).await?;
     Ok(axum::Json(json!({ "apikey": make_secret(&state).await? })))
 }
 
 // -- zones ------------------------------------------------------------------------------------------------
 
-async fn create_zone(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn create_zone(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     let own_federator = body.owner().found(&state).await?;
     let country = body.countrycode.as_deref().map(parsed).transpose()?.unwrap_or(own_federator.country);
     if body.cloudlets.is_empty() {
         return Err(Problem::malformed("missing cloudlets: list the ids of nodes of this domain"));
     }
-    let mut nodes = BTreeSet::new();
-    for cloudlet in &body.cloudlets {
-        nodes.insert(crate::resolve::node(&state, cloudlet).await?);
-    }
-    let nodes = Nodes::Listed(nodes);
+    let nodes = zones::listed(&state, &body.cloudlets).await?;
     let info = ZoneInfo {
         id: body.zone()?,
         geo: body.geolocation.as_deref().map(parsed).transpose()?,
@@ -249,13 +215,13 @@ async fn create_zone(Extract(state): Extract<State>, AnyCase(body): AnyCase<Inte
     message("Created zone successfully")
 }
 
-async fn delete_zone(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn delete_zone(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.owner().check(&state).await?;
     operate(&state, OperatorCommand::DeleteZone(body.zone()?)).await?;
     message("Deleted federator zone successfully")
 }
 
-async fn show_own_zones(Extract(state): Extract<State>, filter: Filter) -> Answer {
+async fn show_own_zones(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
         let operator = interconnect.federator().map(|own| own.operator.clone());
@@ -282,7 +248,7 @@ fn location(info: &ZoneInfo) -> Value {
     })
 }
 
-async fn share(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn share(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
     let (zone, partner) = (body.zone()?, body.partner(&state).await?);
     let command = OperatorCommand::Share { zone: zone.clone(), partner: partner.local.clone(), quota: None };
@@ -290,7 +256,7 @@ async fn share(Extract(state): Extract<State>, AnyCase(body): AnyCase<Interconne
     confirmation(&operate(&state, command).await?, done, &partner)
 }
 
-async fn unshare(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn unshare(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
     let (zone, partner) = (body.zone()?, body.partner(&state).await?);
     let command = OperatorCommand::Unshare { zone: zone.clone(), partner: partner.local.clone() };
@@ -298,7 +264,7 @@ async fn unshare(Extract(state): Extract<State>, AnyCase(body): AnyCase<Intercon
     confirmation(&operate(&state, command).await?, done, &partner)
 }
 
-async fn register_zones(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn register_zones(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     let done = "Partner federator zones registered successfully";
     let register = |zone, partner| OperatorCommand::RegisterZone { zone, partner };
     let mut answer = each_zone(&state, &body, done, register).await?;
@@ -308,7 +274,7 @@ async fn register_zones(Extract(state): Extract<State>, AnyCase(body): AnyCase<I
     Ok(answer)
 }
 
-async fn deregister_zones(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+async fn deregister_zones(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     let done = "Partner federator zones deregistered successfully";
     each_zone(&state, &body, done, |zone, partner| OperatorCommand::DeregisterZone { zone, partner }).await
 }

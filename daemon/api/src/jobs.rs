@@ -5,7 +5,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use agent::Command;
 use axum::{
     body::Body,
-    extract::{FromRequest, Request, State as Extract},
+    extract::{FromRequest, Request},
 };
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use daemon_http::{
@@ -51,7 +51,7 @@ async fn tasks(state: &State, id: IntentId) -> Result<TasksView, Problem> {
     tasks.ok_or_else(|| Problem::not_found(format!("intent {id} has no tasks, or is deleted")))
 }
 
-pub(crate) async fn input(Extract(state): Extract<State>, Json(body): Json<InputBody>) -> Answer<JobInput> {
+pub(crate) async fn input(state: State, Json(body): Json<InputBody>) -> Answer<JobInput> {
     let files = body.files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
     Ok(axum::Json(JobInput { reference: state.library()?.publish_input(files).await?.to_string() }))
 }
@@ -63,7 +63,7 @@ pub(crate) async fn control(state: &State, id: &str, control: Control) -> Answer
     Ok(axum::Json(Submitted { id }))
 }
 
-pub(crate) async fn stop(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Submitted> {
+pub(crate) async fn stop(state: State, Path(id): Path<String>) -> Answer<Submitted> {
     control(&state, &id, Control::StopTasks).await
 }
 
@@ -91,7 +91,7 @@ impl Input for Changes {
 }
 
 pub(crate) async fn retry(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     Changes(RetryBody { input, memory, time, storage, from_start, logins, shares_logins }): Changes,
 ) -> Answer<Submitted> {
@@ -141,7 +141,7 @@ pub(crate) struct StoredQuery {
 }
 
 pub(crate) async fn stored(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(StoredQuery { verify }): UrlQuery<StoredQuery>,
 ) -> Answer<StoredResults> {
@@ -156,10 +156,7 @@ pub(crate) async fn stored(
     Ok(axum::Json(StoredResults { missing, checkpoints: checkpoints.collect() }))
 }
 
-pub(crate) async fn checkpoint(
-    Extract(state): Extract<State>,
-    Path((id, task)): Path<(String, String)>,
-) -> Result<Body, Problem> {
+pub(crate) async fn checkpoint(state: State, Path((id, task)): Path<(String, String)>) -> Result<Body, Problem> {
     let (id, task) = (resolve::intent(&state, &id).await?, parsed::<u32>(&task)?);
     let absent = || Problem::not_found(format!("task {task} of intent {id} has no checkpoint"));
     let path = jobs(&state)?.checkpoints(id).remove(&task).ok_or_else(absent)?;
@@ -184,7 +181,7 @@ pub(crate) struct ResultsQuery {
 }
 
 pub(crate) async fn results(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(ResultsQuery { after, task, wait_ms }): UrlQuery<ResultsQuery>,
 ) -> Answer<Results> {
@@ -231,10 +228,7 @@ fn result(Entry { outcome, node, inline }: Entry, needs_reset: bool) -> TaskResu
     }
 }
 
-pub(crate) async fn archive(
-    Extract(state): Extract<State>,
-    Path((id, digest)): Path<(String, String)>,
-) -> Result<Body, Problem> {
+pub(crate) async fn archive(state: State, Path((id, digest)): Path<(String, String)>) -> Result<Body, Problem> {
     let (id, digest) = (resolve::intent(&state, &id).await?, parsed::<Digest>(&digest)?);
     let file = tokio::fs::File::open(jobs(&state)?.archive(id, digest)).await;
     file.map(contents).map_err(|_| Problem::not_found(format!("intent {id} has no result {digest}")))
@@ -256,7 +250,7 @@ pub(crate) struct OutputQuery {
 }
 
 pub(crate) async fn output(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(OutputQuery { task, run, stdout, stderr }): UrlQuery<OutputQuery>,
 ) -> Answer<TaskOutput> {

@@ -61,9 +61,9 @@ mod usage;
 mod watched;
 mod zones;
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
-use axum::{Router, middleware};
+use axum::{Router, extract::FromRequestParts, http::request, middleware};
 use daemon_channels::{bundles::Bundles, net::Net};
 use daemon_host::host::AgentHandle;
 use daemon_http::{
@@ -168,6 +168,14 @@ impl std::ops::Deref for Inner {
 
     fn deref(&self) -> &Parts {
         &self.parts
+    }
+}
+
+impl FromRequestParts<Self> for State {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(_: &mut request::Parts, state: &Self) -> Result<Self, Infallible> {
+        Ok(state.clone())
     }
 }
 

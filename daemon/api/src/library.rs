@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use agent::Managers;
-use axum::{
-    body::{Body, HttpBody as _},
-    extract::State as Extract,
-};
+use axum::body::{Body, HttpBody as _};
 use daemon_http::{
     body::{Json, Path, parsed},
     problem::Problem,
@@ -38,7 +35,7 @@ const SHORTEST: Span = Span::secs(1);
 /// How long one request copies files.
 const FETCH_TIME: std::time::Duration = std::time::Duration::from_secs(20);
 
-pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Revision>>, Problem> {
+pub(crate) async fn list(state: State) -> Result<Page<Vec<Revision>>, Problem> {
     let library = state.library()?.clone();
     let read = move |managers: &Managers, now: Time| {
         let names = daemon_views::providers::partner_names(managers, now);
@@ -81,7 +78,7 @@ pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Revi
 }
 
 /// Returns where container tools find the library, and how they log in.
-pub(crate) async fn login(Extract(state): Extract<State>) -> Answer<LibraryLogin> {
+pub(crate) async fn login(state: State) -> Answer<LibraryLogin> {
     let login = state.library()?.login().ok_or_else(|| Problem::not_found("the library has no registry yet"))?;
     let hub_token = Some(login.hub_token());
     let Login { address, user, token } = login.clone();
@@ -89,14 +86,14 @@ pub(crate) async fn login(Extract(state): Extract<State>) -> Answer<LibraryLogin
 }
 
 /// Stores the bytes of a file.
-pub(crate) async fn upload(Extract(state): Extract<State>, body: Body) -> Answer<Uploaded> {
+pub(crate) async fn upload(state: State, body: Body) -> Answer<Uploaded> {
     let size = body.size_hint().exact();
     let stored = state.library()?.upload(body.into_data_stream().map_err(std::io::Error::other), size).await?;
     Ok(axum::Json(Uploaded { digest: stored.digest, size: usize::try_from(stored.size).unwrap_or(usize::MAX) }))
 }
 
 /// Returns the bytes of a file.
-pub(crate) async fn download(Extract(state): Extract<State>, Path(digest): Path<String>) -> Result<Body, Problem> {
+pub(crate) async fn download(state: State, Path(digest): Path<String>) -> Result<Body, Problem> {
     let digest = parsed::<Digest>(&digest)?;
     let missing = || Problem::not_found(format!("the file {digest} is not on this machine"));
     state.library()?.check_blob(digest).await;
@@ -106,7 +103,7 @@ pub(crate) async fn download(Extract(state): Extract<State>, Path(digest): Path<
     Ok(Body::from_stream(tokio_util::io::ReaderStream::with_capacity(tokio::fs::File::from_std(file), 256 << 10)))
 }
 
-pub(crate) async fn publish(Extract(state): Extract<State>, Json(body): Json<PublishBody>) -> Answer<Done> {
+pub(crate) async fn publish(state: State, Json(body): Json<PublishBody>) -> Answer<Done> {
     let PublishBody { item, revision, files } = body;
     let (item, revision) = named(&item, &revision)?;
     let files = files.into_iter().map(|LibraryFile { name, digest }| PublishedFile { name, digest }).collect();
@@ -114,34 +111,34 @@ pub(crate) async fn publish(Extract(state): Extract<State>, Json(body): Json<Pub
     Ok(axum::Json(DONE))
 }
 
-pub(crate) async fn import(Extract(state): Extract<State>, Json(body): Json<ImportBody>) -> Answer<Done> {
+pub(crate) async fn import(state: State, Json(body): Json<ImportBody>) -> Answer<Done> {
     let (item, revision) = named(&body.item, &body.revision)?;
     state.library()?.import(item, revision, body.manifest).await?;
     Ok(axum::Json(DONE))
 }
 
 /// Checks the names of a draft before its files are uploaded.
-pub(crate) async fn check(Extract(state): Extract<State>, Json(body): Json<CheckRevisionBody>) -> Answer<Done> {
+pub(crate) async fn check(state: State, Json(body): Json<CheckRevisionBody>) -> Answer<Done> {
     let (item, revision) = named(&body.item, &body.revision)?;
     state.library()?.check(item, revision, body.files).await?;
     Ok(axum::Json(DONE))
 }
 
 /// Returns the files of a revision.
-pub(crate) async fn files(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Vec<LibraryFile>> {
+pub(crate) async fn files(state: State, Json(body): Json<RevisionBody>) -> Answer<Vec<LibraryFile>> {
     let (item, revision) = named(&body.item, &body.revision)?;
     let files = state.library()?.contents(&item, revision).await?.files().into_iter();
     Ok(axum::Json(files.map(|(name, digest)| LibraryFile { name: name.as_str().to_owned(), digest }).collect()))
 }
 
 /// Copies the missing files of a revision to this machine, for a limited time.
-pub(crate) async fn fetch(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Fetched> {
+pub(crate) async fn fetch(state: State, Json(body): Json<RevisionBody>) -> Answer<Fetched> {
     let (item, revision) = named(&body.item, &body.revision)?;
     let (bytes, present_bytes) = state.library()?.fetch(&item, revision, FETCH_TIME).await?;
     Ok(axum::Json(Fetched { bytes, present_bytes }))
 }
 
-pub(crate) async fn release(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Done> {
+pub(crate) async fn release(state: State, Json(body): Json<RevisionBody>) -> Answer<Done> {
     let (item, revision) = named(&body.item, &body.revision)?;
     let licence = body.licence.filter(|licence| !licence.trim().is_empty()).ok_or_else(|| {
         Problem::malformed("a release needs a licence, such as Apache-2.0, or LicenseRef-Proprietary for partners only")
@@ -150,28 +147,28 @@ pub(crate) async fn release(Extract(state): Extract<State>, Json(body): Json<Rev
     change(&state, Command::Release { item, revision, licence, description }).await
 }
 
-pub(crate) async fn withdraw(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Done> {
+pub(crate) async fn withdraw(state: State, Json(body): Json<RevisionBody>) -> Answer<Done> {
     let (item, revision) = named(&body.item, &body.revision)?;
     change(&state, Command::Withdraw { item, revision, reason: body.reason.unwrap_or_default() }).await
 }
 
-pub(crate) async fn remove(Extract(state): Extract<State>, Json(body): Json<RevisionBody>) -> Answer<Done> {
+pub(crate) async fn remove(state: State, Json(body): Json<RevisionBody>) -> Answer<Done> {
     let (item, revision) = named(&body.item, &body.revision)?;
     change(&state, Command::Remove { item, revision }).await
 }
 
-pub(crate) async fn share(Extract(state): Extract<State>, Json(body): Json<ShareItemBody>) -> Answer<Done> {
+pub(crate) async fn share(state: State, Json(body): Json<ShareItemBody>) -> Answer<Done> {
     let partner = partner(&state, &body.partner).await?;
     let item = body.item.parse::<ItemName>()?;
     change(&state, Command::Share { item, partner, may_pass_on: body.may_pass_on }).await
 }
 
-pub(crate) async fn unshare(Extract(state): Extract<State>, Json(body): Json<ShareItemBody>) -> Answer<Done> {
+pub(crate) async fn unshare(state: State, Json(body): Json<ShareItemBody>) -> Answer<Done> {
     let partner = partner(&state, &body.partner).await?;
     change(&state, Command::Unshare { item: body.item.parse::<ItemName>()?, partner }).await
 }
 
-pub(crate) async fn subscriptions(Extract(state): Extract<State>) -> Result<Page<Vec<LibrarySubscription>>, Problem> {
+pub(crate) async fn subscriptions(state: State) -> Result<Page<Vec<LibrarySubscription>>, Problem> {
     let read = |managers: &Managers, now: Time| {
         let names = daemon_views::providers::partner_names(managers, now);
         let rows: Vec<_> = managers.library.subscriptions().map(|(id, it)| shown(&names, now, id, it)).collect();
@@ -203,10 +200,7 @@ fn shown(
     }
 }
 
-pub(crate) async fn subscribe(
-    Extract(state): Extract<State>,
-    Json(body): Json<FollowLibraryBody>,
-) -> Answer<SubscriptionChanged> {
+pub(crate) async fn subscribe(state: State, Json(body): Json<FollowLibraryBody>) -> Answer<SubscriptionChanged> {
     let partner = partner(&state, &body.partner).await?;
     let every = body.interval.as_deref().map(parsed::<Span>).transpose()?.unwrap_or(library::DEFAULT_INTERVAL);
     if every < SHORTEST {
@@ -224,13 +218,13 @@ pub(crate) async fn subscribe(
     Ok(axum::Json(SubscriptionChanged { id }))
 }
 
-pub(crate) async fn unsubscribe(Extract(state): Extract<State>, Path(id): Path<u64>) -> Answer<SubscriptionChanged> {
+pub(crate) async fn unsubscribe(state: State, Path(id): Path<u64>) -> Answer<SubscriptionChanged> {
     state.library()?.change(Command::Unsubscribe(SubscriptionId(id))).await?;
     Ok(axum::Json(SubscriptionChanged { id }))
 }
 
 /// Asks the partner of a subscription soon, regardless of the interval.
-pub(crate) async fn ask(Extract(state): Extract<State>, Path(id): Path<u64>) -> Answer<SubscriptionChanged> {
+pub(crate) async fn ask(state: State, Path(id): Path<u64>) -> Answer<SubscriptionChanged> {
     state.library()?.change(Command::Ask(SubscriptionId(id))).await?;
     Ok(axum::Json(SubscriptionChanged { id }))
 }

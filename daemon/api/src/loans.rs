@@ -1,7 +1,6 @@
 //! `/v1/loans`: lends a machine by one invitation, ends such a loan, and accepts one.
 
 use agent::{Command, CommandResponse, Managers};
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, parsed},
     problem::Problem,
@@ -27,7 +26,7 @@ use super::{
 };
 
 /// Lends a machine, changes the limit of a loan, or replaces its invitation.
-pub(crate) async fn lend(Extract(state): Extract<State>, Json(body): Json<LoanBody>) -> Answer<Lent> {
+pub(crate) async fn lend(state: State, Json(body): Json<LoanBody>) -> Answer<Lent> {
     body.to.as_deref().map(limits::partner_name).transpose()?;
     let (node, id) = machine(&state, body.node.as_deref()).await?;
     let nodes = Nodes::Listed([node].into());
@@ -67,7 +66,7 @@ pub(crate) async fn lend(Extract(state): Extract<State>, Json(body): Json<LoanBo
 }
 
 /// Ends a loan, and the borrower's contracts on the machine.
-pub(crate) async fn end(Extract(state): Extract<State>, Json(body): Json<EndLoanBody>) -> Answer<LoanEnded> {
+pub(crate) async fn end(state: State, Json(body): Json<EndLoanBody>) -> Answer<LoanEnded> {
     let (node, zone) = machine(&state, body.node.as_deref()).await?;
     let (loan, _) = find(&state, &zone, body.to.as_deref()).await?;
     let CommandResult::Plan(left) = operate(&state, OperatorCommand::EndLoan { zone, to: body.to }).await? else {
@@ -100,8 +99,8 @@ pub(crate) async fn end(Extract(state): Extract<State>, Json(body): Json<EndLoan
 }
 
 /// Accepts an invitation, and registers all zones that its domain shares, also later ones.
-pub(crate) async fn accept(Extract(state): Extract<State>, Json(body): Json<BorrowBody>) -> Answer<Partner> {
-    let token: PartnerToken = body.token.parse().map_err(|error| Problem::malformed(format!("{error}")))?;
+pub(crate) async fn accept(state: State, Json(body): Json<BorrowBody>) -> Answer<Partner> {
+    let token: PartnerToken = parsed(&body.token)?;
     body.name.as_deref().map(limits::partner_name).transpose()?;
     let lender = token.domain.clone();
     let propose = move |managers: &Managers, now: Time| {

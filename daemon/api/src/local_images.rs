@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::body::Json;
 use daemon_views::survey::others;
 use kernel::Digest;
@@ -21,7 +20,7 @@ use super::{
     survey,
 };
 
-pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<LocalImagesBody>) -> Answer<LocalImages> {
+pub(crate) async fn plan(state: State, Json(body): Json<LocalImagesBody>) -> Answer<LocalImages> {
     let LocalImagesBody { intent, replace, names, present, buildable, missing } = body;
     let intent = posted_intent::parsed(&state, intent).await?;
     let available: Vec<_> = present.keys().cloned().chain(buildable).collect();

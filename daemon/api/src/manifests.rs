@@ -1,6 +1,5 @@
 //! `POST /v1/manifests`: runs the workloads that a text in YAML or JSON describes.
 
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Text, UrlQuery},
     problem::Problem,
@@ -32,7 +31,7 @@ pub(super) struct Options {
 }
 
 pub(super) async fn submit(
-    Extract(state): Extract<State>,
+    state: State,
     UrlQuery(options): UrlQuery<Options>,
     Text(text): Text,
 ) -> Answer<Vec<SubmittedIntent>> {
@@ -69,11 +68,8 @@ pub(super) async fn submit(
                 Origin::Application { names } => applications::run(&state, intent, names, false).await?,
                 Origin::Intent | Origin::Job { .. } => {
                     let name = intent.name.clone();
-                    Applied {
-                        id: super::submission::submit(&state, intent, None, false).await?,
-                        name,
-                        outcome: "created".into(),
-                    }
+                    let id = super::submission::submit(&state, intent, None, false).await?;
+                    Applied { id, name, outcome: "created".into() }
                 }
             };
             SubmittedIntent { id: Some(id), name, outcome, workloads, notes }
@@ -88,8 +84,7 @@ fn planned(component: &Component) -> PlannedWorkload {
     let workload = &component.workload;
     let images = match &workload.image {
         Image::Wasm { digest, .. } => vec![format!("component {digest}")],
-        Image::Oci(image) => vec![image.clone()],
-        Image::Pod(pod) => pod.all_containers().map(|container| container.image.clone()).collect(),
+        Image::Oci(_) | Image::Pod(_) => workload.image.references().into_iter().map(str::to_owned).collect(),
     };
     PlannedWorkload {
         name: workload.name.clone(),

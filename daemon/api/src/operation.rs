@@ -5,7 +5,6 @@ use std::future::Future;
 use axum::{
     Extension,
     body::Body,
-    extract::State as Extract,
     http::{HeaderMap, StatusCode},
 };
 use daemon_http::{
@@ -111,7 +110,7 @@ where
     }
 }
 
-impl Input for Extract<State> {
+impl Input for State {
     fn describe(_: &mut Operation<'_>) {}
 }
 

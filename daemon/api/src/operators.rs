@@ -1,7 +1,6 @@
 //! Partners as operators: plans, requests, registrations, and obstacles to leaving a partner.
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, Path, parsed},
     partners::{
@@ -21,6 +20,7 @@ use rear_proto::{Code, Party, Refusal, limits};
 use super::{
     State,
     answer::{Answer, done, operate, unexpected_result},
+    resolve,
     schema::{
         self, ApproveBody, CertificateBody, Done, Federator, IntroducedDomain, PartnershipRequest, PlanBody, Pong,
         RequestBody, SecretBody,
@@ -28,7 +28,7 @@ use super::{
 };
 
 /// Adds a planned partner, with the details that its operator has provided, and registers with it if requested.
-pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<PlanBody>) -> Answer<Done> {
+pub(crate) async fn plan(state: State, Json(body): Json<PlanBody>) -> Answer<Done> {
     limits::partner_name(&body.name)?;
     let command = planned(&body.name, &body.federation_id, &body.address, &body.secret)?;
     if !body.register {
@@ -42,13 +42,7 @@ pub(crate) async fn plan(Extract(state): Extract<State>, Json(body): Json<PlanBo
 
 /// Checks that this supernode can deal with a partner, if that uses HTTP.
 pub(super) async fn check_connection(state: &State, name: &str) -> Result<(), Problem> {
-    let name = name.to_owned();
-    let uses_http = move |managers: &Managers, _: Time| {
-        let interconnect = managers.federation.interconnect();
-        let link = interconnect.named(&name).and_then(|partner| interconnect.link(&partner));
-        link.is_some_and(|link| link.web().is_some())
-    };
-    if state.0.agent.read(uses_http).await? { check_gateway(state).await } else { Ok(()) }
+    if resolve::uses_http(state, name).await? { check_gateway(state).await } else { Ok(()) }
 }
 
 /// Checks that this supernode can deal with partners that use HTTP.
@@ -95,7 +89,7 @@ fn fingerprint(text: &str) -> Option<[u8; 32]> {
 
 /// Accepts another certificate of a partner that uses HTTP.
 pub(crate) async fn set_certificate(
-    Extract(state): Extract<State>,
+    state: State,
     Path(partner): Path<String>,
     Json(body): Json<CertificateBody>,
 ) -> Answer<Done> {
@@ -120,12 +114,7 @@ fn api_key(text: &str) -> Result<String, Problem> {
 
 /// Creates the command that changes a partner's secret, or its API key if it uses HTTP.
 pub(crate) async fn new_secret(state: &State, partner: String, secret: &str) -> Result<OperatorCommand, Problem> {
-    let name = partner.clone();
-    let query = move |managers: &Managers, _: Time| {
-        let interconnect = managers.federation.interconnect();
-        interconnect.named(&name).and_then(|partner| interconnect.link(&partner)?.web()).is_some()
-    };
-    Ok(if state.0.agent.read(query).await? {
+    Ok(if resolve::uses_http(state, &partner).await? {
         OperatorCommand::SetKey { partner, key: api_key(secret)? }
     } else {
         OperatorCommand::SetSecret { partner, secret: secret_of(secret)? }
@@ -133,11 +122,7 @@ pub(crate) async fn new_secret(state: &State, partner: String, secret: &str) -> 
 }
 
 /// Changes the secret of a partner.
-pub(crate) async fn set_secret(
-    Extract(state): Extract<State>,
-    Path(name): Path<String>,
-    Json(body): Json<SecretBody>,
-) -> Answer<Done> {
+pub(crate) async fn set_secret(state: State, Path(name): Path<String>, Json(body): Json<SecretBody>) -> Answer<Done> {
     let command = new_secret(&state, name, &body.secret).await?;
     done(&state, command).await
 }
@@ -160,7 +145,7 @@ fn supernode(address: &str) -> Result<Party, Problem> {
 }
 
 /// Requests a partnership with a domain.
-pub(crate) async fn request(Extract(state): Extract<State>, Json(body): Json<RequestBody>) -> Answer<Done> {
+pub(crate) async fn request(state: State, Json(body): Json<RequestBody>) -> Answer<Done> {
     let RequestBody { name, federation_id, address, message } = body;
     if message.len() > limits::MAX_TEXT / 8 {
         return Err(Problem::malformed(format!("the message exceeds the limit of {} bytes", limits::MAX_TEXT / 8)));
@@ -170,7 +155,7 @@ pub(crate) async fn request(Extract(state): Extract<State>, Json(body): Json<Req
 }
 
 /// Lists the domains that have requested a partnership.
-pub(crate) async fn requests(Extract(state): Extract<State>) -> Answer<Vec<PartnershipRequest>> {
+pub(crate) async fn requests(state: State) -> Answer<Vec<PartnershipRequest>> {
     let query = |managers: &Managers, now: Time| {
         let all = managers.federation.applications();
         all.map(|it| PartnershipRequest {
@@ -187,20 +172,16 @@ pub(crate) async fn requests(Extract(state): Extract<State>) -> Answer<Vec<Partn
     Ok(axum::Json(state.0.agent.read(query).await?))
 }
 
-pub(crate) async fn approve(
-    Extract(state): Extract<State>,
-    Path(domain): Path<String>,
-    Json(body): Json<ApproveBody>,
-) -> Answer<Done> {
+pub(crate) async fn approve(state: State, Path(domain): Path<String>, Json(body): Json<ApproveBody>) -> Answer<Done> {
     done(&state, OperatorCommand::Approve { domain, name: body.name }).await
 }
 
-pub(crate) async fn reject(Extract(state): Extract<State>, Path(domain): Path<String>) -> Answer<Done> {
+pub(crate) async fn reject(state: State, Path(domain): Path<String>) -> Answer<Done> {
     done(&state, OperatorCommand::Reject(domain)).await
 }
 
 /// Pings a partner, and returns its description.
-pub(crate) async fn ping(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Pong> {
+pub(crate) async fn ping(state: State, Path(name): Path<String>) -> Answer<Pong> {
     let took = match ping_by_http(&state, &name).await? {
         Some(took) => took,
         None => match operate(&state, OperatorCommand::Ping(name.clone())).await? {
@@ -208,23 +189,14 @@ pub(crate) async fn ping(Extract(state): Extract<State>, Path(name): Path<String
             _ => return Err(unexpected_result()),
         },
     };
-    let query = move |managers: &Managers, _: Time| {
-        let interconnect = managers.federation.interconnect();
-        let description = interconnect.named(&name).and_then(|partner| interconnect.link(&partner)?.description());
-        description.as_ref().map(Federator::from)
-    };
-    let federator = state.0.agent.read(query).await?;
+    let federator = resolve::link(&state, &name, |link| link.description().as_ref().map(Federator::from)).await?;
     Ok(axum::Json(Pong { round_trip_ms: took.0, federator }))
 }
 
 /// Pings a partner that uses HTTP, and returns its response time; `None` for any other partner.
 async fn ping_by_http(state: &State, name: &str) -> Result<Option<Span>, Problem> {
-    let wanted = name.to_owned();
-    let query = move |managers: &Managers, now: Time| {
-        let interconnect = managers.federation.interconnect();
-        Some((interconnect.link(&interconnect.named(&wanted)?)?.web()?.clone(), now))
-    };
-    let Some((web, start)) = state.0.agent.read(query).await? else { return Ok(None) };
+    let Some(web) = resolve::link(state, name, |link| link.web().cloned()).await? else { return Ok(None) };
+    let start = state.0.agent.read(|_, now| now).await?;
     let gateway = state.0.gateway.as_ref().ok_or_else(no_gateway)?;
     let pinging = async { GatewayClient::new(name, &web, &gateway.identity)?.ping().await };
     pinging.await.map_err(|failure| {
@@ -239,7 +211,7 @@ async fn ping_by_http(state: &State, name: &str) -> Result<Option<Span>, Problem
 }
 
 /// Lists the domains that partners have introduced.
-pub(crate) async fn known(Extract(state): Extract<State>) -> Answer<Vec<IntroducedDomain>> {
+pub(crate) async fn known(state: State) -> Answer<Vec<IntroducedDomain>> {
     let query = |managers: &Managers, _: Time| {
         let all = managers.federation.introduced_domains().into_iter();
         all.map(|it| IntroducedDomain {
@@ -253,28 +225,21 @@ pub(crate) async fn known(Extract(state): Extract<State>) -> Answer<Vec<Introduc
     Ok(axum::Json(state.0.agent.read(query).await?))
 }
 
-pub(crate) async fn register_with(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Done> {
+pub(crate) async fn register_with(state: State, Path(name): Path<String>) -> Answer<Done> {
     check_connection(&state, &name).await?;
     done(&state, OperatorCommand::Register(name)).await
 }
 
-pub(crate) async fn deregister_from(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Done> {
+pub(crate) async fn deregister_from(state: State, Path(name): Path<String>) -> Answer<Done> {
     done(&state, OperatorCommand::Deregister(name)).await
 }
 
 /// Lists the obstacles to leaving a partner.
-pub(crate) async fn leave_plan(
-    Extract(state): Extract<State>,
-    Path(name): Path<String>,
-) -> Answer<Vec<schema::Obstacle>> {
-    match operate(&state, OperatorCommand::ListBlockers(name)).await? {
-        CommandResult::Plan(steps) => Ok(axum::Json(steps.iter().map(step).collect())),
-        CommandResult::Done
-        | CommandResult::Pending
-        | CommandResult::SendFailed(_)
-        | CommandResult::Secret(_)
-        | CommandResult::Pong(_) => Err(unexpected_result()),
-    }
+pub(crate) async fn leave_plan(state: State, Path(name): Path<String>) -> Answer<Vec<schema::Obstacle>> {
+    let CommandResult::Plan(steps) = operate(&state, OperatorCommand::ListBlockers(name)).await? else {
+        return Err(unexpected_result());
+    };
+    Ok(axum::Json(steps.iter().map(step).collect()))
 }
 
 fn step(obstacle: &Obstacle) -> schema::Obstacle {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::{body::UrlQuery, problem::Problem};
 use daemon_views::{
     capacity,
@@ -28,19 +27,16 @@ use super::{
 const PAGE: usize = 100;
 const LARGEST_PAGE: usize = 1000;
 
-pub(super) async fn domain(
-    Extract(state): Extract<State>,
-    UrlQuery(query): UrlQuery<DomainQuery>,
-) -> Answer<WholeDomain> {
+pub(super) async fn domain(state: State, UrlQuery(query): UrlQuery<DomainQuery>) -> Answer<WholeDomain> {
     let domain = state.0.agent.read(capacity::domain).await?;
     Ok(axum::Json(capacity::page(domain, query.offset, query.limit.unwrap_or(PAGE).min(LARGEST_PAGE))))
 }
 
-pub(super) async fn lending(Extract(state): Extract<State>) -> Result<Page<Vec<Lending>>, Problem> {
+pub(super) async fn lending(state: State) -> Result<Page<Vec<Lending>>, Problem> {
     Ok(state.0.reader.table("lending", |managers, now| small(capacity::lending(managers, now))).await?)
 }
 
-pub(super) async fn map(Extract(state): Extract<State>) -> Result<Page<Map>, Problem> {
+pub(super) async fn map(state: State) -> Result<Page<Map>, Problem> {
     Ok(state.0.reader.table("map", |managers, now| small(read_map(managers, now))).await?)
 }
 
@@ -88,7 +84,7 @@ fn read_map(managers: &Managers, now: Time) -> Map {
     Map { nodes: me.into_iter().chain(members).collect(), domains: domains.collect() }
 }
 
-pub(super) async fn hosted(Extract(state): Extract<State>) -> Result<Page<Vec<HostedWorkload>>, Problem> {
+pub(super) async fn hosted(state: State) -> Result<Page<Vec<HostedWorkload>>, Problem> {
     let read = |managers: &Managers, _: Time| {
         let contracts: BTreeMap<_, _> = managers.contract.contracts().map(|it| (it.id, it)).collect();
         let hosted: Vec<_> = managers.vfabric.workloads().filter(|workload| workload.contract.is_some()).collect();
@@ -123,6 +119,6 @@ fn named_state(status: &Status) -> (&'static str, Option<&Reason>) {
     }
 }
 
-pub(super) async fn virtual_nodes(Extract(state): Extract<State>) -> Result<Page<Vec<VirtualNode>>, Problem> {
+pub(super) async fn virtual_nodes(state: State) -> Result<Page<Vec<VirtualNode>>, Problem> {
     Ok(state.0.reader.table("virtual-nodes", |managers, now| small(virtual_nodes::table(managers, now))).await?)
 }

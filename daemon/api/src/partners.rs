@@ -1,7 +1,6 @@
 //! Partners: the handlers, and their JSON.
 
 use agent::{Command, CommandResponse, Managers};
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, Path, UrlQuery},
     problem::Problem,
@@ -31,14 +30,11 @@ use super::{
 };
 
 /// Lists the partners.
-pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<ListedPartner>>, Problem> {
+pub(crate) async fn list(state: State) -> Result<Page<Vec<ListedPartner>>, Problem> {
     Ok(state.0.reader.table("partners", |managers, now| small(table(managers, now))).await?)
 }
 
-pub(crate) async fn invite(
-    Extract(state): Extract<State>,
-    Json(body): Json<PartnerInviteBody>,
-) -> Answer<PartnerInvited> {
+pub(crate) async fn invite(state: State, Json(body): Json<PartnerInviteBody>) -> Answer<PartnerInvited> {
     limits::partner_name(&body.name)?;
     let ttl = body.ttl();
     match state.0.agent.command(Command::PartnerInvite { name: body.name.clone(), ttl }).await? {
@@ -55,17 +51,17 @@ pub(crate) async fn invite(
 }
 
 /// Accepts an invitation; responds when the other domain has.
-pub(crate) async fn accept(Extract(state): Extract<State>, Json(body): Json<AcceptBody>) -> Answer<Partner> {
+pub(crate) async fn accept(state: State, Json(body): Json<AcceptBody>) -> Answer<Partner> {
     let token: PartnerToken = body.token.parse().map_err(|error| Problem::malformed(format!("{error}")))?;
     limits::partner_name(&body.name)?;
     changed(&state, Command::PartnerAccept { token: Box::new(token), name: body.name }).await
 }
 
-pub(crate) async fn suspend(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Partner> {
+pub(crate) async fn suspend(state: State, Path(name): Path<String>) -> Answer<Partner> {
     changed(&state, Command::PartnerSwitch { name, on: false }).await
 }
 
-pub(crate) async fn resume(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Partner> {
+pub(crate) async fn resume(state: State, Path(name): Path<String>) -> Answer<Partner> {
     changed(&state, Command::PartnerSwitch { name, on: true }).await
 }
 
@@ -77,7 +73,7 @@ pub(crate) struct Force {
 }
 
 pub(crate) async fn remove(
-    Extract(state): Extract<State>,
+    state: State,
     Path(name): Path<String>,
     UrlQuery(force): UrlQuery<Force>,
 ) -> Answer<PartnerRemoved> {

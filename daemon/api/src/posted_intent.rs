@@ -74,12 +74,8 @@ pub(super) async fn image_ids(references: Vec<String>) -> Option<Vec<String>> {
 
 /// Returns the references of images that can mean another image later.
 fn movable(image: &Image) -> Vec<String> {
-    let all: Vec<_> = match image {
-        Image::Oci(reference) => vec![reference.clone()],
-        Image::Pod(pod) => pod.all_containers().map(|container| container.image.clone()).collect(),
-        Image::Wasm { .. } => Vec::new(),
-    };
-    all.into_iter().filter(|image| !image.contains('@') && !Reference::is_one(image)).collect()
+    let images = image.references().into_iter();
+    images.filter(|image| !image.contains('@') && !Reference::is_one(image)).map(str::to_owned).collect()
 }
 
 pub(super) async fn parsed(state: &State, posted: Value) -> Result<Intent, Problem> {

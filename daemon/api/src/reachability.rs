@@ -1,7 +1,6 @@
 //! `GET /v1/reachability`: other nodes test the addresses of this one.
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::problem::Problem;
 use futures::future::join_all;
 use kernel::{NodeId, Time};
@@ -11,7 +10,7 @@ use super::{State, answer::Answer, schema::Reachability};
 /// Number of partners, and of nodes of this domain, that are asked.
 const ASKED: usize = 2;
 
-pub(super) async fn test(Extract(state): Extract<State>) -> Answer<Vec<Reachability>> {
+pub(super) async fn test(state: State) -> Answer<Vec<Reachability>> {
     let here = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no network"))?;
     if !here.net.announces() {
         return Ok(axum::Json(Vec::new()));

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use agent::Managers;
 use daemon_http::problem::Problem;
+use federation::interconnect::PartnerLink;
 use kernel::{ContractId, DomainKey, FlavourId, IntentId, Key, NodeId, ParseIdError, Time};
 use orchestrator::Phase;
 use rear_proto::{Code, Refusal, flavour::Domain};
@@ -88,6 +89,24 @@ pub(crate) async fn partner_with_nodes(state: &State, name: &str) -> Result<Doma
 pub(crate) async fn any_partner(state: &State, name: &str) -> Result<Option<DomainKey>, Problem> {
     let mut names = state.0.agent.read(partner_names).await?.into_iter();
     Ok(names.find(|(domain, known)| known == name || domain.to_string() == name).map(|(domain, _)| domain))
+}
+
+/// Reads from the link with the partner of this name, if there is one.
+pub(super) async fn link<T: Send + 'static>(
+    state: &State,
+    name: &str,
+    read: impl FnOnce(&PartnerLink) -> Option<T> + Send + 'static,
+) -> Result<Option<T>, Problem> {
+    let name = name.to_owned();
+    let query = move |managers: &Managers, _: Time| {
+        let interconnect = managers.federation.interconnect();
+        read(interconnect.link(&interconnect.named(&name)?)?)
+    };
+    Ok(state.0.agent.read(query).await?)
+}
+
+pub(super) async fn uses_http(state: &State, partner: &str) -> Result<bool, Problem> {
+    Ok(link(state, partner, |link| link.web().cloned()).await?.is_some())
 }
 
 /// Returns the id of the object that a text refers to. `kind` names its type for errors, such as "intent".
@@ -190,10 +209,7 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
     }
     let all = state.0.reader.intents().await?;
     let known = all.views().map(|view| NamedObject {
-        id: view.id,
-        text: view.id.to_string(),
         name: Some(view.name.clone()),
-        state: view.phase.name().to_owned(),
         liveness: match view.phase {
             Phase::Pending
             | Phase::Discovering
@@ -206,6 +222,7 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
             Phase::Deleted => Liveness::Gone,
         },
         since: Some(view.arrived),
+        ..NamedObject::new(view.id, view.phase.name())
     });
     Ok(resolve("intent", text, &known.collect::<Vec<_>>())?)
 }
@@ -213,7 +230,7 @@ pub(crate) async fn intent(state: &State, wanted: &str) -> Result<IntentId, Prob
 /// Returns the intent to restore. A name refers to the newest ended intent that has left data.
 pub(crate) async fn restored(state: &State, wanted: &str) -> Result<IntentId, Problem> {
     let all = state.0.reader.intents().await?;
-    let ended = all.views().filter(|view| matches!(view.phase, Phase::Succeeded | Phase::Failed | Phase::Deleted));
+    let ended = all.views().filter(|view| view.phase.has_ended());
     let with_data = ended.filter(|view| view.name == wanted && !view.kept.is_empty());
     let newest = with_data.max_by_key(|view| view.arrived).map(|view| view.id);
     if let Some(id) = newest { Ok(id) } else { intent(state, wanted).await }

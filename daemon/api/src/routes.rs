@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, str::FromStr, sync::Arc, time::Duration};
 use agent::{Command, CommandResponse};
 use axum::{
     Extension,
-    extract::State as Extract,
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
@@ -41,7 +40,7 @@ pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
 
 // -- tables ---------------------------------------------------------------------------------------------------
 
-pub(crate) async fn status(Extract(state): Extract<State>) -> Result<Page<[schema::Status; 1]>, Problem> {
+pub(crate) async fn status(state: State) -> Result<Page<[schema::Status; 1]>, Problem> {
     let host = view::Host {
         id: state.0.id,
         domain: state.0.domain,
@@ -53,17 +52,17 @@ pub(crate) async fn status(Extract(state): Extract<State>) -> Result<Page<[schem
     Ok(super::federations::added_to_status(&state, page).await)
 }
 
-pub(crate) async fn peers(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Peer>>, Problem> {
+pub(crate) async fn peers(state: State) -> Result<Page<Vec<schema::Peer>>, Problem> {
     let connections = state.0.surroundings.as_ref().map(|it| it.net.connections()).unwrap_or_default();
     Ok(state.0.reader.table("peers", move |managers, now| view::peers(managers, now, &connections)).await?)
 }
 
-pub(crate) async fn members(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Member>>, Problem> {
+pub(crate) async fn members(state: State) -> Result<Page<Vec<schema::Member>>, Problem> {
     Ok(state.0.reader.table("members", view::members).await?)
 }
 
 /// Returns the metrics for Prometheus.
-pub(crate) async fn metrics(Extract(state): Extract<State>) -> Result<MetricsText, Problem> {
+pub(crate) async fn metrics(state: State) -> Result<MetricsText, Problem> {
     let surroundings = state.0.surroundings.as_ref().ok_or_else(|| Problem::not_found("this node has no metrics"))?;
     let repaired = state.repaired().await.map(|warning| warning.kind);
     Ok(MetricsText(surroundings.metrics.text(&state.0.agent, repaired).await?))
@@ -90,35 +89,35 @@ pub(crate) async fn log() -> String {
     daemon_host::recent_log::lines()
 }
 
-pub(crate) async fn names(Extract(state): Extract<State>) -> Result<Page<BTreeMap<NodeId, String>>, Problem> {
+pub(crate) async fn names(state: State) -> Result<Page<BTreeMap<NodeId, String>>, Problem> {
     Ok(state.0.reader.table("names", view::names).await?)
 }
 
-pub(crate) async fn flavours(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Flavour>>, Problem> {
+pub(crate) async fn flavours(state: State) -> Result<Page<Vec<schema::Flavour>>, Problem> {
     Ok(state.0.reader.table("flavours", view::flavours).await?)
 }
 
-pub(crate) async fn candidates(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Candidate>>, Problem> {
+pub(crate) async fn candidates(state: State) -> Result<Page<Vec<schema::Candidate>>, Problem> {
     Ok(state.0.reader.table("candidates", view::candidates).await?)
 }
 
-pub(crate) async fn reservations(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Reservation>>, Problem> {
+pub(crate) async fn reservations(state: State) -> Result<Page<Vec<schema::Reservation>>, Problem> {
     Ok(state.0.reader.table("reservations", view::reservations).await?)
 }
 
-pub(crate) async fn contracts(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Contract>>, Problem> {
+pub(crate) async fn contracts(state: State) -> Result<Page<Vec<schema::Contract>>, Problem> {
     Ok(state.0.reader.table("contracts", view::contracts).await?)
 }
 
-pub(crate) async fn allocations(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Allocation>>, Problem> {
+pub(crate) async fn allocations(state: State) -> Result<Page<Vec<schema::Allocation>>, Problem> {
     Ok(state.0.reader.table("allocations", view::allocations).await?)
 }
 
-pub(crate) async fn routers(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Router>>, Problem> {
+pub(crate) async fn routers(state: State) -> Result<Page<Vec<schema::Router>>, Problem> {
     Ok(state.0.reader.table("routers", view::routers).await?)
 }
 
-pub(crate) async fn ratings(Extract(state): Extract<State>) -> Result<Page<Vec<schema::Rating>>, Problem> {
+pub(crate) async fn ratings(state: State) -> Result<Page<Vec<schema::Rating>>, Problem> {
     Ok(state.0.reader.table("ratings", view::ratings).await?)
 }
 
@@ -129,7 +128,7 @@ pub(crate) struct IntentsQuery {
 }
 
 pub(crate) async fn intents(
-    Extract(state): Extract<State>,
+    state: State,
     UrlQuery(query): UrlQuery<IntentsQuery>,
 ) -> Result<Page<Vec<schema::Intent>>, Problem> {
     let intents = state.0.reader.intents().await?;
@@ -139,7 +138,7 @@ pub(crate) async fn intents(
 // -- intents --------------------------------------------------------------------------------------------------
 
 /// Stores an uploaded component.
-pub(crate) async fn upload(Extract(state): Extract<State>, Raw(bytes): Raw) -> Answer<Uploaded> {
+pub(crate) async fn upload(state: State, Raw(bytes): Raw) -> Answer<Uploaded> {
     let size = bytes.len();
     let cache = Arc::clone(&state.0.cache);
     // Hashing and writing megabytes would block the serving tasks.
@@ -152,14 +151,14 @@ pub(crate) async fn upload(Extract(state): Extract<State>, Raw(bytes): Raw) -> A
 }
 
 /// Stores the contents of ConfigMaps and Secrets for an intent that follows.
-pub(crate) async fn upload_bundle(Extract(state): Extract<State>, Raw(bytes): Raw) -> Answer<Uploaded> {
+pub(crate) async fn upload_bundle(state: State, Raw(bytes): Raw) -> Answer<Uploaded> {
     let (size, bundles) = (bytes.len(), Arc::clone(&state.0.bundles));
     let digest = tokio::task::spawn_blocking(move || bundles.put(&bytes)).await??;
     Ok(axum::Json(Uploaded { digest, size }))
 }
 
 pub(crate) async fn submit(
-    Extract(state): Extract<State>,
+    state: State,
     UrlQuery(query): UrlQuery<schema::CreateQuery>,
     Json(body): Json<SubmitBody>,
 ) -> Answer<schema::Created> {
@@ -173,7 +172,7 @@ pub(crate) async fn submit(
 
 /// Changes a live intent.
 pub(crate) async fn update(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(query): UrlQuery<schema::SubmitQuery>,
     Json(body): Json<SubmitBody>,
@@ -200,7 +199,7 @@ pub(crate) struct Wait {
 }
 
 pub(crate) async fn intent(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(wait): UrlQuery<Wait>,
 ) -> Answer<schema::Intent> {
@@ -215,16 +214,13 @@ pub(crate) async fn intent(
     intents.shown(&id, version).map(axum::Json).ok_or_else(|| Problem::not_found(format!("there is no intent {id}")))
 }
 
-pub(crate) async fn intent_events(
-    Extract(state): Extract<State>,
-    Path(id): Path<String>,
-) -> Answer<Vec<schema::IntentEvent>> {
+pub(crate) async fn intent_events(state: State, Path(id): Path<String>) -> Answer<Vec<schema::IntentEvent>> {
     let id = resolve::intent(&state, &id).await?;
     Ok(axum::Json(state.0.agent.read(move |managers, now| daemon_views::events::of_intent(managers, now, &id)).await?))
 }
 
 pub(crate) async fn delete_intent(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     UrlQuery(query): UrlQuery<DeleteQuery>,
 ) -> Answer<Submitted> {
@@ -234,13 +230,13 @@ pub(crate) async fn delete_intent(
     Ok(axum::Json(Submitted { id }))
 }
 
-pub(crate) async fn delete_data(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Submitted> {
+pub(crate) async fn delete_data(state: State, Path(id): Path<String>) -> Answer<Submitted> {
     let id = resolve::intent(&state, &id).await?;
     state.0.agent.command(Command::DeleteData(id)).await?;
     Ok(axum::Json(Submitted { id }))
 }
 
-pub(crate) async fn restore(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Submitted> {
+pub(crate) async fn restore(state: State, Path(id): Path<String>) -> Answer<Submitted> {
     let id = resolve::restored(&state, &id).await?;
     state.0.agent.command(Command::Restore(id)).await?;
     Ok(axum::Json(Submitted { id }))
@@ -259,11 +255,7 @@ pub(crate) struct LogsQuery {
     wait_ms: u64,
 }
 
-pub(crate) async fn logs(
-    Extract(state): Extract<State>,
-    Path(id): Path<String>,
-    UrlQuery(query): UrlQuery<LogsQuery>,
-) -> Answer<Logs> {
+pub(crate) async fn logs(state: State, Path(id): Path<String>, UrlQuery(query): UrlQuery<LogsQuery>) -> Answer<Logs> {
     let intent = resolve::intent(&state, &id).await?;
     if let Some(workload) = &query.workload {
         resolve::not_empty("workload", workload)?;
@@ -279,7 +271,7 @@ pub(crate) async fn logs(
 const DISCOVER_LIMIT: usize = 256;
 
 pub(crate) async fn discover(
-    Extract(state): Extract<State>,
+    state: State,
     Json(body): Json<DiscoverBody>,
 ) -> Result<Page<schema::Discovered>, Problem> {
     let selector = Selector::from_str(&body.selector).map_err(|error| Problem::malformed(error.to_string()))?;
@@ -295,7 +287,7 @@ pub(crate) async fn discover(
 }
 
 pub(crate) async fn offer(
-    Extract(state): Extract<State>,
+    state: State,
     Extension(caller): Extension<Caller>,
     Json(body): Json<OfferBody>,
 ) -> Answer<Deal> {
@@ -344,12 +336,12 @@ fn directs_the_daemon(OfferBody(offer): &OfferBody) -> bool {
     access.is_some()
 }
 
-pub(crate) async fn withdraw(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Deal> {
+pub(crate) async fn withdraw(state: State, Path(id): Path<String>) -> Answer<Deal> {
     let flavour = resolve::flavour(&state, &id).await?;
     deal(state.0.agent.command(Command::Withdraw(flavour)).await?)
 }
 
-pub(crate) async fn reserve(Extract(state): Extract<State>, Json(body): Json<ReserveBody>) -> Answer<Deal> {
+pub(crate) async fn reserve(state: State, Json(body): Json<ReserveBody>) -> Answer<Deal> {
     let AmountsBody { cpu, memory, pods, storage, gpu } = body.resources;
     // Explicit amounts are requested exactly, and refused if they are not a valid partition.
     let exactly = [cpu, memory, storage, gpu].iter().any(Option::is_some);
@@ -377,19 +369,19 @@ pub(crate) async fn reserve(Extract(state): Extract<State>, Json(body): Json<Res
     deal(state.0.agent.command(command).await?)
 }
 
-pub(crate) async fn purchase(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Deal> {
+pub(crate) async fn purchase(state: State, Path(id): Path<String>) -> Answer<Deal> {
     let reservation = resolve::reservation(&state, &id).await?;
     deal(state.0.agent.command(Command::Purchase(reservation)).await?)
 }
 
-pub(crate) async fn renew(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Renewed> {
+pub(crate) async fn renew(state: State, Path(id): Path<String>) -> Answer<Renewed> {
     let contract = resolve::contract(&state, &id).await?;
     state.0.agent.command(Command::Renew(contract)).await?;
     Ok(axum::Json(Renewed { contract, renewed: true }))
 }
 
 pub(crate) async fn release(
-    Extract(state): Extract<State>,
+    state: State,
     Extension(caller): Extension<Caller>,
     Json(body): Json<ReleaseBody>,
 ) -> Answer<Deal> {
@@ -400,7 +392,7 @@ pub(crate) async fn release(
 }
 
 pub(crate) async fn drain(
-    Extract(state): Extract<State>,
+    state: State,
     Extension(caller): Extension<Caller>,
     Json(body): Json<DrainBody>,
 ) -> Answer<Deal> {
@@ -455,7 +447,7 @@ fn deal(response: CommandResponse) -> Answer<Deal> {
 
 // -- the domain -----------------------------------------------------------------------------------------------
 
-pub(crate) async fn invite(Extract(state): Extract<State>, Json(body): Json<InviteBody>) -> Answer<Invited> {
+pub(crate) async fn invite(state: State, Json(body): Json<InviteBody>) -> Answer<Invited> {
     let command = Command::Invite { role: body.role.unwrap_or(Role::Node), ttl: body.ttl() };
     match state.0.agent.command(command).await? {
         CommandResponse::Invited(token) => Ok(axum::Json(Invited {
@@ -470,7 +462,7 @@ pub(crate) async fn invite(Extract(state): Extract<State>, Json(body): Json<Invi
     }
 }
 
-pub(crate) async fn remove(Extract(state): Extract<State>, Path(node): Path<String>) -> Answer<Removed> {
+pub(crate) async fn remove(state: State, Path(node): Path<String>) -> Answer<Removed> {
     let node = resolve::node(&state, &node).await?;
     state.0.agent.command(Command::Remove(node)).await?;
     Ok(axum::Json(Removed { node, removed: true }))
@@ -483,7 +475,7 @@ pub(crate) async fn healthy() -> &'static str {
 }
 
 /// Returns 200 when the agent responds.
-pub(crate) async fn ready(Extract(state): Extract<State>) -> Result<&'static str, StatusCode> {
+pub(crate) async fn ready(state: State) -> Result<&'static str, StatusCode> {
     state.0.agent.read(|_, _| ()).await.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
     Ok("ready\n")
 }
@@ -517,7 +509,7 @@ mod tests {
         for (body, status) in
             [(&component[..], StatusCode::INSUFFICIENT_STORAGE), (b"text", StatusCode::UNPROCESSABLE_ENTITY)]
         {
-            let problem = upload(Extract(state.clone()), Raw(Bytes::from_static(body))).await.unwrap_err();
+            let problem = upload(state.clone(), Raw(Bytes::from_static(body))).await.unwrap_err();
             assert_eq!(problem.into_response().status(), status);
         }
     }

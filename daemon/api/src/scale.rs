@@ -1,6 +1,5 @@
 //! `/v1/intents/{id}/scale`: the numbers of replicas of an intent's workloads.
 
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, Path},
     problem::Problem,
@@ -10,12 +9,12 @@ use orchestrator::messages::Control;
 
 use super::{State, answer::Answer, jobs, resolve, schema::ScaleBody};
 
-pub(crate) async fn read(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<ScaleBody> {
+pub(crate) async fn read(state: State, Path(id): Path<String>) -> Answer<ScaleBody> {
     counts(&state, resolve::intent(&state, &id).await?).await
 }
 
 pub(crate) async fn change(
-    Extract(state): Extract<State>,
+    state: State,
     Path(id): Path<String>,
     Json(ScaleBody { replicas }): Json<ScaleBody>,
 ) -> Answer<ScaleBody> {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use agent::{Command, CommandResponse, Managers};
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, Path, parsed},
     problem::Problem,
@@ -23,14 +22,11 @@ use super::{
     schema::{self, SubscribeBody, Subscription},
 };
 
-pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Subscription>>, Problem> {
+pub(crate) async fn list(state: State) -> Result<Page<Vec<Subscription>>, Problem> {
     Ok(state.0.reader.table("subscriptions", |managers, now| small(table(managers, now))).await?)
 }
 
-pub(crate) async fn create(
-    Extract(state): Extract<State>,
-    Json(body): Json<SubscribeBody>,
-) -> Answer<schema::SubscriptionChanged> {
+pub(crate) async fn create(state: State, Json(body): Json<SubscribeBody>) -> Answer<schema::SubscriptionChanged> {
     let partner = resolve::partner_with_nodes(&state, &body.partner).await?.key;
     let interval = match body.interval.as_deref() {
         None | Some("manual") => Interval::Manual,
@@ -55,12 +51,12 @@ pub(crate) async fn create(
     follow(&state, PullCommand::Put(pull)).await
 }
 
-pub(crate) async fn remove(Extract(state): Extract<State>, Path(id): Path<u64>) -> Answer<schema::SubscriptionChanged> {
+pub(crate) async fn remove(state: State, Path(id): Path<u64>) -> Answer<schema::SubscriptionChanged> {
     follow(&state, PullCommand::Remove(PullId(id))).await
 }
 
 /// Runs a subscription now, and returns the result.
-pub(crate) async fn run(Extract(state): Extract<State>, Path(id): Path<u64>) -> Answer<Subscription> {
+pub(crate) async fn run(state: State, Path(id): Path<u64>) -> Answer<Subscription> {
     drop(follow(&state, PullCommand::Run(PullId(id))).await?);
     let query = move |managers: &Managers, now: Time| {
         managers.discovery.pulls().get(PullId(id)).map(|it| subscription(managers, now, PullId(id), it))

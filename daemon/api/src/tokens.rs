@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use axum::{Extension, extract::State as Extract};
+use axum::Extension;
 use daemon_files::data_dir::write_private_file;
 use daemon_http::{
     body::{Json, Path},
@@ -205,7 +205,7 @@ fn write(file: &FilePath, tokens: &[StoredToken]) -> anyhow::Result<()> {
     Ok(write_private_file(file, &serde_json::to_vec_pretty(tokens)?)?)
 }
 
-pub(super) async fn list(Extract(state): Extract<State>) -> Answer<Vec<Token>> {
+pub(super) async fn list(state: State) -> Answer<Vec<Token>> {
     let stored = state.0.tokens.stored.read().clone();
     let now = (state.0.tokens.clock)();
     let shown = stored.into_iter().map(|StoredToken { name, scope, created, expires, .. }| Token {
@@ -219,14 +219,14 @@ pub(super) async fn list(Extract(state): Extract<State>) -> Answer<Vec<Token>> {
 }
 
 pub(super) async fn create(
-    Extract(state): Extract<State>,
+    state: State,
     Extension(caller): Extension<Caller>,
     Json(body): Json<TokenBody>,
 ) -> Answer<NewToken> {
     state.0.tokens.create(body, caller.name).map(axum::Json)
 }
 
-pub(super) async fn revoke(Extract(state): Extract<State>, Path(name): Path<String>) -> Answer<Revoked> {
+pub(super) async fn revoke(state: State, Path(name): Path<String>) -> Answer<Revoked> {
     state.0.tokens.revoke(&name)?;
     Ok(axum::Json(Revoked { name, revoked: true }))
 }

@@ -3,20 +3,18 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use agent::Managers;
-use axum::extract::State as Extract;
-use daemon_channels::tunnel::PodPlace;
 use daemon_host::{clock::Stopwatch, host::NodeStopping};
 use daemon_http::body::Path;
 use daemon_views::capacity;
 use futures::{StreamExt as _, stream};
 use kernel::{IntentId, Span, Time};
 use orchestrator::view::Running;
-use rear_proto::local::Placement;
 
 use super::{
     State,
     answer::Answer,
-    history::{History, POINT_INTERVAL},
+    history::POINT_INTERVAL,
+    inside::pod_place,
     resolve,
     schema::{NodePoint, ReplicaUsage, Usage},
 };
@@ -70,11 +68,7 @@ async fn measure(state: &State, id: IntentId, now: Time, replicas: &[Running]) {
     let is_fresh = state.0.history.lock().read_at(&id).is_some_and(|at| at <= now + FRESH && now.since(at) < FRESH);
     let Some(here) = state.0.surroundings.as_ref().filter(|_| !is_fresh && !replicas.is_empty()) else { return };
     let ask = |Running { replica, on, .. }: Running| async move {
-        let place = match on {
-            Placement::Local(allocation) => PodPlace::Here(allocation),
-            Placement::Remote(contract) => PodPlace::There(contract),
-        };
-        let usage = here.tunnels.pod_usage(place, &replica).await?;
+        let usage = here.tunnels.pod_usage(pod_place(on), &replica).await?;
         Some((replica, usage))
     };
     let answers = stream::iter(replicas.to_vec()).map(ask).buffer_unordered(AT_ONCE);
@@ -82,7 +76,7 @@ async fn measure(state: &State, id: IntentId, now: Time, replicas: &[Running]) {
     state.0.history.lock().add(id, now, answers.into_iter().flatten().collect());
 }
 
-pub(super) async fn of_intent(Extract(state): Extract<State>, Path(id): Path<String>) -> Answer<Usage> {
+pub(super) async fn of_intent(state: State, Path(id): Path<String>) -> Answer<Usage> {
     let id = resolve::intent(&state, &id).await?;
     let (now, running) = state.0.agent.read(move |managers, now| (now, managers.orchestrator.running(&id))).await?;
     measure(&state, id, now, &running).await;
@@ -100,7 +94,7 @@ pub(super) async fn of_intent(Extract(state): Extract<State>, Path(id): Path<Str
     Ok(axum::Json(Usage { replicas: replicas.collect(), history: history.points(&id) }))
 }
 
-pub(super) async fn of_node(Extract(state): Extract<State>) -> Answer<Vec<NodePoint>> {
+pub(super) async fn of_node(state: State) -> Answer<Vec<NodePoint>> {
     let present = state.0.agent.read(capacity::node).await?;
     Ok(axum::Json(state.0.history.lock().node().filter(|point| point.at < present.at).chain([present]).collect()))
 }

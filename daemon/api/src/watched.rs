@@ -9,7 +9,7 @@ use std::{
 
 use axum::{
     body::{Bytes, to_bytes},
-    extract::{Request, State as Extract},
+    extract::Request,
     http::Method,
     middleware::Next,
     response::Response,
@@ -80,7 +80,7 @@ impl Versions {
 }
 
 /// Records the watched tables that clients read whole.
-pub(super) async fn record_reads(Extract(state): Extract<State>, request: Request, next: Next) -> Response {
+pub(super) async fn record_reads(state: State, request: Request, next: Next) -> Response {
     let is_whole = request.method() == Method::GET && request.uri().query().is_none();
     let path = is_whole.then(|| request.uri().path().to_owned());
     let response = next.run(request).await;
@@ -148,7 +148,7 @@ macro_rules! tables {
         const TABLES: &[(&str, &str)] = &[$(($name, $path)),*];
 
         async fn read(state: &State, name: &str) -> Result<Bytes, Problem> {
-            let $state = Extract(state.clone());
+            let $state = state.clone();
             match name {
                 $($name => Ok($page.into_bytes()),)*
                 _ => Err(Problem::not_found(format!("there is no table '{name}'"))),
@@ -166,7 +166,7 @@ macro_rules! tables {
 }
 
 /// Returns the volatile fields of the type that a reader returns, without calling it.
-fn volatile_fields_of<T: JsonSchema>(_: impl AsyncFn(Extract<State>) -> Result<Page<T>, Problem>) -> BTreeSet<String> {
+fn volatile_fields_of<T: JsonSchema>(_: impl AsyncFn(State) -> Result<Page<T>, Problem>) -> BTreeSet<String> {
     volatile::fields::<T>()
 }
 
@@ -177,7 +177,7 @@ tables! { |state|
     "federations" at "/v1/federations" => federations::list(state).await?,
     "flavours" at "/v1/flavours" => routes::flavours(state).await?,
     "hosted" at "/v1/hosted" => overview::hosted(state).await?,
-    "intents" at "/v1/intents" => state.0.0.reader.intents().await?.page(),
+    "intents" at "/v1/intents" => state.0.reader.intents().await?.page(),
     "library" at "/v1/library" => library::list(state).await?,
     "map" at "/v1/map" => overview::map(state).await?,
     "members" at "/v1/domain/members" => routes::members(state).await?,

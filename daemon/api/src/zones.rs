@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::{
     body::{Json, Path, parsed},
     problem::Problem,
@@ -35,7 +34,7 @@ use super::{
 // -- the domain itself ------------------------------------------------------------------------------------
 
 /// Returns this domain's description as an operator.
-pub(crate) async fn federator(Extract(state): Extract<State>) -> Answer<OwnFederator> {
+pub(crate) async fn federator(state: State) -> Answer<OwnFederator> {
     let query = |managers: &Managers, now: Time| {
         let role = managers.federation.status(now).map(|status| status.role);
         (managers.federation.interconnect().federator().cloned(), role == Some(membership::Role::Supernode))
@@ -55,7 +54,7 @@ fn with_gateway(state: &State, federator: &operator::Federator) -> OwnFederator 
 }
 
 /// Creates or changes this domain's description; missing fields keep their value.
-pub(crate) async fn describe(Extract(state): Extract<State>, Json(body): Json<FederatorBody>) -> Answer<OwnFederator> {
+pub(crate) async fn describe(state: State, Json(body): Json<FederatorBody>) -> Answer<OwnFederator> {
     let known = state.0.agent.read(|managers, _| managers.federation.interconnect().federator().cloned()).await?;
     let FederatorBody { operator, country, mcc, mnc, locator } = body;
     let country = self::country(country)?.or(known.as_ref().map(|known| known.country));
@@ -74,23 +73,23 @@ pub(crate) async fn describe(Extract(state): Extract<State>, Json(body): Json<Fe
     Ok(axum::Json(shown))
 }
 
-pub(crate) async fn undescribe(Extract(state): Extract<State>) -> Answer<Done> {
+pub(crate) async fn undescribe(state: State) -> Answer<Done> {
     done(&state, OperatorCommand::DeleteDescription).await
 }
 
 /// Generates the secret with which planned partners may connect to this domain.
-pub(crate) async fn secret(Extract(state): Extract<State>) -> Answer<Secret> {
+pub(crate) async fn secret(state: State) -> Answer<Secret> {
     Ok(axum::Json(Secret { secret: make_secret(&state).await? }))
 }
 
 // -- zones ------------------------------------------------------------------------------------------------
 
 /// Lists the domain's zones and those that partners share with it.
-pub(crate) async fn list(Extract(state): Extract<State>) -> Result<Page<Vec<Zone>>, Problem> {
+pub(crate) async fn list(state: State) -> Result<Page<Vec<Zone>>, Problem> {
     Ok(state.0.reader.table("zones", |managers, _| small(table(managers))).await?)
 }
 
-pub(crate) async fn create(Extract(state): Extract<State>, Json(body): Json<ZoneBody>) -> Answer<Done> {
+pub(crate) async fn create(state: State, Json(body): Json<ZoneBody>) -> Answer<Done> {
     let nodes = match (&body.label, body.nodes.as_slice()) {
         (Some(label), []) => {
             let (name, value) = label.split_once('=').ok_or_else(|| {
@@ -100,13 +99,7 @@ pub(crate) async fn create(Extract(state): Extract<State>, Json(body): Json<Zone
         }
         (Some(_), _) => return Err(Problem::malformed("specify either nodes or a label for the zone, not both")),
         (None, []) => return Err(Problem::malformed("specify the nodes of the zone, by their ids or by a label")),
-        (None, names) => {
-            let mut nodes = BTreeSet::new();
-            for name in names {
-                nodes.insert(resolve::node(&state, name).await?);
-            }
-            Nodes::Listed(nodes)
-        }
+        (None, names) => listed(&state, names).await?,
     };
     let info = ZoneInfo {
         id: parsed(&body.id)?,
@@ -119,6 +112,15 @@ pub(crate) async fn create(Extract(state): Extract<State>, Json(body): Json<Zone
         extensions: Extensions::new(),
     };
     done(&state, make(&state, info, nodes).await?).await
+}
+
+/// Resolves the ids or names of a zone's nodes.
+pub(super) async fn listed(state: &State, names: &[String]) -> Result<Nodes, Problem> {
+    let mut nodes = BTreeSet::new();
+    for name in names {
+        nodes.insert(resolve::node(state, name).await?);
+    }
+    Ok(Nodes::Listed(nodes))
 }
 
 /// Parses a country's code, in either case.
@@ -154,12 +156,12 @@ pub(crate) async fn check_members(state: &State, nodes: BTreeSet<NodeId>) -> Res
 }
 
 /// Takes over the zones and partners of a supernode that was removed from the domain.
-pub(crate) async fn take_over(Extract(state): Extract<State>, Path(supernode): Path<String>) -> Answer<Done> {
+pub(crate) async fn take_over(state: State, Path(supernode): Path<String>) -> Answer<Done> {
     let supernode = resolve::node(&state, &supernode).await?;
     done(&state, OperatorCommand::TakeOver(supernode)).await
 }
 
-pub(crate) async fn delete(Extract(state): Extract<State>, Path(zone): Path<String>) -> Answer<Done> {
+pub(crate) async fn delete(state: State, Path(zone): Path<String>) -> Answer<Done> {
     done(&state, OperatorCommand::DeleteZone(parsed(&zone)?)).await
 }
 
@@ -171,24 +173,16 @@ fn quota(body: &ShareBody, known: Quota) -> Option<Quota> {
     })
 }
 
-pub(crate) async fn share(
-    Extract(state): Extract<State>,
-    Path(zone): Path<String>,
-    Json(body): Json<ShareBody>,
-) -> Answer<Done> {
+pub(crate) async fn share(state: State, Path(zone): Path<String>, Json(body): Json<ShareBody>) -> Answer<Done> {
     let zone: ZoneId = parsed(&zone)?;
-    let (at, partner) = (zone.clone(), body.partner.clone());
-    let query = move |managers: &Managers, _: Time| {
-        let interconnect = managers.federation.interconnect();
-        Some(interconnect.link(&interconnect.named(&partner)?)?.quota(&at))
-    };
-    let known = state.0.agent.read(query).await?.unwrap_or_else(Quota::whole);
-    let quota = quota(&body, known);
+    let at = zone.clone();
+    let known = resolve::link(&state, &body.partner, move |link| Some(link.quota(&at))).await?;
+    let quota = quota(&body, known.unwrap_or_else(Quota::whole));
     done(&state, OperatorCommand::Share { zone, partner: body.partner, quota }).await
 }
 
 /// Shares all zones with a partner, also later ones.
-pub(crate) async fn share_all(Extract(state): Extract<State>, Json(body): Json<ShareBody>) -> Answer<Done> {
+pub(crate) async fn share_all(state: State, Json(body): Json<ShareBody>) -> Answer<Done> {
     if body.guaranteed.is_some() {
         return Err(Problem::malformed(
             "capacity can only be guaranteed in a single zone: share that zone separately with the guarantee",
@@ -204,7 +198,7 @@ pub(crate) async fn share_all(Extract(state): Extract<State>, Json(body): Json<S
 
 /// Shares a zone with the present and later members of a federation.
 pub(crate) async fn share_with_federation(
-    Extract(state): Extract<State>,
+    state: State,
     Path((zone, which)): Path<(String, String)>,
     Json(body): Json<FederationShareBody>,
 ) -> Answer<Done> {
@@ -213,10 +207,7 @@ pub(crate) async fn share_with_federation(
     done(&state, OperatorCommand::ShareWithFederation { zone, federation, limit }).await
 }
 
-pub(crate) async fn unshare_from_federation(
-    Extract(state): Extract<State>,
-    Path((zone, which)): Path<(String, String)>,
-) -> Answer<Done> {
+pub(crate) async fn unshare_from_federation(state: State, Path((zone, which)): Path<(String, String)>) -> Answer<Done> {
     let federation = federation_of_supernode(&state, &which).await?;
     done(&state, OperatorCommand::UnshareFromFederation { zone: parsed(&zone)?, federation }).await
 }
@@ -228,23 +219,15 @@ async fn federation_of_supernode(state: &State, which: &str) -> Result<Federatio
     federations::find(state, which).await
 }
 
-pub(crate) async fn unshare_all(Extract(state): Extract<State>, Json(body): Json<PartnerBody>) -> Answer<Done> {
+pub(crate) async fn unshare_all(state: State, Json(body): Json<PartnerBody>) -> Answer<Done> {
     done(&state, OperatorCommand::UnshareAll(body.partner)).await
 }
 
-pub(crate) async fn unshare(
-    Extract(state): Extract<State>,
-    Path(zone): Path<String>,
-    Json(body): Json<PartnerBody>,
-) -> Answer<Done> {
+pub(crate) async fn unshare(state: State, Path(zone): Path<String>, Json(body): Json<PartnerBody>) -> Answer<Done> {
     done(&state, OperatorCommand::Unshare { zone: parsed(&zone)?, partner: body.partner }).await
 }
 
-pub(crate) async fn register(
-    Extract(state): Extract<State>,
-    Path(zone): Path<String>,
-    Json(body): Json<PartnerBody>,
-) -> Answer<Done> {
+pub(crate) async fn register(state: State, Path(zone): Path<String>, Json(body): Json<PartnerBody>) -> Answer<Done> {
     let note = unusable_capacity(&state, &body.partner).await?;
     let command = OperatorCommand::RegisterZone { zone: parsed(&zone)?, partner: body.partner };
     let done = done(&state, command).await?;
@@ -253,25 +236,16 @@ pub(crate) async fn register(
 
 /// Returns a note if the capacity of a partner's zones can't be used, since that partner speaks HTTP.
 pub(crate) async fn unusable_capacity(state: &State, partner: &str) -> Result<Option<String>, Problem> {
-    let name = partner.to_owned();
-    let query = move |managers: &Managers, _: Time| {
-        let interconnect = managers.federation.interconnect();
-        interconnect.named(&name).is_some_and(|partner| interconnect.uses_http(&partner))
-    };
     let note = || {
         format!(
             "no workload can run there: {partner} speaks HTTP, over which operators exchange only zones and quotas. To use \
              its capacity, connect the supernodes of both domains: tombolo partner invite"
         )
     };
-    Ok(state.0.agent.read(query).await?.then(note))
+    Ok(resolve::uses_http(state, partner).await?.then(note))
 }
 
-pub(crate) async fn deregister(
-    Extract(state): Extract<State>,
-    Path(zone): Path<String>,
-    Json(body): Json<PartnerBody>,
-) -> Answer<Done> {
+pub(crate) async fn deregister(state: State, Path(zone): Path<String>, Json(body): Json<PartnerBody>) -> Answer<Done> {
     done(&state, OperatorCommand::DeregisterZone { zone: parsed(&zone)?, partner: body.partner }).await
 }
 

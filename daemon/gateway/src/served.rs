@@ -13,7 +13,7 @@ use axum::{
 };
 use daemon_host::host::AgentHandle;
 use daemon_http::{
-    body::AnyCase,
+    body::{AnyCase, parsed},
     partners::{
         address::Gateway,
         calls::{Amounts, Call, GrantedZone, RegistrationResponse, ZoneDescription, ZoneRegistrationResponse, number},
@@ -163,7 +163,7 @@ async fn describe(Authorised { agent, partner, call }: Authorised) -> Answer {
     Ok(axum::Json(json!("Updated partner federation attributes")))
 }
 
-async fn deregister_partner(Authorised { agent, partner, call }: Authorised) -> Answer {
+async fn deregister_partner(Authorised { agent, partner, .. }: Authorised) -> Answer {
     let check = read_link(&agent, partner, |_, link| {
         let Some(theirs) = link.theirs().filter(|theirs| theirs.registers.is_some()) else {
             return Err(Refusal::new(Code::NotFound, "no federation exists with this partner"));
@@ -185,7 +185,7 @@ fn zones(call: &Call) -> Result<Vec<ZoneId>, Problem> {
     if call.zones.is_empty() {
         return Err(Problem::malformed("no zones are named"));
     }
-    call.zones.iter().map(|zone| zone.parse().map_err(|error| Problem::malformed(format!("{error}")))).collect()
+    call.zones.iter().map(|zone| parsed(zone)).collect()
 }
 
 async fn register_zones(Authorised { agent, partner, call }: Authorised) -> Answer {
@@ -244,8 +244,7 @@ async fn zone_shared(Authorised { agent, partner, call }: Authorised) -> Answer 
 }
 
 async fn zone_unshared(Authorised { agent, partner, call }: Authorised) -> Answer {
-    let zone: ZoneId =
-        call.zone.as_deref().unwrap_or_default().parse().map_err(|error| Problem::malformed(format!("{error}")))?;
+    let zone: ZoneId = parsed(call.zone.as_deref().unwrap_or_default())?;
     let wanted = zone.clone();
     let check = read_link(&agent, partner, move |_, link| {
         if link.statement().wants.contains_key(&wanted) {

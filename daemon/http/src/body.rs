@@ -18,14 +18,13 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Json<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        let bytes = Bytes::from_request(request, state).await.map_err(|error| too_large(&error))?;
-        let text =
-            daemon_files::text::decode(&bytes).map_err(|error| Problem::malformed(format!("invalid body: {error}")))?;
+        let Raw(bytes) = Raw::from_request(request, state).await?;
+        let text = daemon_files::text::decode(&bytes).map_err(invalid)?;
         // A list without names would otherwise count as an object.
         if text.trim_start().starts_with('[') {
             return Err(Problem::malformed("invalid body: expected an object, not a list"));
         }
-        read(&text).map(Self).map_err(|error| Problem::malformed(format!("invalid body: {error}")))
+        read(&text).map(Self).map_err(invalid)
     }
 }
 
@@ -51,7 +50,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for AnyCase<T> {
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
         let Json(body): Json<Value> = Json::from_request(request, state).await?;
         let body = serde_json::from_value(lower_names(body));
-        body.map(Self).map_err(|error| Problem::malformed(format!("invalid body: {error}")))
+        body.map(Self).map_err(invalid)
     }
 }
 
@@ -73,9 +72,8 @@ impl<S: Send + Sync> FromRequest<S> for Text {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        let bytes = Bytes::from_request(request, state).await.map_err(|error| too_large(&error))?;
-        let text =
-            daemon_files::text::decode(&bytes).map_err(|error| Problem::malformed(format!("invalid body: {error}")))?;
+        let Raw(bytes) = Raw::from_request(request, state).await?;
+        let text = daemon_files::text::decode(&bytes).map_err(invalid)?;
         Ok(Self(daemon_files::text::normalised(text.into_owned())))
     }
 }
@@ -127,6 +125,10 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for UrlQuery<T> {
 /// Parses one value of a request.
 pub fn parsed<T: std::str::FromStr<Err: std::fmt::Display>>(text: &str) -> Result<T, Problem> {
     text.parse().map_err(|error: T::Err| Problem::malformed(error.to_string()))
+}
+
+fn invalid(error: impl std::fmt::Display) -> Problem {
+    Problem::malformed(format!("invalid body: {error}"))
 }
 
 fn too_large(error: &BytesRejection) -> Problem {

@@ -1,7 +1,5 @@
 //! Errors as problem documents (RFC 9457).
 
-use std::fmt;
-
 use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
@@ -16,7 +14,8 @@ use tokio::task::JoinError;
 const MAX_PLAIN: usize = 4 << 10;
 
 /// An error, to be sent as a problem document.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{detail}")]
 pub struct Problem {
     status: StatusCode,
     title: &'static str,
@@ -55,13 +54,9 @@ impl Problem {
             title: "insufficient permissions",
             detail,
             reason: "Forbidden",
+            challenge: None,
             ..Self::unauthorised(false)
         }
-        .without_challenge()
-    }
-
-    fn without_challenge(self) -> Self {
-        Self { challenge: None, ..self }
     }
 
     /// The request is not valid HTTP for this path.
@@ -76,7 +71,7 @@ impl Problem {
 
     /// The caller's certificate belongs to no partner. Unlike 403, the status tells a partner to try again.
     pub fn unknown_certificate(detail: String) -> Self {
-        Self { title: "unknown certificate", detail, ..Self::unauthorised(false) }.without_challenge()
+        Self { title: "unknown certificate", detail, challenge: None, ..Self::unauthorised(false) }
     }
 
     /// The daemon itself has failed; the request may be valid.
@@ -90,14 +85,6 @@ impl Problem {
         Refusal::new(Code::NotFound, detail).into()
     }
 }
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.detail)
-    }
-}
-
-impl std::error::Error for Problem {}
 
 impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {

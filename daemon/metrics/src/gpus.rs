@@ -1,19 +1,14 @@
 //! Metrics of this machine's GPUs. None names a customer.
 
 use daemon_schema::Gpu;
-use prometheus_client::{metrics::family::Family, registry::Registry};
+use prometheus_client::registry::Registry;
 
-use super::{Float, Labels, add};
+use super::family;
 
 pub(super) fn add_to(to: &mut Registry, gpus: &[Gpu]) {
     let mut gauge = |name: &str, help: &str, value: fn(&Gpu) -> Option<f64>| {
-        let family = Family::<Labels, Float>::default();
-        for (gpu, value) in gpus.iter().filter_map(|gpu| Some((gpu, value(gpu)?))) {
-            family
-                .get_or_create(&vec![("device", label(&gpu.device)), ("model", label(&gpu.readings.model))])
-                .set(value);
-        }
-        add(to, name, help, family);
+        let labels = |gpu: &Gpu| vec![("device", label(&gpu.device)), ("model", label(&gpu.readings.model))];
+        to.register(name, help, family(gpus.iter().filter_map(|gpu| Some((labels(gpu), value(gpu)?)))));
     };
     gauge("gpu_busy_ratio", "The fraction of time that a GPU was recently busy", |it| {
         Some(f64::from(it.readings.busy_percent?) / 100.0)

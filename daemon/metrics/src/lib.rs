@@ -26,8 +26,13 @@ use daemon_schema::WarningKind;
 use ledger::commit::{Metrics as LedgerMetrics, SyncTimer, free_space};
 use prometheus_client::{
     encoding::text::encode,
-    metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
-    registry::{Metric, Registry},
+    metrics::{
+        counter::{ConstCounter, Counter},
+        family::Family,
+        gauge::{ConstGauge, Gauge},
+        histogram::Histogram,
+    },
+    registry::Registry,
 };
 
 /// The labels of a metric.
@@ -122,47 +127,48 @@ impl Metrics {
         let mut sums = agent.read(tables::sums).await?;
         sums.warnings.extend(warning);
         let mut out = Registry::default();
-        add(&mut out, "process_start_time_seconds", "When the daemon started, in seconds since 1970", float(*started));
+        out.register(
+            "process_start_time_seconds",
+            "When the daemon started, in seconds since 1970",
+            ConstGauge::new(*started),
+        );
         let mut registry = Registry::with_prefix("tombolo");
         let to = &mut registry;
-        add(
-            to,
+        to.register(
             "agent_queue_length",
             "Events queued for the agent, the node's main event loop",
             whole(agent.queued() as u64),
         );
-        add(to, "agent_events", "Events that the agent has handled", counted.events.clone());
-        add(
-            to,
+        to.register("agent_events", "Events that the agent has handled", counted.events.clone());
+        to.register(
             "requests",
             "Requests of other nodes; the outcome is `ok` or the name of a refusal",
             counted.requests.clone(),
         );
         let text = "Time taken to answer requests from other nodes, by kind";
-        add(to, "request_duration_seconds", text, counted.request_duration.clone());
-        add(to, "peer_round_trip_seconds", "Round-trip times to other nodes", counted.round_trip.clone());
-        add(to, "contracts_ended", "Ended contracts, by role and state", counted.contracts_ended.clone());
+        to.register("request_duration_seconds", text, counted.request_duration.clone());
+        to.register("peer_round_trip_seconds", "Round-trip times to other nodes", counted.round_trip.clone());
+        to.register("contracts_ended", "Ended contracts, by role and state", counted.contracts_ended.clone());
         let text = "Time that intents spent in each phase before running";
-        add(to, "intent_phase_duration_seconds", text, counted.phases.clone());
-        add(
-            to,
+        to.register("intent_phase_duration_seconds", text, counted.phases.clone());
+        to.register(
             "replicas_lost",
             "Replicas of this node's intents whose provider was lost",
             counted.replicas_lost.clone(),
         );
-        add(to, "ledger_sync_duration_seconds", "Time taken to sync the ledger to disk", counted.syncs.clone());
+        to.register("ledger_sync_duration_seconds", "Time taken to sync the ledger to disk", counted.syncs.clone());
         let LedgerMetrics { commits, syncs, durable, applied, .. } = ledger();
-        add(to, "ledger_batches", "Batches that the ledger has stored", total(commits));
-        add(to, "ledger_syncs", "Number of times that the ledger was synced to disk", total(syncs));
+        to.register("ledger_batches", "Batches that the ledger has stored", ConstCounter::new(commits));
+        to.register("ledger_syncs", "Number of times that the ledger was synced to disk", ConstCounter::new(syncs));
         let text = "Ledger batches not yet applied to the tables; run `tombolo repair` if it stays above 0";
-        add(to, "ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
+        to.register("ledger_unapplied_batches", text, whole(durable.0.saturating_sub(applied.0)));
         let free = free_space(data).unwrap_or_default();
-        add(to, "storage_free_bytes", "Free space on the disk of the data directory", whole(free));
+        to.register("storage_free_bytes", "Free space on the disk of the data directory", whole(free));
         let bytes = Family::<Labels, Counter>::default();
         for (direction, count) in [("to_provider", traffic.0), ("to_consumer", traffic.1)] {
             bytes.get_or_create(&vec![("direction", direction.to_owned())]).inc_by(count);
         }
-        add(to, "router_bytes", "Traffic of contracts", bytes);
+        to.register("router_bytes", "Traffic of contracts", bytes);
         sums.add_to(to);
         let mut text = String::new();
         // A String accepts everything.
@@ -174,24 +180,15 @@ impl Metrics {
     }
 }
 
-fn add(registry: &mut Registry, name: &str, help: &str, metric: impl Metric) {
-    registry.register(name, help, metric);
+fn whole(value: u64) -> ConstGauge {
+    ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-fn whole(value: u64) -> Gauge {
-    let gauge = Gauge::default();
-    gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
-    gauge
-}
-
-fn float(value: f64) -> Float {
-    let gauge = Float::default();
-    gauge.set(value);
-    gauge
-}
-
-fn total(value: u64) -> Counter {
-    let counter = Counter::default();
-    counter.inc_by(value);
-    counter
+/// Returns one gauge for each row.
+fn family(rows: impl IntoIterator<Item = (Labels, f64)>) -> Family<Labels, Float> {
+    let family = Family::<Labels, Float>::default();
+    for (labels, value) in rows {
+        family.get_or_create(&labels).set(value);
+    }
+    family
 }

@@ -7,11 +7,11 @@ use daemon_schema::WarningKind;
 use daemon_views::warnings::warnings;
 use daemon_virtual_nodes as virtual_nodes;
 use kernel::{Resources, Time};
-use prometheus_client::{metrics::family::Family, registry::Registry};
+use prometheus_client::{metrics::gauge::ConstGauge, registry::Registry};
 use rear::Status;
 use rear_proto::membership::Role;
 
-use super::{Float, Labels, add, float};
+use super::family;
 
 /// The sums at one time.
 #[derive(Default)]
@@ -79,44 +79,34 @@ pub(super) fn sums(managers: &Managers, now: Time) -> Sums {
 
 impl Sums {
     pub(super) fn add_to(self, to: &mut Registry) {
-        let family = |rows: Vec<(Labels, f64)>| {
-            let family = Family::<Labels, Float>::default();
-            for (labels, value) in rows {
-                family.get_or_create(&labels).set(value);
-            }
-            family
-        };
         let build = vec![("version", env!("CARGO_PKG_VERSION").to_owned()), ("role", self.role.to_owned())];
-        add(to, "build_info", "The version of the daemon, and the role of the node", family(vec![(build, 1.0)]));
+        to.register("build_info", "The version of the daemon, and the role of the node", family([(build, 1.0)]));
         let warned = |kind: &WarningKind| if self.warnings.contains(kind) { 1.0 } else { 0.0 };
         // Each kind has a value also while it is absent.
         let rows = WarningKind::ALL.iter().map(|kind| (vec![("kind", kind.name().to_owned())], warned(kind)));
-        add(to, "warning", "Whether `tombolo status` shows a warning of this kind", family(rows.collect()));
+        to.register("warning", "Whether `tombolo status` shows a warning of this kind", family(rows));
         if let Some(end) = self.certificate_end {
             let text = "When the node's certificate expires, in seconds since 1970";
-            add(to, "certificate_expiry_timestamp_seconds", text, float(end));
+            to.register("certificate_expiry_timestamp_seconds", text, ConstGauge::new(end));
         }
         let states = ["free", "held", "allocated"];
         let capacity = |value: fn(&Resources) -> f64| {
             let rows =
                 states.iter().zip(&self.capacity).map(|(state, it)| (vec![("state", (*state).to_owned())], value(it)));
-            family(rows.collect())
+            family(rows)
         };
         let cores = capacity(|it| it.cpu.to_millis() as f64 / 1000.0);
-        add(
-            to,
+        to.register(
             "capacity_cpu_cores",
             "Offered CPU cores: `free`, `held` for contracts that are not in use yet, or `allocated`",
             cores,
         );
-        add(
-            to,
+        to.register(
             "capacity_memory_bytes",
             "Offered memory, by state: `free`, `held` or `allocated`",
             capacity(|it| it.memory.to_units() as f64),
         );
-        add(
-            to,
+        to.register(
             "capacity_gpus",
             "Offered GPUs, by state: `free`, `held` or `allocated`",
             capacity(|it| it.gpu.to_units() as f64),
@@ -125,30 +115,28 @@ impl Sums {
         let rows = self.contracts.iter().map(|((role, state), count)| {
             (vec![("role", (*role).to_owned()), ("state", (*state).to_owned())], *count as f64)
         });
-        add(to, "contracts", "Contracts, by role and state", family(rows.collect()));
+        to.register("contracts", "Contracts, by role and state", family(rows));
         let rows = self.intents.iter().map(|(phase, count)| (vec![("phase", (*phase).to_owned())], *count as f64));
-        add(to, "intents", "Intents, by phase", family(rows.collect()));
-        add(
-            to,
+        to.register("intents", "Intents, by phase", family(rows));
+        to.register(
             "intent_waiting_seconds",
             "The longest time that any intent has been waiting to start or to be placed again",
-            float(self.waiting),
+            ConstGauge::new(self.waiting),
         );
         let rows = self.peers.iter().map(|((realm, is_connected), count)| {
             (vec![("realm", (*realm).to_owned()), ("connected", is_connected.to_string())], *count as f64)
         });
-        add(to, "peers", "Other nodes, by realm and connection", family(rows.collect()));
+        to.register("peers", "Other nodes, by realm and connection", family(rows));
         let [ready, others] = self.virtual_nodes;
         let rows = [(true, ready), (false, others)]
             .map(|(is_ready, count)| (vec![("ready", is_ready.to_string())], count as f64));
-        add(to, "virtual_nodes", "Virtual nodes of this node's cluster", family(rows.into()));
+        to.register("virtual_nodes", "Virtual nodes of this node's cluster", family(rows));
         let rows =
             self.partners.into_iter().map(|(name, is_up)| (vec![("partner", name)], if is_up { 1.0 } else { 0.0 }));
-        add(
-            to,
+        to.register(
             "partner_connected",
             "Whether a supernode of the partner is connected; only at supernodes",
-            family(rows.collect()),
+            family(rows),
         );
     }
 }

@@ -25,6 +25,15 @@ pub fn small<T: Serialize + Send + 'static>(rows: T) -> Render<T> {
     deferred(move || rows)
 }
 
+/// Takes the entries now, and converts each to a row later.
+pub(crate) fn rows<E: Send + 'static, T: Serialize>(
+    entries: impl Iterator<Item = E>,
+    row: impl Fn(E) -> T + Send + 'static,
+) -> Render<Vec<T>> {
+    let entries: Vec<_> = entries.collect();
+    deferred(move || entries.into_iter().map(row).collect())
+}
+
 impl<T: Serialize> Page<T> {
     /// Serialises a value as JSON.
     pub fn of(value: &T) -> Self {

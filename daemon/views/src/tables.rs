@@ -22,7 +22,7 @@ use rear_proto::{
 };
 
 use super::{
-    page::{Render, deferred, small},
+    page::{Render, deferred, rows, small},
     warnings::{warnings, with_intents},
 };
 use crate::{connections::Connections, federations};
@@ -157,8 +157,7 @@ pub fn members(managers: &Managers, now: Time) -> Render<Vec<schema::Member>> {
 
 /// Returns the names of this domain's nodes by their ids.
 pub fn names(managers: &Managers, _now: Time) -> Render<BTreeMap<NodeId, String>> {
-    let names = managers.federation.names();
-    deferred(move || names)
+    small(managers.federation.names())
 }
 
 /// Returns the nodes to which this one is or was connected: those of its own domain, supernodes of partners, and
@@ -216,8 +215,7 @@ pub fn peers(managers: &Managers, now: Time, connections: &Connections) -> Rende
 
 /// Returns this node's flavours.
 pub fn flavours(managers: &Managers, _now: Time) -> Render<Vec<schema::Flavour>> {
-    let all: Vec<_> = managers.rear.flavours().collect();
-    deferred(move || all.iter().map(schema::Flavour::from).collect::<Vec<_>>())
+    rows(managers.rear.flavours(), |flavour| schema::Flavour::from(&flavour))
 }
 
 /// Returns the known candidates, ranked for an empty selector.
@@ -297,42 +295,34 @@ fn seen(candidate: &Candidate, now: Time) -> schema::ReportedOffer {
 
 /// Returns the reservations.
 pub fn reservations(managers: &Managers, now: Time) -> Render<Vec<schema::Reservation>> {
-    let all: Vec<_> = managers.contract.reservations(now).collect();
-    deferred(move || {
-        let shown = all.iter().map(|view| schema::Reservation {
-            id: view.id,
-            flavour: view.flavour,
-            partition: Amounts(view.partition),
-            buyer: view.buyer,
-            seller: view.seller,
-            purchase_within_s: view.purchase_within.as_secs(),
-            purchase_by: Some(now + view.purchase_within),
-            state: view.state.name().into(),
-        });
-        shown.collect::<Vec<_>>()
+    rows(managers.contract.reservations(now), move |view| schema::Reservation {
+        id: view.id,
+        flavour: view.flavour,
+        partition: Amounts(view.partition),
+        buyer: view.buyer,
+        seller: view.seller,
+        purchase_within_s: view.purchase_within.as_secs(),
+        purchase_by: Some(now + view.purchase_within),
+        state: view.state.name().into(),
     })
 }
 
 /// Returns the contracts.
 pub fn contracts(managers: &Managers, _now: Time) -> Render<Vec<schema::Contract>> {
-    let all: Vec<_> = managers.contract.contracts().collect();
-    deferred(move || {
-        let shown = all.iter().map(|view| schema::Contract {
-            id: view.id,
-            digest: view.digest,
-            buyer: view.buyer,
-            seller: view.seller,
-            flavour: view.flavour,
-            partition: Amounts(view.partition),
-            price: Rate::from(&view.price),
-            start: view.start,
-            end: view.end,
-            state: view.state.name().into(),
-            reason: view.reason.map(|reason| reason.name().into()),
-            backed_by: view.backed_by,
-            role: view.part.name().into(),
-        });
-        shown.collect::<Vec<_>>()
+    rows(managers.contract.contracts(), |view| schema::Contract {
+        id: view.id,
+        digest: view.digest,
+        buyer: view.buyer,
+        seller: view.seller,
+        flavour: view.flavour,
+        partition: Amounts(view.partition),
+        price: Rate::from(&view.price),
+        start: view.start,
+        end: view.end,
+        state: view.state.name().into(),
+        reason: view.reason.map(|reason| reason.name().into()),
+        backed_by: view.backed_by,
+        role: view.part.name().into(),
     })
 }
 
@@ -351,55 +341,45 @@ pub fn allocations(managers: &Managers, _now: Time) -> Render<Vec<schema::Alloca
             unknown: data.expiry == rear::Expiry::Never,
         })
     };
-    let all: Vec<_> = managers.rear.allocations().map(|allocation| (kept(allocation), allocation.clone())).collect();
-    deferred(move || {
-        let shown = all.into_iter().map(|(kept, allocation)| schema::Allocation {
-            id: allocation.id,
-            kind: allocation.role.name().into(),
-            status: allocation.status.name().into(),
-            contract: allocation.contract,
-            flavour: allocation.role.flavour(),
-            resources: Amounts(allocation.resources),
-            kept,
-        });
-        shown.collect::<Vec<_>>()
+    let all = managers.rear.allocations().map(|allocation| (kept(allocation), allocation.clone()));
+    rows(all, |(kept, allocation)| schema::Allocation {
+        id: allocation.id,
+        kind: allocation.role.name().into(),
+        status: allocation.status.name().into(),
+        contract: allocation.contract,
+        flavour: allocation.role.flavour(),
+        resources: Amounts(allocation.resources),
+        kept,
     })
 }
 
 /// Returns the virtual routers.
 pub fn routers(managers: &Managers, _now: Time) -> Render<Vec<schema::Router>> {
-    let all: Vec<_> = managers.network.routers().collect();
-    deferred(move || {
-        let side = |node: Option<NodeId>| node.map_or_else(|| "here".to_owned(), |node| node.to_string());
-        let shown = all.iter().map(|view| schema::Router {
-            contract: view.contract,
-            backed_by: view.backed_by,
-            towards_consumer: side(view.towards_consumer),
-            towards_provider: side(view.towards_provider),
-            streams: view.streams,
-            max_streams: Some(view.max_streams),
-            bytes_up: view.bytes_up,
-            bytes_down: view.bytes_down,
-        });
-        shown.collect::<Vec<_>>()
+    let side = |node: Option<NodeId>| node.map_or_else(|| "here".to_owned(), |node| node.to_string());
+    rows(managers.network.routers(), move |view| schema::Router {
+        contract: view.contract,
+        backed_by: view.backed_by,
+        towards_consumer: side(view.towards_consumer),
+        towards_provider: side(view.towards_provider),
+        streams: view.streams,
+        max_streams: Some(view.max_streams),
+        bytes_up: view.bytes_up,
+        bytes_down: view.bytes_down,
     })
 }
 
 /// Returns the ratings.
 pub fn ratings(managers: &Managers, now: Time) -> Render<Vec<schema::Rating>> {
-    let all: Vec<_> = managers.rear.ratings().map(|(peer, rating)| (peer, rating.clone())).collect();
-    deferred(move || {
-        let shown = all.iter().map(|(peer, rating)| schema::Rating {
-            peer: *peer,
-            score: rating.score(),
-            contracts: rating.contracts,
-            failures: rating.failures,
-            round_trip_ms: rating.round_trip_ms(),
-            last_heard_s: now.since(rating.last_heard).as_secs(),
-            // A peer can have a rating from its silence alone.
-            last_heard_at: Some(rating.last_heard).filter(|at| at.0 > 0),
-        });
-        shown.collect::<Vec<_>>()
+    let all = managers.rear.ratings().map(|(peer, rating)| (peer, rating.clone()));
+    rows(all, move |(peer, rating)| schema::Rating {
+        peer,
+        score: rating.score(),
+        contracts: rating.contracts,
+        failures: rating.failures,
+        round_trip_ms: rating.round_trip_ms(),
+        last_heard_s: now.since(rating.last_heard).as_secs(),
+        // A peer can have a rating from its silence alone.
+        last_heard_at: Some(rating.last_heard).filter(|at| at.0 > 0),
     })
 }
 

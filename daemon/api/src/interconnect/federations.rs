@@ -1,7 +1,6 @@
 //! The interconnect's paths about partners: planning and registering partners, and listing them and the shared zones.
 
 use agent::Managers;
-use axum::extract::State as Extract;
 use daemon_http::body::{AnyCase, parsed};
 use federation::{
     commands::OperatorCommand,
@@ -18,7 +17,7 @@ use crate::{
     operators,
 };
 
-pub(super) async fn create(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+pub(super) async fn create(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().found(&state).await?;
     let country = body.countrycode.as_deref().map(parsed::<Country>).transpose()?;
     let operator = body.operatorid.clone().filter(|operator| !operator.is_empty());
@@ -36,7 +35,7 @@ pub(super) async fn create(Extract(state): Extract<State>, AnyCase(body): AnyCas
     message("Created partner federation successfully")
 }
 
-pub(super) async fn set_key(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+pub(super) async fn set_key(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
     let key = body.needed("partner API key", &body.apikey)?;
     let command = operators::new_secret(&state, body.partner(&state).await?.local, key).await?;
@@ -44,13 +43,13 @@ pub(super) async fn set_key(Extract(state): Extract<State>, AnyCase(body): AnyCa
     message("Updated federation attributes")
 }
 
-pub(super) async fn delete(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+pub(super) async fn delete(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
     operate(&state, OperatorCommand::Delete(body.partner(&state).await?.local)).await?;
     message("Deleted partner federation successfully")
 }
 
-pub(super) async fn register(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+pub(super) async fn register(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
     let partner = body.partner(&state).await?;
     operators::check_connection(&state, &partner.local).await?;
@@ -58,14 +57,14 @@ pub(super) async fn register(Extract(state): Extract<State>, AnyCase(body): AnyC
     confirmation(&operate(&state, OperatorCommand::Register(partner.local.clone())).await?, done, &partner)
 }
 
-pub(super) async fn deregister(Extract(state): Extract<State>, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
+pub(super) async fn deregister(state: State, AnyCase(body): AnyCase<InterconnectBody>) -> Answer {
     body.caller().check(&state).await?;
     let partner = body.partner(&state).await?;
     let done = format!("Deleted directed federation \"{partner}\" successfully");
     confirmation(&operate(&state, OperatorCommand::Deregister(partner.local.clone())).await?, done, &partner)
 }
 
-pub(super) async fn show(Extract(state): Extract<State>, filter: Filter) -> Answer {
+pub(super) async fn show(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
         let own = interconnect.federator();
@@ -95,7 +94,7 @@ fn federation(own: Option<&Federator>, partner: &DomainKey, link: &PartnerLink) 
     })
 }
 
-pub(super) async fn show_shared(Extract(state): Extract<State>, filter: Filter) -> Answer {
+pub(super) async fn show_shared(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
         let shared =
@@ -106,7 +105,7 @@ pub(super) async fn show_shared(Extract(state): Extract<State>, filter: Filter) 
 }
 
 /// Lists the zones of partners with which this domain has registered.
-pub(super) async fn show_offered(Extract(state): Extract<State>, filter: Filter) -> Answer {
+pub(super) async fn show_offered(state: State, filter: Filter) -> Answer {
     let query = |managers: &Managers, _: Time| {
         let interconnect = managers.federation.interconnect();
         let used = interconnect.links().filter(|(_, link)| link.federation(Role::Consumer) != Phase::Planned);

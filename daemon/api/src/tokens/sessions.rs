@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use axum::{Extension, extract::State as Extract};
+use axum::Extension;
 use daemon_http::{body::Json, problem::Problem};
 use kernel::{Digest, Span, Time};
 use rear_proto::{Code, Refusal};
@@ -201,7 +201,7 @@ fn logins_of(tokens: &[StoredToken], origin: Option<&String>) -> usize {
 
 /// Creates a code for a browser.
 pub(crate) async fn open(
-    Extract(state): Extract<State>,
+    state: State,
     Extension(caller): Extension<Caller>,
     Json(body): Json<SessionBody>,
 ) -> Answer<SessionCode> {
@@ -209,15 +209,15 @@ pub(crate) async fn open(
 }
 
 /// Logs a browser in.
-pub(crate) async fn exchange(Extract(state): Extract<State>, Json(body): Json<ExchangeBody>) -> Answer<Session> {
+pub(crate) async fn exchange(state: State, Json(body): Json<ExchangeBody>) -> Answer<Session> {
     state.0.tokens.exchange(body).map(axum::Json)
 }
 
-pub(crate) async fn resume(Extract(state): Extract<State>, Json(body): Json<ResumeBody>) -> Answer<Session> {
+pub(crate) async fn resume(state: State, Json(body): Json<ResumeBody>) -> Answer<Session> {
     state.0.tokens.resume(&body.key).map(axum::Json)
 }
 
-pub(crate) async fn log_out(Extract(state): Extract<State>, Extension(caller): Extension<Caller>) -> Answer<Revoked> {
+pub(crate) async fn log_out(state: State, Extension(caller): Extension<Caller>) -> Answer<Revoked> {
     Ok(axum::Json(Revoked { name: state.0.tokens.log_out(&caller)?, revoked: true }))
 }
 
