@@ -28,7 +28,7 @@ use anyhow::{Context as _, bail};
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 
 use crate::{
     exit::{AlreadyReported, WrongUsage},
@@ -59,7 +59,7 @@ pub(crate) struct DemoArgs {
 }
 
 /// The outcome of a story.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Outcome {
     story: u8,
@@ -167,24 +167,12 @@ async fn run_one(story: u8, printer: &Printer, sandbox: &Sandbox, dashboard: &Da
 
 impl Outcome {
     fn failed(story: u8, error: &anyhow::Error) -> Self {
-        Self {
-            story,
-            ok: false,
-            steps: 0,
-            phases_ms: Phases::default(),
-            fetched: None,
-            restored: false,
-            reason: Some(format!("{error:#}")),
-        }
+        Self { story, reason: Some(format!("{error:#}")), ..Self::default() }
     }
 }
 
 /// Returns an error on SIGINT or SIGTERM, so that the started processes end, too.
 async fn interrupted<T>() -> anyhow::Result<T> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        _ = interrupt.recv() => bail!("interrupted"),
-        _ = terminate.recv() => bail!("terminated"),
-    }
+    let signal = crate::signals::termination()?.await;
+    bail!(if signal == SignalKind::interrupt() { "interrupted" } else { "terminated" })
 }

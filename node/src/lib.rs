@@ -16,4 +16,5 @@ pub mod log_filter;
 mod names;
 pub mod program;
 pub mod sandbox;
+mod signals;
 pub mod terminal;

@@ -56,6 +56,14 @@ pub fn print_line(text: &str) -> io::Result<()> {
     }
 }
 
+/// Prints a value as indented JSON, or as YAML if that was chosen.
+///
+/// # Errors
+/// If the value has no JSON form, or the output is closed.
+pub fn print_json(value: &impl serde::Serialize) -> anyhow::Result<()> {
+    Ok(print_line(&serde_json::to_string_pretty(value)?)?)
+}
+
 /// Returns a value as JSON or YAML, with its fields in their own order.
 pub fn serialise(value: &impl serde::Serialize) -> anyhow::Result<String> {
     let is_yaml = IS_YAML.load(Ordering::Relaxed);

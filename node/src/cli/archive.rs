@@ -62,7 +62,7 @@ pub(crate) async fn archive(global: &Global, ArchiveArgs { before, to }: Archive
     let contracts: usize = files.iter().map(|file| file.contracts).sum();
     if global.json() {
         let report = json!({ "contracts": contracts, "archives": files });
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&report)?)?);
+        return terminal::print_json(&report);
     }
     if files.is_empty() {
         return Ok(terminal::print_line("the ledger has no contract that ended before then")?);

@@ -68,7 +68,7 @@ pub(crate) async fn doctor(global: &Global, args: &DoctorArgs) -> anyhow::Result
     let (failed, warnings) = (of(Outcome::Failed), of(Outcome::Warning));
     let ok = failed == 0 && (warnings == 0 || !args.strict);
     if global.json() {
-        terminal::print_line(&serde_json::to_string_pretty(&Checkup { ok, checks })?)?;
+        terminal::print_json(&Checkup { ok, checks })?;
     } else {
         let is_problem = |check: &&Check| matches!(check.result, Outcome::Failed | Outcome::Warning);
         checks.iter().filter(|check| args.all || is_problem(check)).try_for_each(print)?;

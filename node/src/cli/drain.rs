@@ -42,7 +42,7 @@ pub(crate) async fn drain(global: &Global, DrainArgs { end, delete_data, timeout
         bail!("workloads still run on this node after {timeout}: 'tombolo allocations' lists them");
     };
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&response?)?)?);
+        return terminal::print_json(&response?);
     }
     response?;
     Ok(terminal::print_line(if end {

@@ -121,13 +121,8 @@ async fn follow_size(to: watch::Sender<Option<Size>>) -> io::Result<()> {
 }
 
 /// Waits for a signal that ends programs, and returns the exit code that shells show for it.
-async fn termination() -> io::Result<i64> {
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
-    let kind = tokio::select! {
-        _ = terminate.recv() => SignalKind::terminate(),
-        _ = interrupt.recv() => SignalKind::interrupt(),
-    };
-    Ok(128 + i64::from(kind.as_raw_value()))
+async fn termination() -> anyhow::Result<i64> {
+    Ok(128 + i64::from(crate::signals::termination()?.await.as_raw_value()))
 }
 
 /// While it exists, the terminal passes on each key, also Ctrl-C. It holds the former mode.

@@ -19,7 +19,7 @@ pub(crate) async fn explain(global: &Global, id: &str) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     let response = client.get(intents::path(id)?.push("explain")).await?;
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&response)?)?);
+        return terminal::print_json(&response);
     }
     client.learn_names().await;
     lines(&read(&response)?).iter().try_for_each(|line| terminal::print_line(line))?;

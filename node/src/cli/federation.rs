@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
-    cells::Cell,
+    cells::{Cell, count},
     client::Client,
     complete,
     exit::WrongUsage,
@@ -321,13 +321,12 @@ fn verify(global: &Global, file: &Path) -> anyhow::Result<()> {
         "decisions": decisions.len(),
     });
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&verified)?)?);
+        return terminal::print_json(&verified);
     }
-    let count = decisions.len();
     let names = members.iter().map(|name| terminal::escape_controls(name)).collect::<Vec<_>>().join(", ");
-    let decisions = if count == 1 { "decision" } else { "decisions" };
+    let decisions = count(decisions.len(), "decision");
     Ok(terminal::print_line(&format!(
-        "{GOOD}ok{GOOD:#}: {count} {decisions} with valid signatures and vote counts; members: {names}"
+        "{GOOD}ok{GOOD:#}: {decisions} with valid signatures and vote counts; members: {names}"
     ))?)
 }
 

@@ -96,7 +96,7 @@ async fn show(global: &Global, id: &str, steps: bool) -> anyhow::Result<()> {
     let client = Client::find(global)?;
     let response = client.get(path(id)?).await?;
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&response)?)?);
+        return terminal::print_json(&response);
     }
     client.learn_names().await;
     let intent: Intent = read(&response)?;
@@ -140,7 +140,7 @@ pub(super) fn notes_of_kept(intent: &Intent) -> Vec<String> {
     let (mut notes, id) = (places_of_kept(intent), intent.id);
     // These commands are for the whole intent. One that is being deleted has its earlier phase, but only stopped replicas.
     let is_stopping = !intent.workloads.is_empty() && intent.workloads.iter().all(|it| it.state == "stopped");
-    if !notes.is_empty() && (is_stopping || matches!(&*intent.phase, "Succeeded" | "Failed" | "Deleted")) {
+    if !notes.is_empty() && (is_stopping || !is_live(intent)) {
         notes.push(format!("start it again with the data: tombolo intents restore {id}"));
         notes.push(format!("delete the data: tombolo delete {id} --delete-data"));
     }

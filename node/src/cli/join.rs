@@ -78,9 +78,7 @@ async fn borrow(global: &Global, token: &PartnerToken, args: JoinArgs) -> anyhow
     let lender: Partner = response::read(&response)?;
     let offers = timeout(OFFERS_TIMEOUT, offers_of(&client, &lender)).await.unwrap_or_else(|_| Ok(Vec::new()))?;
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(
-            &json!({ "lender": response, "offers": offers }),
-        )?)?);
+        return terminal::print_json(&json!({ "lender": response, "offers": offers }));
     }
     let name = lender.name.cell();
     if offers.is_empty() {
@@ -132,7 +130,7 @@ async fn become_member(global: &Global, token: Token, args: &JoinArgs) -> anyhow
          member of {name}, or ask for an invitation from `tombolo lend`"
     );
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&node.status)?)?);
+        return terminal::print_json(&node.status);
     }
     terminal::print_line(&fact("member", &format!("of domain {name}, whose nodes use each other's offers")))?;
     let own: Vec<Flavour> = node.client()?.read("/v1/flavours").await?;

@@ -147,7 +147,7 @@ pub(crate) async fn lend(global: &Global, args: LendArgs) -> anyhow::Result<()> 
     let body = LoanBody { node: args.node.clone(), to: args.to.clone(), limit, ttl: Some(args.ttl) };
     let response = node.client()?.post("/v1/loans", &body).await?;
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&response)?)?);
+        return terminal::print_json(&response);
     }
     let lent: Lent = response::read(&response)?;
     let config = node.settings()?.filter(|_| is_this_machine).map(|settings| settings.config);

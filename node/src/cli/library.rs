@@ -18,7 +18,7 @@ use rear_proto::library::{ItemName, MAX_BLOBS, REGISTRY, RevisionName};
 use super::{
     Global, TableArgs,
     api_path::ApiPath,
-    cells::size,
+    cells::{count, size},
     client::Client,
     complete,
     local_images::{self, Input},
@@ -321,14 +321,13 @@ async fn publish(global: &Global, client: &Client, args: PublishArgs) -> anyhow:
     for (path, name) in found {
         files.push(LibraryFile { name, digest: store(client, &path).await? });
     }
-    let count = files.len();
     let body = PublishBody { item: revision.item.clone(), revision: revision.revision.clone(), files };
     let mut response = client.post("/v1/library/revisions", &body).await?;
     if release {
         response = client.post("/v1/library/release", &release_body(&revision, about)).await?;
     }
     let state = if release { "released" } else { "stored as a draft" };
-    let files = if count == 1 { "1 file".to_owned() } else { format!("{count} files") };
+    let files = count(body.files.len(), "file");
     // The size in the list includes the manifest, and counts equal files once.
     let listed: Vec<Revision> = client.read("/v1/library").await?;
     let stored = listed.iter().find(|it| it.item == revision.item && it.revision == revision.revision);

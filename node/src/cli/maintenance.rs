@@ -34,7 +34,7 @@ pub(crate) fn audit(global: &Global, args: &AuditArgs) -> anyhow::Result<()> {
     data.node_secret()?;
     let report = audit::audit_with(&data.path().join(LEDGER), args.against.as_deref(), &args.archives)?;
     if global.json() {
-        terminal::print_line(&serde_json::to_string_pretty(&report)?)?;
+        terminal::print_json(&report)?;
     } else {
         let word = if report.ok { "ok" } else { "NOT ok" };
         terminal::print_line(&format!("{word}: {} frames, {} contracts", report.frames, report.contracts))?;
@@ -108,7 +108,7 @@ pub(crate) fn restore(global: &Global, from: &Path, to_system: bool) -> anyhow::
 
 fn print_copied(global: &Global, copied: &CopyReport) -> anyhow::Result<()> {
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(copied)?)?);
+        return terminal::print_json(copied);
     }
     let CopyReport { node, dir, last_batch, components, library, results, left_out, bytes, absent_archives } = copied;
     terminal::print_line(&format!("node    {node}"))?;

@@ -116,7 +116,7 @@ pub(crate) async fn discover(global: &Global, args: DiscoverArgs) -> anyhow::Res
     let client = Client::find(global)?;
     let response = client.post("/v1/discover", &body).await?;
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&response)?)?);
+        return terminal::print_json(&response);
     }
     client.learn_names().await;
     let found: Discovered = read(&response)?;
@@ -210,7 +210,7 @@ async fn withdraw(global: &Global, id: &str) -> anyhow::Result<()> {
 /// Prints the response, one line for each field.
 fn print_fields(global: &Global, response: &Value) -> anyhow::Result<()> {
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(response)?)?);
+        return terminal::print_json(response);
     }
     for (name, value) in response.as_object().into_iter().flatten() {
         if name == "warning" {

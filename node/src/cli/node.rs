@@ -21,7 +21,7 @@ use daemon::{
     recreate::recreate,
     text,
 };
-use futures::future::BoxFuture;
+use futures::FutureExt as _;
 use rear::gpus::{by_kind, summary};
 use rear_proto::{
     flavour::Party,
@@ -183,7 +183,7 @@ pub(crate) async fn init(global: &Global, args: InitArgs) -> anyhow::Result<()> 
             "dataDir": data.path(),
             "config": data.config(),
         });
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&text)?)?);
+        return terminal::print_json(&text);
     }
     terminal::print_line(&format!("node    {}", created.id))?;
     terminal::print_line(&format!("domain  {} ({})", created.domain.name, created.domain.key))?;
@@ -270,7 +270,7 @@ async fn add_containers(global: &Global, data: &DataDir) -> anyhow::Result<()> {
 pub(crate) async fn run(global: &Global, args: RunArgs, role: Option<Role>) -> anyhow::Result<()> {
     let RunArgs { config, role: configured, listen, detached } = args;
     // Handle signals from here on, so that even an early one ends the daemon cleanly.
-    let shutdown = shutdown_signal()?;
+    let shutdown = crate::signals::termination()?.map(drop).boxed();
     let data = global.own_data_dir();
     // Check for a node first: without one, that is the error to report, not its missing configuration.
     system::as_owner(&data)?;
@@ -344,17 +344,4 @@ pub(crate) fn parse_api_address(text: &str) -> anyhow::Result<SocketAddr> {
     Ok(address
         .parse()
         .map_err(|_| WrongUsage(format!("--api {text}: `run` needs an address and a port, such as 127.0.0.1:7410")))?)
-}
-
-/// Returns a future that completes on SIGTERM or SIGINT.
-fn shutdown_signal() -> anyhow::Result<BoxFuture<'static, ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
-    Ok(Box::pin(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    }))
 }

@@ -172,8 +172,8 @@ pub(crate) async fn partner(global: &Global, command: PartnerCommand) -> anyhow:
         PartnerCommand::Invite { name, ttl } => invite(global, name, ttl).await,
         PartnerCommand::Accept { token, name } => accept(global, &token, name).await,
         PartnerCommand::List(table) => tables::show(global, &tables::PARTNERS, &table).await,
-        PartnerCommand::Suspend { name } => suspend(global, &name).await,
-        PartnerCommand::Resume { name } => resume(global, &name).await,
+        PartnerCommand::Suspend { name } => switch(global, &name, "suspend", "suspended").await,
+        PartnerCommand::Resume { name } => switch(global, &name, "resume", "resumed").await,
         PartnerCommand::Request(args) => request(global, args).await,
         PartnerCommand::Requests(table) => tables::show(global, &tables::REQUESTS, &table).await,
         PartnerCommand::Approve { domain, name } => approve(global, &domain, name).await,
@@ -184,8 +184,10 @@ pub(crate) async fn partner(global: &Global, command: PartnerCommand) -> anyhow:
         PartnerCommand::Plan(args) => plan(global, args, false).await,
         PartnerCommand::Certificate { name, fingerprint } => certificate(global, &name, fingerprint).await,
         PartnerCommand::Secret { name, secret } => replace_secret(global, &name, secret).await,
-        PartnerCommand::Register { name } => register(global, &name).await,
-        PartnerCommand::Deregister { name } => deregister(global, &name).await,
+        PartnerCommand::Register { name } => change_registration(global, &name, "register", "registered with").await,
+        PartnerCommand::Deregister { name } => {
+            change_registration(global, &name, "deregister", "deregistered from").await
+        }
         PartnerCommand::LeavePlan { name } => leave_plan(global, &name).await,
         PartnerCommand::Remove { name, force_local } => remove(global, &name, force_local).await,
     }
@@ -257,16 +259,10 @@ async fn accept(global: &Global, token: &str, name: String) -> anyhow::Result<()
     response::print_response(global, &response, |partner| describe_change(&partner, "added"))
 }
 
-/// Stops a partner from starting anything new here.
-async fn suspend(global: &Global, name: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post_empty(path(name)?.push("suspend")).await?;
-    response::print_response(global, &response, |partner| describe_change(&partner, "suspended"))
-}
-
-/// Lets a suspended partner use exposed offers again.
-async fn resume(global: &Global, name: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post_empty(path(name)?.push("resume")).await?;
-    response::print_response(global, &response, |partner| describe_change(&partner, "resumed"))
+/// Suspends or resumes a partnership.
+async fn switch(global: &Global, name: &str, action: &'static str, done: &str) -> anyhow::Result<()> {
+    let response = Client::find(global)?.post_empty(path(name)?.push(action)).await?;
+    response::print_response(global, &response, |partner| describe_change(&partner, done))
 }
 
 /// Plans a partnership with a domain, and registers with it if requested.
@@ -294,16 +290,9 @@ async fn replace_secret(global: &Global, name: &str, secret: String) -> anyhow::
     print_confirmation(global, &response, &format!("replaced the secret for {name}"))
 }
 
-/// Registers with a partner.
-async fn register(global: &Global, name: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post_empty(path(name)?.push("register")).await?;
-    print_confirmation(global, &response, &format!("registered with {name}"))
-}
-
-/// Deregisters from a partner.
-async fn deregister(global: &Global, name: &str) -> anyhow::Result<()> {
-    let response = Client::find(global)?.post_empty(path(name)?.push("deregister")).await?;
-    print_confirmation(global, &response, &format!("deregistered from {name}"))
+async fn change_registration(global: &Global, name: &str, action: &'static str, done: &str) -> anyhow::Result<()> {
+    let response = Client::find(global)?.post_empty(path(name)?.push(action)).await?;
+    print_confirmation(global, &response, &format!("{done} {name}"))
 }
 
 /// Prints the steps that end a partnership, each with its command.

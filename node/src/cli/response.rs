@@ -23,11 +23,10 @@ pub(crate) fn print_response<T: DeserializeOwned>(
     response: &Value,
     describe: impl FnOnce(T) -> String,
 ) -> anyhow::Result<()> {
-    Ok(terminal::print_line(&if global.json() {
-        serde_json::to_string_pretty(response)?
-    } else {
-        describe(read(response)?)
-    })?)
+    if global.json() {
+        return terminal::print_json(response);
+    }
+    Ok(terminal::print_line(&describe(read(response)?))?)
 }
 
 /// An invitation of a node or a partner.
@@ -46,7 +45,7 @@ impl Invitation {
     /// Prints the whole command for people, and only the token for scripts.
     pub(crate) fn print(self, global: &Global, response: &Value) -> anyhow::Result<()> {
         if global.json() {
-            return Ok(terminal::print_line(&serde_json::to_string_pretty(response)?)?);
+            return terminal::print_json(response);
         }
         if let Some(warning) = self.warning {
             terminal::eprint_line(&format!("warning: {warning}"));

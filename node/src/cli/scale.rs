@@ -52,10 +52,10 @@ pub(crate) async fn scale(global: &Global, args: ScaleArgs) -> anyhow::Result<()
     let after: ScaleBody = read(&client.post(path()?, &wanted).await?)?;
     if !global.json() {
         for (workload, number) in &wanted.replicas {
-            let unit = if *number == 1 { "replica" } else { "replicas" };
+            let replicas = super::cells::count((*number).into(), "replica");
             let was = before.replicas.get(workload).filter(|was| *was != number);
             let was = was.map_or_else(|| "as before".to_owned(), |was| format!("before: {was}"));
-            terminal::print_line(&format!("{}: {number} {unit} ({was})", workload.cell()))?;
+            terminal::print_line(&format!("{}: {replicas} ({was})", workload.cell()))?;
         }
     } else if !args.wait {
         terminal::print_line(&json!({ "id": id, "replicas": after.replicas }).to_string())?;

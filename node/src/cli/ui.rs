@@ -36,7 +36,7 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
         let body = TokenBody { name: name.clone(), scope: Scope::Read, ttl: Some(args.ttl) };
         let NewToken { token, .. } = response::read(&client.post("/v1/tokens", &body).await?)?;
         let revoke = format!("`tombolo token revoke {name}` ends this link");
-        return show(global, &client.link(&format!("token={token}&scope=read")), Some(&revoke));
+        return show(global, &client.link(&format!("token={token}&scope=read")), &revoke);
     }
     let tunnel = tunnel(client.port());
     let is_here = tunnel.is_none() && !args.print && !global.json() && has_screen();
@@ -48,7 +48,7 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
     if is_here {
         let link = link(None).await?;
         if open(&link) {
-            return show(global, &link, Some("this opens in your browser; the link works once"));
+            return show(global, &link, "this opens in your browser; the link works once");
         }
     }
     let link = link(Some(BY_HAND)).await?;
@@ -58,14 +58,14 @@ pub(crate) async fn ui(global: &Global, args: &UiArgs) -> anyhow::Result<()> {
     } else {
         "in a browser on this machine"
     };
-    show(global, &link, Some(&format!("open this link {place} within 10 minutes; it works once")))
+    show(global, &link, &format!("open this link {place} within 10 minutes; it works once"))
 }
 
-fn show(global: &Global, link: &str, remark: Option<&str>) -> anyhow::Result<()> {
+fn show(global: &Global, link: &str, remark: &str) -> anyhow::Result<()> {
     if global.json() {
         return Ok(terminal::print_line(&json!({ "url": link }).to_string())?);
     }
-    remark.into_iter().for_each(terminal::eprint_line);
+    terminal::eprint_line(remark);
     Ok(terminal::print_line(link)?)
 }
 

@@ -54,7 +54,7 @@ pub(crate) async fn wait(global: &Global, args: WaitArgs) -> anyhow::Result<()> 
         };
         let intent: Intent = read(&response)?;
         after = intent.version.unwrap_or(0);
-        let has_ended = matches!(&*intent.phase, "Succeeded" | "Failed" | "Deleted");
+        let has_ended = !intents::is_live(&intent);
         if has_ended && global.json() {
             terminal::print_line(&response.to_string())?;
         }

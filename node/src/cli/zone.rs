@@ -166,7 +166,7 @@ pub(crate) async fn federator(global: &Global, command: FederatorCommand) -> any
         }
     };
     if global.json() {
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&response)?)?);
+        return terminal::print_json(&response);
     }
     tables::print(&tables::FEDERATOR, &[response::read(&response)?])
 }
@@ -215,14 +215,8 @@ pub(crate) async fn zone(global: &Global, command: ZoneCommand) -> anyhow::Resul
             let response = Client::find(global)?.post(path, &PartnerBody { partner }).await?;
             print_confirmation(global, &response, &what)
         }
-        ZoneCommand::Register(of) => {
-            let what = format!("registered zone {} of {}", of.zone, of.partner);
-            post_for_zone(global, of, "register", &what).await
-        }
-        ZoneCommand::Deregister(of) => {
-            let what = format!("deregistered zone {} of {}", of.zone, of.partner);
-            post_for_zone(global, of, "deregister", &what).await
-        }
+        ZoneCommand::Register(of) => post_for_zone(global, of, "register", "registered").await,
+        ZoneCommand::Deregister(of) => post_for_zone(global, of, "deregister", "deregistered").await,
     }
 }
 
@@ -257,10 +251,11 @@ async fn post_for_zone(
     global: &Global,
     PartnerZoneArgs { zone, partner }: PartnerZoneArgs,
     action: &'static str,
-    what: &str,
+    done: &str,
 ) -> anyhow::Result<()> {
+    let what = format!("{done} zone {zone} of {partner}");
     let response = Client::find(global)?.post(path(&zone)?.push(action), &PartnerBody { partner }).await?;
-    print_confirmation(global, &response, what)
+    print_confirmation(global, &response, &what)
 }
 
 /// Parses amounts, such as `cpu=8,memory=16Gi`, or `none`.

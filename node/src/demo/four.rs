@@ -5,7 +5,7 @@ use anyhow::Context as _;
 use super::{
     Dashboard, Outcome,
     printer::{NodeNames, Printer},
-    story::{Story, offer, wait_for_catalogue, wait_for_offer, wait_for_partner},
+    story::{Story, finish, offer, wait_for_catalogue, wait_for_offer, wait_for_partner},
     three::EXPOSE,
 };
 use crate::sandbox::Sandbox;
@@ -19,7 +19,7 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox, dashboard: &Dashbo
     let address = catalogue.addresses().first().context("the catalogue has no address")?.clone();
     let uses = format!("[federation]\ncatalogues = [\"{address}\"]\n");
     // The consumer's supernode searches only the catalogue.
-    let mut consumer_supernode = sandbox
+    let consumer_supernode = sandbox
         .create_domain_as(
             "sc",
             "alpha",
@@ -27,11 +27,11 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox, dashboard: &Dashbo
             &format!("name = \"alpha-super\"\n{uses}[discovery]\nask-partners = false\n"),
         )
         .await?;
-    let mut provider_supernode =
+    let provider_supernode =
         sandbox.create_domain_as("sp", "beta", "supernode", &format!("name = \"beta-super\"\n{uses}{EXPOSE}")).await?;
-    let mut provider =
+    let provider =
         sandbox.join_as("provider", &provider_supernode, "node", &format!("name = \"provider\"\n{}", offer())).await?;
-    let mut consumer = sandbox.join_as("consumer", &consumer_supernode, "node", "name = \"consumer\"\n").await?;
+    let consumer = sandbox.join_as("consumer", &consumer_supernode, "node", "name = \"consumer\"\n").await?;
     sandbox.make_partners(&consumer_supernode, &provider_supernode, "beta", "alpha").await?;
     wait_for_partner(&consumer).await?;
     wait_for_partner(&provider).await?;
@@ -61,14 +61,5 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox, dashboard: &Dashbo
             dashboard.show(&consumer, printer).await
         })
         .await;
-    let stopped = tokio::join!(
-        consumer.stop(),
-        provider.stop(),
-        consumer_supernode.stop(),
-        provider_supernode.stop(),
-        catalogue.stop()
-    );
-    let outcome = result?;
-    stopped.0.and(stopped.1).and(stopped.2).and(stopped.3).and(stopped.4)?;
-    Ok(outcome)
+    finish(result, &mut [consumer, provider, consumer_supernode, provider_supernode, catalogue]).await
 }

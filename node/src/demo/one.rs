@@ -3,15 +3,15 @@
 use super::{
     Outcome,
     printer::{NodeNames, Printer},
-    story::{Story, offer},
+    story::{Story, finish, offer},
 };
 use crate::sandbox::Sandbox;
 
 pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<Outcome> {
     printer
         .title("Story 1: two nodes of one domain", "A node without capacity gets an intent; another node runs it.")?;
-    let mut provider = sandbox.create_domain("provider", "demo", &offer()).await?;
-    let mut consumer = sandbox.join("consumer", &provider, "").await?;
+    let provider = sandbox.create_domain("provider", "demo", &offer()).await?;
+    let consumer = sandbox.join("consumer", &provider, "").await?;
     let story = Story {
         number: 1,
         steps: 31,
@@ -24,8 +24,5 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
     };
     let result = story.run(printer, sandbox, async || Ok(())).await;
     // Stop both nodes before returning the error of either.
-    let (first, second) = tokio::join!(consumer.stop(), provider.stop());
-    let outcome = result?;
-    first.and(second)?;
-    Ok(outcome)
+    finish(result, &mut [consumer, provider]).await
 }

@@ -147,7 +147,8 @@ impl Story<'_> {
         let mut backing = None;
         for hop in parties.windows(2) {
             let [buyer, seller] = hop else { continue };
-            let (ours, theirs) = contracts_between(buyer, seller).await?;
+            let ours = live_contract(buyer, buyer.id(), seller.id()).await?;
+            let theirs = live_contract(seller, buyer.id(), seller.id()).await?;
             let terms = |it: &Contract| (it.id, it.digest, it.partition, it.price.clone(), it.backed_by);
             ensure!(
                 terms(&ours) == terms(&theirs),
@@ -231,6 +232,14 @@ pub(super) async fn wait_for_offer(supernode: &Node, node: &str) -> anyhow::Resu
     supernode.until_rows("/v1/candidates", |all| all.iter().any(is_its)).await
 }
 
+/// Stops the nodes of a story. An error of the story takes precedence over theirs.
+pub(super) async fn finish(result: anyhow::Result<Outcome>, nodes: &mut [Node]) -> anyhow::Result<Outcome> {
+    let stopped = futures::future::join_all(nodes.iter_mut().map(Node::stop)).await;
+    let outcome = result?;
+    stopped.into_iter().collect::<anyhow::Result<()>>()?;
+    Ok(outcome)
+}
+
 /// Waits until a node knows a partner of its domain.
 pub(super) async fn wait_for_partner(node: &Node) -> anyhow::Result<()> {
     node.until_rows("/v1/partners", |partners: &[Partner]| !partners.is_empty()).await
@@ -239,13 +248,6 @@ pub(super) async fn wait_for_partner(node: &Node) -> anyhow::Result<()> {
 /// Waits until a catalogue has offers.
 pub(super) async fn wait_for_catalogue(catalogue: &Node) -> anyhow::Result<()> {
     catalogue.until_rows("/v1/status", |all: &[Status]| all.iter().any(|status| status.catalogued > 0)).await
-}
-
-/// Returns the live contract between two nodes, as each of them has it.
-async fn contracts_between(buyer: &Node, seller: &Node) -> anyhow::Result<(Contract, Contract)> {
-    let ours = live_contract(buyer, buyer.id(), seller.id()).await?;
-    let theirs = live_contract(seller, buyer.id(), seller.id()).await?;
-    Ok((ours, theirs))
 }
 
 /// Returns whether any file in or below a directory contains any of these byte strings.

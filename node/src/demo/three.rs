@@ -3,7 +3,7 @@
 use super::{
     Outcome,
     printer::{NodeNames, Printer},
-    story::{Story, offer, wait_for_offer, wait_for_partner},
+    story::{Story, finish, offer, wait_for_offer, wait_for_partner},
 };
 use crate::sandbox::Sandbox;
 
@@ -18,10 +18,10 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
         "Story 3: two domains",
         "Supernodes SC and SP stand between the domains. Each hop has its own contract.",
     )?;
-    let mut consumer_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", "").await?;
-    let mut provider_supernode = sandbox.create_domain_as("sp", "beta", "supernode", EXPOSE).await?;
-    let mut provider = sandbox.join_as("provider", &provider_supernode, "node", &offer()).await?;
-    let mut consumer = sandbox.join_as("consumer", &consumer_supernode, "node", "").await?;
+    let consumer_supernode = sandbox.create_domain_as("sc", "alpha", "supernode", "").await?;
+    let provider_supernode = sandbox.create_domain_as("sp", "beta", "supernode", EXPOSE).await?;
+    let provider = sandbox.join_as("provider", &provider_supernode, "node", &offer()).await?;
+    let consumer = sandbox.join_as("consumer", &consumer_supernode, "node", "").await?;
     printer.command("alpha", "partner invite --name beta")?;
     printer.command("beta", "partner accept TOKEN --name alpha")?;
     sandbox.make_partners(&consumer_supernode, &provider_supernode, "beta", "alpha").await?;
@@ -44,8 +44,5 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
         hidden: true,
     };
     let result = story.run(printer, sandbox, async || Ok(())).await;
-    let stopped = tokio::join!(consumer.stop(), provider.stop(), consumer_supernode.stop(), provider_supernode.stop());
-    let outcome = result?;
-    stopped.0.and(stopped.1).and(stopped.2).and(stopped.3)?;
-    Ok(outcome)
+    finish(result, &mut [consumer, provider, consumer_supernode, provider_supernode]).await
 }

@@ -3,7 +3,7 @@
 use super::{
     Outcome,
     printer::{NodeNames, Printer},
-    story::{Story, offer, wait_for_offer},
+    story::{Story, finish, offer, wait_for_offer},
 };
 use crate::sandbox::Sandbox;
 
@@ -12,9 +12,9 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
         "Story 2: a node and its supernode",
         "The supernode knows all offers; the contract is with the node that has capacity.",
     )?;
-    let mut supernode = sandbox.create_domain_as("supernode", "demo", "supernode", "").await?;
-    let mut provider = sandbox.join_as("provider", &supernode, "node", &offer()).await?;
-    let mut consumer = sandbox.join_as("consumer", &supernode, "node", "").await?;
+    let supernode = sandbox.create_domain_as("supernode", "demo", "supernode", "").await?;
+    let provider = sandbox.join_as("provider", &supernode, "node", &offer()).await?;
+    let consumer = sandbox.join_as("consumer", &supernode, "node", "").await?;
     wait_for_offer(&supernode, provider.id()).await?;
     let story = Story {
         number: 2,
@@ -31,8 +31,5 @@ pub(super) async fn run(printer: &Printer, sandbox: &Sandbox) -> anyhow::Result<
         hidden: false,
     };
     let result = story.run(printer, sandbox, async || Ok(())).await;
-    let stopped = tokio::join!(consumer.stop(), provider.stop(), supernode.stop());
-    let outcome = result?;
-    stopped.0.and(stopped.1).and(stopped.2)?;
-    Ok(outcome)
+    finish(result, &mut [consumer, provider, supernode]).await
 }

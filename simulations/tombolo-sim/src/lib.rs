@@ -165,7 +165,7 @@ impl Sim {
         let smaller = found.failed.as_ref().map(|failure| self.shrink(failure));
         let page = self.report(&found)?;
         if self.json {
-            terminal::print_line(&serde_json::to_string_pretty(&self.as_json(&found, smaller.as_ref(), &seeds)?)?)?;
+            terminal::print_json(&self.as_json(&found, smaller.as_ref(), &seeds)?)?;
         } else {
             self.print_found(&found, smaller.as_ref(), &seeds)?;
             if let Some(page) = page {
@@ -333,9 +333,12 @@ impl Sim {
         let failed = found.failed.as_ref().map(|failure| self.simulation(&failure.outcome, &self.trim)).transpose()?;
         let mut value = if self.args.seeds.is_some() {
             let count = seeds.end - seeds.start;
-            let head =
+            let mut head =
                 json!({ "scenario": self.scenario.name, "seed": seeds.start, "seeds": count, "passed": found.passed });
-            with_field(head, "failed", failed)
+            if let Some(failed) = failed {
+                head["failed"] = failed;
+            }
+            head
         } else if let Some(failed) = failed {
             failed
         } else {
@@ -344,8 +347,10 @@ impl Sim {
         };
         if let Some(smaller) = smaller {
             let small = self.simulation(&smaller.outcome, &smaller.trim)?;
-            value = with_field(value, "command", Some(small["command"].clone()));
-            value = with_field(value, "smaller", smaller.shrunk.as_ref().map(|_| small));
+            value["command"] = small["command"].clone();
+            if smaller.shrunk.is_some() {
+                value["smaller"] = small;
+            }
         }
         Ok(value)
     }
@@ -367,22 +372,14 @@ impl Sim {
     }
 }
 
-/// Adds a field to an object, if there is a value for it.
-fn with_field(mut object: Value, name: &str, value: Option<Value>) -> Value {
-    if let (Some(map), Some(value)) = (object.as_object_mut(), value) {
-        map.insert(name.to_owned(), value);
-    }
-    object
-}
-
 /// Returns a run as JSON, with the command that repeats it. Other programs rely on these fields.
 fn simulation(outcome: &Outcome, command: &str) -> anyhow::Result<Value> {
-    let measures = &outcome.measures;
-    let value = serde_json::to_value(outcome)?;
-    let value = with_field(value, "figures", Some(serde_json::to_value(outcome.figures())?));
-    let value = with_field(value, "refusals", Some(serde_json::to_value(&measures.refusals)?));
-    let value = with_field(value, "bytesPerNode", Some(measures.bytes_per_node.into()));
-    Ok(with_field(value, "command", Some(command.into())))
+    let mut value = serde_json::to_value(outcome)?;
+    value["figures"] = serde_json::to_value(outcome.figures())?;
+    value["refusals"] = serde_json::to_value(&outcome.measures.refusals)?;
+    value["bytesPerNode"] = outcome.measures.bytes_per_node.into();
+    value["command"] = command.into();
+    Ok(value)
 }
 
 /// Returns an error with a run's first violation, if it has one.

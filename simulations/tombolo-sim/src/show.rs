@@ -28,7 +28,7 @@ pub(super) fn list(json: bool) -> anyhow::Result<()> {
                 json!({ "name": it.name, "story": it.about, "nodes": nodes, "domains": domains, "lengthS": length })
             })
             .collect();
-        return Ok(terminal::print_line(&serde_json::to_string_pretty(&rows)?)?);
+        return terminal::print_json(&rows);
     }
     let row = |it: &Scenario| vec![it.name.clone(), it.nodes().to_string(), it.length.to_string(), it.about.clone()];
     terminal::table(

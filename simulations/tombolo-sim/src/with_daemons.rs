@@ -54,7 +54,7 @@ pub(super) async fn run_with_daemons(
     if json {
         let mut value = super::simulation(&outcome, &command)?;
         value["leftOut"] = json!(left_out);
-        terminal::print_line(&serde_json::to_string_pretty(&value)?)?;
+        terminal::print_json(&value)?;
     } else {
         show::outcome(&outcome)?;
         show::left_out(&left_out)?;

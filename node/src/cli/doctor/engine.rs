@@ -47,9 +47,11 @@ pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
 
 /// Returns whether the node uses Docker or Podman, and can open its socket.
 pub(super) fn is_open(config: &Config) -> bool {
-    let uses_engine =
-        config.runtime.containers == ContainerEngine::Docker && config.vfabric.runtimes.iter().any(|it| it == RUNTIME);
-    uses_engine && runtime::find_engine().is_ok_and(|path| runtime::open_engine(&path).is_ok())
+    is_used(config) && runtime::find_engine().is_ok_and(|path| runtime::open_engine(&path).is_ok())
+}
+
+pub(super) fn is_used(config: &Config) -> bool {
+    config.runtime.containers == ContainerEngine::Docker && config.vfabric.runtimes.iter().any(|it| it == RUNTIME)
 }
 
 fn of_trial(trial: Result<Isolation, TrialFailure>, engine: &Path) -> [Check; 2] {

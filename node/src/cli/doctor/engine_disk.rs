@@ -1,10 +1,6 @@
 //! Checks of the container engine's disk, and of the protection that the engine gives this machine.
 
-use daemon::{
-    config::{Config, ContainerEngine},
-    containers::{RUNTIME, engine_floor},
-    measure,
-};
+use daemon::{config::Config, containers::engine_floor, measure};
 use runtime::{DiskSpace, EngineFacts};
 
 use super::Check;
@@ -14,10 +10,7 @@ const MIB: u64 = 1 << 20;
 
 /// Returns no checks for a node without a working engine: another check names that.
 pub(super) async fn checks(config: Option<&Config>) -> Vec<Check> {
-    let has_engine = |config: &&Config| {
-        config.runtime.containers == ContainerEngine::Docker && config.vfabric.runtimes.iter().any(|it| it == RUNTIME)
-    };
-    let Some(config) = config.filter(has_engine) else { return Vec::new() };
+    let Some(config) = config.filter(|config| super::engine::is_used(config)) else { return Vec::new() };
     let Some(facts) = runtime::describe_engine().await else { return Vec::new() };
     let disk = match facts.space() {
         Some(space) => judge(space, config),
@@ -68,6 +61,8 @@ pub(in crate::cli) const ROOT: &str =
 
 #[cfg(test)]
 mod tests {
+    use daemon::containers::RUNTIME;
+
     use super::{super::Outcome, *};
 
     #[test]

@@ -87,7 +87,6 @@ fn results_path(name: &str, after: u64) -> anyhow::Result<ApiPath> {
 impl Follow {
     /// Returns one that does nothing yet.
     pub(super) const fn of(selection: Selection) -> Self {
-        let interrupt = Interrupt::Detaches;
         Self {
             selection,
             prints: false,
@@ -96,7 +95,7 @@ impl Follow {
             writes: false,
             waits: false,
             has_summary: true,
-            interrupt,
+            interrupt: Interrupt::Detaches,
             removes: false,
         }
     }

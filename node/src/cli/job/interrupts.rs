@@ -8,10 +8,7 @@ use std::{
     },
 };
 
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    task::JoinHandle,
-};
+use tokio::{signal::unix::SignalKind, task::JoinHandle};
 
 use crate::cli::{api_path::ApiPath, client::Client};
 
@@ -35,18 +32,16 @@ pub(super) struct Signals {
 
 impl Signals {
     /// Starts to watch. A signal that stops the job calls `stop` at once.
-    pub(super) fn watch(interrupt: Interrupt, client: Client, stop: ApiPath) -> io::Result<Self> {
+    pub(super) fn watch(interrupt: Interrupt, client: Client, stop: ApiPath) -> anyhow::Result<Self> {
         let has_come = Arc::new(AtomicBool::new(false));
         if interrupt == Interrupt::Detaches {
             return Ok(Self { has_come, task: None });
         }
-        let (mut keyboard, mut other, flag) =
-            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?, Arc::clone(&has_come));
+        let termination = crate::signals::termination()?;
+        let flag = Arc::clone(&has_come);
         let task = tokio::spawn(async move {
-            let can_ask = tokio::select! {
-                _ = keyboard.recv() => io::stdin().is_terminal() && io::stderr().is_terminal(),
-                _ = other.recv() => false,
-            };
+            let is_ctrl_c = termination.await == SignalKind::interrupt();
+            let can_ask = is_ctrl_c && io::stdin().is_terminal() && io::stderr().is_terminal();
             flag.store(true, Ordering::Relaxed);
             let stops = (!can_ask).then_some(interrupt == Interrupt::Stops);
             if stops == Some(true) {

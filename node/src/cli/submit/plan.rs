@@ -50,10 +50,7 @@ fn print_component(component: &Component) -> anyhow::Result<()> {
     let workload = &component.workload;
     let images = match &workload.image {
         Image::Wasm { digest, .. } => format!("component {digest}"),
-        Image::Oci(image) => image.clone(),
-        Image::Pod(pod) => {
-            pod.all_containers().map(|container| container.image.as_str()).collect::<Vec<_>>().join(", ")
-        }
+        Image::Oci(_) | Image::Pod(_) => workload.image.references().join(", "),
     };
     let resources = workload.resources;
     let gpus = if resources.gpu.is_zero() { String::new() } else { format!("{} gpu, ", resources.gpu) };

@@ -2,10 +2,7 @@
 //! follows the intents and passes their state to the simulated users.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     time::Duration,
 };
 
@@ -75,7 +72,7 @@ impl<'a> Observer<'a> {
 
     /// Returns the time since the run started.
     pub(super) fn age(&self) -> Span {
-        Span(u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX))
+        Span::from_std(self.began.elapsed())
     }
 
     /// Returns how many changes the daemons have reported.
@@ -210,9 +207,4 @@ impl<'a> Observer<'a> {
         }
         Ok(())
     }
-}
-
-/// Creates the list to which supervisors add their findings.
-pub(super) fn findings() -> Findings {
-    Arc::new(Mutex::new(Vec::new()))
 }

@@ -31,9 +31,9 @@ use super::{
     Processes, RunResult,
     auditor::Auditor,
     cluster::DaemonCluster,
-    observer::{self, Observer, POLL_INTERVAL},
+    observer::{Observer, POLL_INTERVAL},
     schedule::{self, RunAction, ScheduledAction},
-    supervisor::{DaemonOrder, Supervisor},
+    supervisor::{DaemonOrder, Findings, Supervisor},
     users,
 };
 use tombolo::sandbox::{Node, Sandbox};
@@ -73,7 +73,7 @@ impl Processes {
         let ids = cluster.nodes.iter().map(|node| Ok(node.id().parse()?)).collect::<anyhow::Result<Vec<_>>>()?;
         let lease = plan.domains.iter().map(|domain| domain.config.contract.lease).max().unwrap_or_default();
         let auditor = Auditor::new(names.iter().cloned().zip(ids), lease.plus(lease).plus(SLACK));
-        let findings = observer::findings();
+        let findings = Findings::default();
         let nodes = std::mem::take(&mut cluster.nodes).into_iter().zip(&cluster.free_space_floors).enumerate();
         let supervisors: Vec<_> =
             nodes.map(|(number, (node, floor))| Supervisor::new(number, node, *floor, findings.clone())).collect();

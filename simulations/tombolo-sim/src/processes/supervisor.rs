@@ -258,12 +258,7 @@ impl SupervisedDaemon {
         let Some(client) = self.node.client().filter(|_| !self.held) else { return Ok(()) };
         for offer in offers {
             let body = json!(offer);
-            for _ in 0..TRIES {
-                if !is_for_later(client.post("/v1/flavours", &body).await)? {
-                    break;
-                }
-                sleep(POLL_INTERVAL).await;
-            }
+            retry(|| client.post("/v1/flavours", &body)).await?;
         }
         Ok(())
     }
@@ -273,12 +268,7 @@ impl SupervisedDaemon {
         let me: kernel::NodeId = self.node.id().parse()?;
         for offer in offers {
             let path = format!("/v1/flavours/{}", offer.flavour(&me));
-            for _ in 0..TRIES {
-                if !is_for_later(client.delete(&path).await)? {
-                    break;
-                }
-                sleep(POLL_INTERVAL).await;
-            }
+            retry(|| client.delete(&path)).await?;
         }
         Ok(())
     }
@@ -299,12 +289,14 @@ impl SupervisedDaemon {
     }
 }
 
-/// Returns whether the daemon refused for lack of disk space or because of overload, so that a retry may help. Other
-/// refusals are no findings.
-fn is_for_later(result: anyhow::Result<Value>) -> anyhow::Result<bool> {
-    let Err(error) = result else { return Ok(false) };
-    match error.downcast_ref::<ApiError>() {
-        Some(refused) => Ok(matches!(&*refused.reason, "Storage" | "Overloaded")),
-        None => Err(error),
+/// Repeats a call while the daemon's disk is full or it is overloaded. Other refusals are ignored.
+async fn retry<F: Future<Output = anyhow::Result<Value>>>(call: impl Fn() -> F) -> anyhow::Result<()> {
+    for _ in 0..TRIES {
+        let Err(error) = call().await else { break };
+        if !matches!(&*error.downcast::<ApiError>()?.reason, "Storage" | "Overloaded") {
+            break;
+        }
+        sleep(POLL_INTERVAL).await;
     }
+    Ok(())
 }
